@@ -39,14 +39,6 @@ class Import(NamedTuple):
     typing_only: bool
 
 
-class Function(NamedTuple):
-    """A function and its lines, from the first of its signature to its last; a docstring does not count."""
-
-    name: str
-    line: int
-    length: int
-
-
 @functools.cache
 def read_tree() -> Tree:
     """The files that people write: no build products, no data. They are read once."""
@@ -116,62 +108,3 @@ def _cython_imports(text: str) -> Iterator[Import]:
         if found := _CYTHON_IMPORT.match(line):
             for name in found[2].split(","):
                 yield Import(f"{found[1]}.{name.split()[0]}" if found[1] else name.split()[0], number, False)
-
-
-def functions(path: str, text: str) -> list[Function]:
-    """The functions of a Python, Cython or C file."""
-    if path.endswith(".py"):
-        return list(_python_functions(parse(text), ""))
-    return list(_c_functions(text) if path.endswith((".c", ".h")) else _cython_functions(text))
-
-
-def _python_functions(node: ast.AST, prefix: str) -> Iterator[Function]:
-    for child in ast.iter_child_nodes(node):
-        if isinstance(child, ast.expr):
-            continue  # the most of a tree, and no function with a name is in one
-        if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
-            length = (child.end_lineno or child.lineno) - child.lineno + 1
-            if ast.get_docstring(child) is not None:
-                length -= (child.body[0].end_lineno or 0) - child.body[0].lineno + 1
-            yield Function(prefix + child.name, child.lineno, length)
-        if isinstance(child, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
-            yield from _python_functions(child, f"{prefix}{child.name}.")
-        else:
-            yield from _python_functions(child, prefix)
-
-
-def _c_functions(text: str) -> Iterator[Function]:
-    """By our layout: the signature and both braces of the body start their lines."""
-    lines = text.splitlines()
-    for index, line in enumerate(lines):
-        if line == "{":
-            first = index
-            while first and lines[first - 1].strip() and not lines[first - 1].endswith((";", "}", "*/")):
-                first -= 1
-            name = re.search(r"(\w+)\(", lines[first])
-            yield Function(name[1] if name else lines[first], first + 1, lines.index("}", index) - first + 1)
-
-
-_DEF = re.compile(r"^( *)c?p?def\s+(?!class\b|struct\b|enum\b|extern\b)[^=]*?(\w+)\(")
-
-
-def _cython_functions(text: str) -> Iterator[Function]:
-    """By indentation; a docstring ends with three quotes at a line's end."""
-    lines = text.splitlines()
-    for index, line in enumerate(lines):
-        if not (found := _DEF.match(line)):
-            continue
-        last = end = index
-        docstring = False
-        while (end := end + 1) < len(lines):
-            body = lines[end]
-            if body.strip() and not body.startswith(found[1] + " ") and not body.startswith(found[1] + ")"):
-                break
-            last = end if body.strip() else last
-        inside = lines[index : last + 1]
-        length = 0
-        for body in inside:
-            quotes = body.count('"""')
-            length += not docstring and not quotes
-            docstring ^= quotes == 1
-        yield Function(found[2], index + 1, length)

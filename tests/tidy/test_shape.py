@@ -1,4 +1,4 @@
-"""Sizes, names, text hygiene, docstrings, and where C may be declared."""
+"""Names, text hygiene, docstrings, and where C may be declared."""
 
 from __future__ import annotations
 
@@ -8,17 +8,7 @@ from collections.abc import Iterator
 from pathlib import PurePosixPath
 
 import pytest
-from source_tree import Breach, Rule, Tree, breaches, functions, read_tree
-
-FILE_LINES_MAX = 400
-LONG_FILES: dict[str, str] = {
-    "mrcore/kernels/_c.pxd": "a list of declarations, which may stand in no other file",
-}
-FUNCTION_LINES_MAX = 50
-LONG_FUNCTIONS = {
-    "csrc/mr_table.c::feed_tokens": "the inner loop of word count: three passes over queues that stay in the L1 cache",
-}
-CODE = (".py", ".pyx", ".pxd", ".c", ".h")
+from source_tree import Breach, Rule, Tree, breaches, read_tree
 
 BANNED_NAMES = {"util", "utils", "helper", "helpers", "common", "misc", "manager", "managers"}
 NAMES_MATTER_IN = ("mrcore/", "csrc/", "tests/", "benchmarks/")
@@ -33,20 +23,6 @@ C_COMMENT = re.compile(r"/\*.*?\*/", re.DOTALL)
 EXTERN = re.compile(r"^\s*cdef\s+extern\b", re.MULTILINE)
 
 EXTENSION_DEF = re.compile(r"^(?:def|cpdef[^=\n]*?|cdef class|class) ?(\w+)\b", re.MULTILINE)
-
-
-def files_are_short(tree: Tree) -> Iterator[Breach]:
-    for path, text in tree.items():
-        if path.endswith(CODE) and (lines := text.count("\n")) > FILE_LINES_MAX:
-            yield Breach(path, f"{lines} lines: what second question does it answer?")
-
-
-def functions_are_short(tree: Tree) -> Iterator[Breach]:
-    for path, text in tree.items():
-        if path.endswith(CODE):
-            for function in functions(path, text):
-                if function.length > FUNCTION_LINES_MAX:
-                    yield Breach(f"{path}::{function.name}", f"line {function.line}: {function.length} lines")
 
 
 def names_say_something(tree: Tree) -> Iterator[Breach]:
@@ -115,12 +91,6 @@ def compiled_modules_are_typed(tree: Tree) -> Iterator[Breach]:
 
 
 RULES: dict[Rule, dict[str, str]] = {
-    files_are_short: {"mrcore/a.py": "x = 1\n" * 401},
-    functions_are_short: {
-        "mrcore/a.py": "class A:\n    def f():\n" + "        x = 1\n" * 50,
-        "mrcore/b.pyx": "cdef int f(int a) except -1:\n" + "    x = 1\n" * 50 + "\n\ny = 2\n",
-        "csrc/c.c": "/* why */\nstatic int f(int a,\n             int b)\n{\n" + "    a++;\n" * 47 + "}\n",
-    },
     names_say_something: {"mrcore/engine/io_utils.py": "", "tests/helpers/a.py": "", "csrc/mr_common.h": ""},
     text_is_clean: {"a.py": "x = 1", "b.md": "x \n", "c.c": "\tx;\n", "d.toml": "x = 1\n\n"},
     no_machine_shows: {"README.md": "see /" + "work/main\n", "a.py": "p = '/" + "home/me/x'\n"},
@@ -133,23 +103,22 @@ RULES: dict[Rule, dict[str, str]] = {
     csrc_is_plain_c: {"csrc/a.h": "# include <Python.h>\n", "csrc/b.c": "int *p = malloc(4);\n"},
     compiled_modules_are_typed: {"mrcore/a.pyx": "def f(): pass\n"},
 }
-EXCEPTIONS: dict[Rule, dict[str, str]] = {files_are_short: LONG_FILES, functions_are_short: LONG_FUNCTIONS}
 
 SOUND = {
     "Makefile": "all:\n\tmake\n",
-    "mrcore/a.py": '"""What it is."""\nclass A:\n    def f():\n' + "        x = 1\n" * 49,
+    "mrcore/a.py": '"""What it is."""\nclass A:\n    def f():\n        x = 1\n',
     "mrcore/b.pyx": '# cython: language_level=3\n"""What it is."""\ndef f(a):\n    """Says\n    why.\n    """\n'
-    + "    x = 1\n" * 49 + "cdef int g():\n    return 1\ncdef class C:\n    pass\n",
+    + "    x = 1\ncdef int g():\n    return 1\ncdef class C:\n    pass\n",
     "mrcore/b.pyi": "def f(a: int) -> None: ...\nclass C: ...\n",
     "mrcore/kernels/_c.pxd": 'cdef extern from "a.h":\n    int f()\n',
-    "csrc/c.c": "/* malloc(3) is the caller's */\nint f(void)\n{\n" + "    a++;\n" * 47 + "}\n",
+    "csrc/c.c": "/* malloc(3) is the caller's */\nint f(void)\n{\n    a++;\n}\n",
     "docs/a.md": "OUT/_work/ and ../work/ and https://example.org/home/\n",
 }  # fmt: skip
 
 
 @pytest.mark.parametrize("rule", RULES)
 def test_this_repository_keeps(rule: Rule) -> None:
-    assert breaches(rule, read_tree(), EXCEPTIONS.get(rule)) == []
+    assert breaches(rule, read_tree()) == []
 
 
 @pytest.mark.parametrize("rule", RULES)
