@@ -26,7 +26,7 @@ def check_type(kind: str, *, is_json: bool = False) -> None:
         raise UsageError(f"no type {kind!r}: write {names}, or decimal(2) for two places")
 
 
-class Column(msgspec.Struct, frozen=True, array_like=True):
+class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """A column of rows.
 
     Attributes:
@@ -36,6 +36,10 @@ class Column(msgspec.Struct, frozen=True, array_like=True):
         unseen: the sample had no value of it, and there may be some behind it.
         path: in files of JSON, the keys that lead to the value; empty if it is the name alone.
         in_path: its values are the names of the files' folders (:mod:`mrcore.formats.folders`).
+        format: of a date or timestamp in text, as ``strptime`` takes it; empty: one of the common spellings.
+        arrow: its type in Parquet and Arrow output, if ``type`` does not say all of it; else empty.
+        numbers: ``int`` or ``float`` if it is text whose values are such numbers, or one of the ``markers``.
+        markers: texts among these numbers that stand for a missing value, such as ``NA``.
     """
 
     name: str
@@ -44,6 +48,10 @@ class Column(msgspec.Struct, frozen=True, array_like=True):
     unseen: bool = False
     path: tuple[str, ...] = ()
     in_path: bool = False
+    format: str = ""
+    arrow: str = ""
+    numbers: str = ""
+    markers: tuple[str, ...] = ()
 
 
 class Csv(msgspec.Struct, frozen=True, array_like=True, tag="csv"):
