@@ -166,6 +166,60 @@ static void compare(mr_operation operation, mr_column *out, const mr_column *a, 
     mr_nulls_clear(out, rows);
 }
 
+/* ---- sets ------------------------------------------------------------------------------------ */
+
+/* A binary search whose steps need no branch, because a processor cannot predict them. */
+static inline int has_number(const uint64_t *values, size_t count, uint64_t wanted)
+{
+    for (; count > 1; count -= count / 2)
+        values += values[count / 2] <= wanted ? count / 2 : 0;
+    return count && *values == wanted;
+}
+
+static int has_text(const mr_string *values, size_t count, mr_string wanted)
+{
+    size_t low = 0;
+    while (low < count) {
+        size_t middle = low + (count - low) / 2;
+        mr_string found = values[middle];
+        int order = (found.size > wanted.size) - (found.size < wanted.size);
+        if (!order && (!found.size || !(order = memcmp(found.at, wanted.at, found.size))))
+            return 1;
+        if (order < 0)
+            low = middle + 1;
+        else
+            count = middle;
+    }
+    return 0;
+}
+
+static void is_in(mr_column *out, const mr_column *a, const mr_column *set, size_t rows)
+{
+    const uint64_t *x = a->numbers, *values = set->numbers + 1;
+    uint64_t *restrict to = out->numbers;
+    size_t count = (size_t)set->numbers[0];
+    mr_nulls_join(out, a, a, rows);
+    if (mr_type_is_text(a->type))
+        EACH(has_text(set->strings, count, a->strings[i]));
+    else if (a->type == MR_TYPE_FLOAT)
+        EACH(has_number(values, count, isnan(real(a, i)) ? MR_SET_NAN : real(a, i) == 0 ? 0 : x[i]));
+    else
+        EACH(has_number(values, count, x[i]));
+    mr_nulls_clear(out, rows);
+}
+
+static void repeat(mr_column *out, const mr_column *set, size_t rows)
+{
+    out->nulls = 0;
+    if (mr_type_is_text(out->type)) {
+        for (size_t i = 0; i < rows; i++)
+            out->strings[i] = set->strings[0];
+        return;
+    }
+    uint64_t *restrict to = out->numbers, value = set->numbers[1];
+    EACH(value);
+}
+
 /* ---- truth values ---------------------------------------------------------------------------- */
 
 /* AND and OR are the same with true and false exchanged: one value decides alone, and else a null wins. */
@@ -302,6 +356,10 @@ mr_status mr_compute(mr_computer *computer, const mr_step *steps, size_t count, 
             keep(computer, a);
         } else if (operation == MR_TAKE) {
             take(computer, out, &computer->room[step->out]);
+        } else if (operation == MR_IS_IN) {
+            is_in(out, a, b, rows);
+        } else if (operation == MR_REPEAT) {
+            repeat(out, a, rows);
         } else {
             out->nulls = 0;
             for (size_t row = 0; row < rows; row++)

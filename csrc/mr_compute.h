@@ -57,8 +57,15 @@ typedef enum {
     MR_SECONDS = 38, /* between two timestamps, as a float                         */
     MR_KEEP = 39, /* only the rows where a is true; TAKE must follow for each column that is used later */
     MR_TAKE = 40, /* the kept rows of a column, in its own room                    */
-    MR_NUMBER = 41 /* the number of each row in the batch, from 0                   */
+    MR_NUMBER = 41, /* the number of each row in the batch, from 0                   */
+    MR_IS_IN = 42,  /* whether a is in the set b                                     */
+    MR_REPEAT = 43  /* in all rows, the constant that is the only value of the set a */
 } mr_operation;
+
+/* A set is a column without nulls whose numbers[0] says how many values it has, which may be more than MR_BATCH.
+ * Numbers follow behind that one, ascending as uint64_t; of floats, zero is 0.0 and NaN is MR_SET_NAN. Texts are in
+ * `strings`, ascending by their sizes, and then by their bytes. */
+#define MR_SET_NAN UINT64_C(0x7FF8000000000000)
 
 /* `operation` is an mr_operation or, of mr_convert.h, an mr_conversion. `out`, `a`, `b` and `c` are numbers of columns;
  * `out` is none of the others, except of TAKE. */
