@@ -26,6 +26,7 @@ import msgspec
 from mrcore.engine.row_spec import Clock, Grouping, RowStep, Sampling
 from mrcore.engine.spec import GroupRows, KeyExtraction
 from mrcore.formats.row_form import Column, Csv, RowForm, TableForm
+from mrcore.formats.text_options import TextOptions
 from mrcore.plan.nodes import LINES, Hooks
 
 TYPE_CHECKING = False
@@ -213,6 +214,7 @@ class Lines(msgspec.Struct, frozen=True):
         columns: of rows.
         folders: further columns, whose values are the names of folders.
         grouped: groups that a later stage makes of the rows. The tasks make them instead of lines, and leave run files.
+        text: what happens to the text on its way into the files; None: nothing.
     """
 
     format: str = "tsv"
@@ -220,6 +222,7 @@ class Lines(msgspec.Struct, frozen=True):
     columns: tuple[Column, ...] = ()
     folders: tuple[Column, ...] = ()
     grouped: GroupRows | None = None
+    text: TextOptions | None = None
 
     @property
     def table(self) -> TableForm | None:

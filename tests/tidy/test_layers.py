@@ -9,7 +9,7 @@ import pytest
 from source_tree import Breach, Rule, Tree, breaches, imports, module_name, read_tree
 
 LAYERS = {
-    "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0,
+    "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
     "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1,
     "epochs": 2,
     "storage": 3,
@@ -35,14 +35,15 @@ IMPURE = {
 }  # fmt: skip
 WIRE_KNOWS = {"errors", "ids"}  # of mrcore; so that a worker's first message costs next to nothing to decode
 
-SERVICE_KNOWS = {"errors", "ids", "version", "config", "telemetry", "views", "service"}
+SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "telemetry", "views", "service"}
 SERVICE_KNOWS |= {"resources"}  # the cores and the memory of its machine
 HISTORY = ("mrcore.storage.history", "mrcore.storage.stream_records")
 
 CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}
 THIRD_PARTY = {  # packages that name what they use; all others may use all of CORE
     **dict.fromkeys(
-        ("errors", "notes", "ids", "version", "config", "resources", "states", "kernels", "windowing"), frozenset()
+        ("errors", "notes", "urls", "ids", "version", "config", "resources", "states", "kernels", "windowing"),
+        frozenset(),
     ),
     "cluster": frozenset({"msgspec"}),  # states that are sent and kept
     "scheduler": frozenset({"msgspec"}),  # its journal records
