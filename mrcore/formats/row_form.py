@@ -78,17 +78,25 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, tag="csv"):
     skip_lines: int = 0
 
 
-class JsonLines(msgspec.Struct, frozen=True, array_like=True, tag="jsonl"):
+class JsonLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="jsonl"):
     """Each line of a file is an object of JSON.
 
     Attributes:
         is_closed: keys that no column has are left out.
         keeps_last: of a key that an object has twice, the last value counts; else it is a fault.
+        nulls: texts that stand for null, as strings or as numbers.
+        has_documents: some files have an array of rows, or objects over several lines; tasks get these as lines.
     """
 
     is_closed: bool = False
     keeps_last: bool = False
-    encoding: ClassVar[str] = ""
+    nulls: tuple[str, ...] = ()
+    has_documents: bool = False
+
+    @property
+    def encoding(self) -> str:
+        """``json`` if the text has to be turned into lines; else empty."""
+        return "json" if self.has_documents else ""
 
     @property
     def quote(self) -> str:

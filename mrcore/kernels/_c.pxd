@@ -396,6 +396,8 @@ cdef extern from "mr_compute.h" nogil:
         MR_KEEP
         MR_TAKE
         MR_NUMBER
+        MR_IS_IN
+        MR_REPEAT
     ctypedef struct mr_step:
         uint32_t operation
         uint32_t out
