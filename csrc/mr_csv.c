@@ -2,11 +2,14 @@
 
 #include <string.h>
 
+#include "mr_missing.h"
 #include "mr_number.h"
 #include "mr_utf8.h"
 #include "mr_value.h"
 
 #define BEFORE 16 /* bytes before a number that its fast parser may read */
+#define BOM "\xEF\xBB\xBF"
+#define NUMBER_MAX 64 /* bytes of a number with a decimal comma or thousands separators */
 
 void mr_csv_begin(mr_csv *csv, size_t at)
 {
@@ -17,6 +20,11 @@ void mr_csv_begin(mr_csv *csv, size_t at)
     csv->inside = csv->closed = 0;
     csv->edge = 1;
     csv->fault = MR_CSV_SOUND;
+    const mr_csv_dialect *dialect = &csv->dialect;
+    memset(csv->is_suspect, dialect->leading > 0, sizeof csv->is_suspect);
+    csv->is_suspect[csv->delimiter] = csv->is_suspect[csv->quote] = csv->is_suspect[dialect->comment] = 1;
+    if (dialect->header.size)
+        csv->is_suspect[*dialect->header.at] = csv->is_suspect[(uint8_t)*BOM] = 1;
 }
 
 /* ---- separators ------------------------------------------------------------------------ */
@@ -81,24 +89,155 @@ static void end_text(mr_csv *csv, size_t len)
     }
 }
 
-/* Finds the separators of the next bytes. All complete rows have been read. */
-static void scan(mr_csv *csv, const uint8_t *text, size_t len, int final)
+/* ---- separators, byte by byte ---------------------------------------------------------- */
+
+static int is_irregular(const mr_csv_dialect *dialect)
+{
+    return dialect->escape || dialect->comment || dialect->lazy_quotes || dialect->skip_spaces;
+}
+
+typedef struct {
+    const uint8_t *at;
+    size_t len;
+    int final;
+} whole_text;
+
+/* Results of the functions below that are no offsets. */
+#define UNDECIDED SIZE_MAX        /* more text is needed */
+#define NOT_QUOTED (SIZE_MAX - 1) /* the quote is text   */
+#define FAULTY (SIZE_MAX - 2)
+
+/* Counts the delimiters from an offset to the end of its line, and returns the offset of that end. */
+static size_t count_delimiters(const mr_csv *csv, const whole_text *text, size_t at, size_t *count)
+{
+    for (*count = 0; at < text->len && text->at[at] != '\n'; at++)
+        *count += text->at[at] == csv->delimiter;
+    return at;
+}
+
+/* Whether the line at `row` and the next one are both complete rows if quotes are text. Then a quote in TSV that would
+ * join them is a stray one. Returns NOT_QUOTED if so, UNDECIDED, or 0. */
+static size_t would_swallow_row(const mr_csv *csv, const whole_text *text, size_t row)
+{
+    size_t first, second, end = count_delimiters(csv, text, row, &first);
+    if (first + 1 != csv->fields)
+        return 0;
+    if (count_delimiters(csv, text, end + 1, &second) >= text->len && (!text->final || csv->dialect.growing))
+        return UNDECIDED;
+    return second == first ? NOT_QUOTED : 0;
+}
+
+/* Returns the offset of the separator behind the quoted field that opens at `open`, in the row that begins at `row`. */
+static size_t quoted_end(mr_csv *csv, const whole_text *text, size_t row, size_t open)
+{
+    const mr_csv_dialect *dialect = &csv->dialect;
+    const uint8_t *at = text->at;
+    size_t i = open + 1, len = text->len;
+    int is_tsv = dialect->lazy_quotes && csv->delimiter == '\t', checks = is_tsv && csv->fields > 1;
+    for (; i < len; i++) {
+        if (at[i] == csv->quote || (at[i] == dialect->escape && dialect->escape)) {
+            if (i + 1 < len && (at[i + 1] == csv->quote || at[i + 1] == at[i]))
+                i++;
+            else if (at[i] == csv->quote)
+                break;
+        } else if (at[i] == '\n' && checks) {
+            size_t verdict = would_swallow_row(csv, text, row);
+            if (verdict)
+                return verdict;
+            checks = 0;
+        }
+    }
+    size_t end = i + 1 + (i + 1 < len && at[i + 1] == '\r');
+    if (end >= len && !text->final)
+        return UNDECIDED;
+    if (i >= len) {
+        if (is_tsv)
+            return dialect->growing ? UNDECIDED : NOT_QUOTED;
+        set_fault(csv, MR_CSV_OPEN_QUOTE, open);
+        return FAULTY;
+    }
+    if (end >= len || at[end] == '\n' || (end == i + 1 && at[end] == csv->delimiter))
+        return end;
+    if (dialect->lazy_quotes)
+        return NOT_QUOTED;
+    set_fault(csv, MR_CSV_AFTER_QUOTE, i + 1);
+    return FAULTY;
+}
+
+/* Returns the offset of the separator behind the field at `at`. */
+static size_t field_end(mr_csv *csv, const whole_text *text, size_t row, size_t at)
+{
+    const mr_csv_dialect *dialect = &csv->dialect;
+    if (at == row && dialect->comment && text->at[at] == dialect->comment) {
+        size_t delimiters;
+        at = count_delimiters(csv, text, at, &delimiters);
+    }
+    while (dialect->skip_spaces && at < text->len && text->at[at] == ' ')
+        at++;
+    if (csv->quotes && at < text->len && text->at[at] == csv->quote) {
+        size_t end = quoted_end(csv, text, row, at);
+        if (end != NOT_QUOTED)
+            return end;
+    }
+    int is_strict = csv->quotes && !dialect->lazy_quotes;
+    for (; at < text->len && text->at[at] != csv->delimiter && text->at[at] != '\n'; at++)
+        if (text->at[at] == csv->quote && is_strict) {
+            set_fault(csv, MR_CSV_BARE_QUOTE, at);
+            return FAULTY;
+        }
+    return at < text->len || text->final ? at : UNDECIDED;
+}
+
+/* Finds the separators of whole rows, from the row behind `ends[0]` on. Returns whether there was a row or a fault. */
+static int scan_rows(mr_csv *csv, const whole_text *text)
+{
+    size_t row = (uint32_t)(csv->ends[0] + 1), until = row + MR_CSV_SCAN, most = csv->fields + csv->dialect.trailing;
+    csv->found = 1;
+    while (row < text->len && row < until) {
+        size_t fields = 0, end = row - 1;
+        do {
+            end = field_end(csv, text, row, end + 1);
+            if (fields < most + 2) /* enough to show that a row has too many */
+                fields++;
+            csv->ends[csv->found + fields - 1] = (uint32_t)end;
+        } while (end < text->len && text->at[end] != '\n');
+        if (end >= FAULTY)
+            break;
+        csv->found += (uint32_t)fields;
+        csv->lines[csv->line_count++] = csv->found - 1;
+        row = end + 1;
+    }
+    csv->scanned = row < text->len ? row : text->len;
+    csv->inside = csv->closed = 0;
+    csv->edge = 1;
+    return csv->line_count || csv->fault;
+}
+
+static int has_quote(const mr_csv *csv, size_t lanes)
+{
+    uint64_t quotes = 0;
+    for (size_t i = 0; i < lanes; i++)
+        quotes |= csv->masks[i * MR_MASK_BYTES + 2];
+    return csv->quotes && quotes;
+}
+
+/* Finds the separators of the next bytes. All complete rows have been read. Returns 0 if that needs more text. */
+static int scan(mr_csv *csv, const uint8_t *text, size_t len, int final)
 {
     const uint8_t wanted[MR_MASK_BYTES] = {csv->delimiter, '\n', csv->quote};
     csv->found -= csv->before;
     memmove(csv->ends, csv->ends + csv->before, csv->found * sizeof *csv->ends);
     csv->before = csv->line = csv->line_count = 0;
-    if (csv->found > csv->fields) { /* so many delimiters, and no line end */
-        set_fault(csv, MR_CSV_MANY_FIELDS, csv->ends[csv->fields]);
-        return;
-    }
+    int has_many = csv->found > csv->fields + csv->dialect.trailing; /* so many delimiters, and no line end */
     size_t left = len - csv->scanned < MR_CSV_SCAN ? len - csv->scanned : MR_CSV_SCAN;
     size_t lanes = left / MR_MASK_LANE, rest = left % MR_MASK_LANE;
     csv->mask(text + csv->scanned, lanes, wanted, csv->masks);
+    if (has_many || (is_irregular(&csv->dialect) && (rest || has_quote(csv, lanes))))
+        return scan_rows(csv, &(whole_text){text, len, final});
     for (size_t i = 0; i < lanes && !csv->fault; i++, csv->scanned += MR_MASK_LANE)
         add_lane(csv, csv->masks + i * MR_MASK_BYTES, text, csv->scanned, len);
     if (!final || csv->fault || csv->scanned + rest < len)
-        return;
+        return 1;
     if (rest) { /* the page after the text may not exist */
         uint8_t lane[MR_MASK_LANE] = {0};
         memcpy(lane, text + csv->scanned, rest);
@@ -110,6 +249,7 @@ static void scan(mr_csv *csv, const uint8_t *text, size_t len, int final)
     }
     if (!csv->fault)
         end_text(csv, len);
+    return 1;
 }
 
 /* ---- values ---------------------------------------------------------------------------- */
@@ -147,14 +287,94 @@ static void set_null(mr_column *column, size_t row, size_t rows)
     column->null[row] = 1;
 }
 
-/* Whether a text would lose something as a number: a plus or zeros in front, which post codes have. */
-static int would_lose(mr_string text)
+static void add_finding(mr_csv *csv, mr_csv_finding_kind kind, const uint8_t *text, mr_string found, uint32_t column)
+{
+    mr_csv_finding *finding = &csv->finding[kind];
+    size_t at = (size_t)(found.at - text);
+    if (!finding->count++ || at < finding->at)
+        *finding = (mr_csv_finding){finding->count, at, found.size, column};
+}
+
+/* Whether a number has zeros in front, as post codes do. */
+static inline int has_zeros_first(mr_string text)
 {
     const uint8_t *at = text.at, *end = at + text.size;
-    if (at < end && *at == '+')
-        return 1;
-    at += at < end && *at == '-';
+    at += at < end && (*at == '-' || *at == '+');
     return end - at > 1 && at[0] == '0' && at[1] >= '0' && at[1] <= '9';
+}
+
+/* Whether a text would lose something as a number. */
+static inline int would_lose(mr_string text) { return (text.size && *text.at == '+') || has_zeros_first(text); }
+
+static int is_digit(uint8_t byte) { return byte >= '0' && byte <= '9'; }
+
+/* Returns a number with a point and without thousands separators, in `room` if that changes it; empty if it is none. */
+static mr_string plain_number(const mr_csv_dialect *dialect, mr_string text, uint8_t room[NUMBER_MAX])
+{
+    const mr_string none = {text.at, 0};
+    if (!dialect->decimal && !dialect->thousands)
+        return text;
+    if (text.size > NUMBER_MAX)
+        return none;
+    size_t size = 0, digits = 0, groups = 0, i = 0;
+    if (text.size && (*text.at == '-' || *text.at == '+'))
+        room[size++] = text.at[i++];
+    for (; i < text.size; i++) {
+        if (is_digit(text.at[i])) {
+            room[size++] = text.at[i];
+            digits++;
+        } else if (text.at[i] == dialect->thousands && dialect->thousands) {
+            if (groups++ ? digits != 3 : digits < 1 || digits > 3)
+                return none;
+            digits = 0;
+        } else
+            break;
+    }
+    if (groups && digits != 3)
+        return none;
+    for (; i < text.size; i++) {
+        if (dialect->decimal && text.at[i] == '.')
+            return none;
+        room[size++] = dialect->decimal && text.at[i] == dialect->decimal ? '.' : text.at[i];
+    }
+    return (mr_string){room, size};
+}
+
+unsigned mr_csv_classify(const mr_csv_dialect *dialect, mr_string text)
+{
+    uint8_t room[NUMBER_MAX];
+    mr_string number = plain_number(dialect, mr_trimmed(text), room);
+    int64_t whole;
+    double real;
+    if (has_zeros_first(number))
+        return MR_CSV_IS_TEXT;
+    unsigned plus = number.size && *number.at == '+' ? MR_CSV_IS_CODE : 0;
+    mr_status status = mr_int64_parse(number.at, number.size, &whole);
+    if (status == MR_OK)
+        return MR_CSV_IS_INT | plus | (whole > (int64_t)1 << 53 || whole < -((int64_t)1 << 53) ? MR_CSV_IS_LONG : 0);
+    int has_point = number.size && memchr(number.at, '.', number.size);
+    size_t digits = 0;
+    while (digits < number.size && (is_digit(number.at[digits]) || (!digits && (plus || *number.at == '-'))))
+        digits++;
+    if (digits == number.size || mr_float64_parse(number.at, number.size, &real) != MR_OK)
+        return mr_is_missing(text) ? MR_CSV_IS_MISSING : MR_CSV_IS_TEXT;
+    if (real - real != 0)
+        return MR_CSV_IS_NOT_FINITE;
+    /* An exponent without a sign behind an int is more often a code, such as 12E3 or a hash, than a number. */
+    if (!has_point && digits + 1 < number.size && is_digit(number.at[digits + 1]) &&
+        (number.at[digits] == 'E' || digits > 2 || number.size > digits + 3))
+        return MR_CSV_IS_FLOAT | MR_CSV_IS_CODE;
+    size_t end = digits + 1;
+    while (end < number.size && is_digit(number.at[end]))
+        end++;
+    return MR_CSV_IS_FLOAT | plus | (has_point && end > digits + 2 && number.at[end - 1] == '0' ? MR_CSV_IS_PADDED : 0);
+}
+
+/* Counts a float if a copy would write other digits. */
+static void check_spelling(mr_csv *csv, const uint8_t *text, mr_string value, uint32_t column)
+{
+    if (mr_csv_classify(&csv->dialect, value) & (MR_CSV_IS_PADDED | MR_CSV_IS_LONG | MR_CSV_IS_TEXT))
+        add_finding(csv, MR_CSV_RESPELLED, text, value, column);
 }
 
 /* The types between which loops are chosen. */
@@ -185,28 +405,41 @@ static inline mr_status parse(mr_string text, int is_int, int behind, uint64_t *
 }
 
 /* Reads a value that may be null, be quoted, or have blanks around it. */
-static mr_csv_fault read_number_apart(const mr_csv *csv, mr_column *column, mr_string text, int guessed, size_t row,
-                                      size_t rows)
+static mr_csv_fault read_number_apart(mr_csv *csv, const row_list *rows, uint32_t index, mr_string text, size_t row)
 {
+    mr_column *column = &csv->column[index];
+    unsigned guessed = csv->guessed[index];
+    uint8_t room[NUMBER_MAX];
     column->numbers[row] = 0;
-    if (is_null(csv, text)) {
-        set_null(column, row, rows);
+    int is_none = is_null(csv, text);
+    text = mr_trimmed(text);
+    if (csv->quotes && text.size > 1 && *text.at == csv->quote && text.at[text.size - 1] == csv->quote)
+        text = mr_trimmed((mr_string){text.at + 1, text.size - 2});
+    if (is_none || is_null(csv, text)) {
+        set_null(column, row, rows->rows);
         return MR_CSV_SOUND;
     }
-    if (csv->quotes && text.size > 1 && *text.at == csv->quote)
-        text = (mr_string){text.at + 1, text.size - 2};
-    while (text.size && (text.at[text.size - 1] == ' ' || text.at[text.size - 1] == '\t'))
-        text.size--;
-    while (text.size && (*text.at == ' ' || *text.at == '\t'))
-        text = (mr_string){text.at + 1, text.size - 1};
-    if (guessed && would_lose(text))
+    int is_number = kind_of(column->type) != OTHERS || mr_type_is_decimal(column->type);
+    mr_string plain = is_number ? plain_number(&csv->dialect, text, room) : text;
+    if (guessed && (guessed & MR_CSV_GAPS ? has_zeros_first(plain) : would_lose(plain)))
         return MR_CSV_ZEROS_FIRST;
     int64_t value = 0;
     mr_status status = kind_of(column->type) == OTHERS
-                           ? mr_value_parse(column->type, text, &value)
-                           : parse(text, column->type == MR_TYPE_INT, 0, (uint64_t *)&value);
-    column->numbers[row] = (uint64_t)value;
-    return status == MR_OK ? MR_CSV_SOUND : status == MR_OVERFLOW ? MR_CSV_TOO_LARGE : MR_CSV_NOT_A_NUMBER;
+                           ? mr_value_parse(column->type, plain, &value)
+                           : parse(plain, column->type == MR_TYPE_INT, 0, (uint64_t *)&value);
+    if (status == MR_OK) {
+        column->numbers[row] = (uint64_t)value;
+        if (guessed && *text.at == '+')
+            add_finding(csv, MR_CSV_RESPELLED, rows->text, text, index);
+        else if (guessed & MR_CSV_SHORTEST)
+            check_spelling(csv, rows->text, text, index);
+        return MR_CSV_SOUND;
+    }
+    if (!(guessed & MR_CSV_GAPS) || !mr_is_missing(text))
+        return status == MR_OVERFLOW ? MR_CSV_TOO_LARGE : MR_CSV_NOT_A_NUMBER;
+    add_finding(csv, MR_CSV_MARKERS, rows->text, text, index);
+    set_null(column, row, rows->rows);
+    return MR_CSV_SOUND;
 }
 
 /* Reads a column without text; returns the first faulty row, or the number of rows. The last two arguments are
@@ -216,7 +449,8 @@ static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, cons
 {
     mr_column *into = &csv->column[column];
     uint32_t field = csv->field[column];
-    int guessed = csv->guessed[column];
+    int guessed = csv->guessed[column], is_shortest = guessed & MR_CSV_SHORTEST;
+    int is_plain = !csv->null_texts && !csv->dialect.decimal && !csv->dialect.thousands;
     mr_string before = {0, 0};
     for (size_t row = 0; row < rows->rows; row++) {
         mr_string text = field_at(csv, rows, row, field, last);
@@ -229,10 +463,15 @@ static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, cons
             before = text;
         }
         if (kind != OTHERS && (size_t)(text.at - rows->text) >= BEFORE && !(guessed && would_lose(text))) {
-            if (__builtin_expect(parse(text, kind == INTS, 1, &into->numbers[row]) == MR_OK, 1) && !csv->null_texts)
+            if (__builtin_expect(parse(text, kind == INTS, 1, &into->numbers[row]) == MR_OK, 1) && is_plain) {
+                const uint8_t *end = text.at + text.size;
+                if (kind == FLOATS && is_shortest && (((end[-1] == '0') & (end[-2] != '.')) | (text.size > 15)) &&
+                    (end[-1] == '0' || !memchr(text.at, '.', text.size)))
+                    check_spelling(csv, rows->text, text, column);
                 continue;
+            }
         }
-        mr_csv_fault fault = read_number_apart(csv, into, text, guessed, row, rows->rows);
+        mr_csv_fault fault = read_number_apart(csv, rows, column, text, row);
         if (fault) {
             csv->fault = fault;
             csv->fault_at = (size_t)(text.at - rows->text);
@@ -274,16 +513,40 @@ static mr_string unquoted(const mr_csv *csv, mr_string text, uint8_t **spare)
     return made;
 }
 
-static size_t read_strings(mr_csv *csv, const row_list *rows, uint32_t column, uint8_t **spare)
+/* The same in a dialect with escapes or lazy quotes, where a field that is not well-formed is its own value. */
+static mr_string unescaped(const mr_csv *csv, mr_string text, uint8_t **spare)
+{
+    uint8_t *to = *spare, escape = csv->dialect.escape ? csv->dialect.escape : csv->quote;
+    for (size_t i = 1; i < text.size; i++) {
+        uint8_t byte = text.at[i];
+        if (byte == csv->quote && i + 1 == text.size) {
+            mr_string made = {*spare, (size_t)(to - *spare)};
+            *spare = to;
+            return made;
+        }
+        int is_special = byte == csv->quote || byte == escape;
+        if (is_special && i + 1 < text.size && (text.at[i + 1] == csv->quote || text.at[i + 1] == byte))
+            byte = text.at[++i];
+        else if (byte == csv->quote)
+            break;
+        *to++ = byte;
+    }
+    return text;
+}
+
+static inline __attribute__((always_inline)) size_t read_strings(mr_csv *csv, const row_list *rows, uint32_t column,
+                                                                 uint8_t **spare, int irregular)
 {
     mr_column *into = &csv->column[column];
     uint32_t field = csv->field[column];
     int last = field + 1 == csv->fields, is_binary = into->type == MR_TYPE_BINARY;
     for (size_t row = 0; row < rows->rows; row++) {
         mr_string text = field_at(csv, rows, row, field, last);
+        while (irregular && csv->dialect.skip_spaces && text.size && *text.at == ' ')
+            text = (mr_string){text.at + 1, text.size - 1};
         into->strings[row] = text;
         if (csv->quotes && text.size && *text.at == csv->quote) {
-            into->strings[row] = unquoted(csv, text, spare);
+            into->strings[row] = irregular ? unescaped(csv, text, spare) : unquoted(csv, text, spare);
         } else if (!text.size || (csv->null_texts && is_null(csv, text))) {
             into->strings[row].size = 0;
             set_null(into, row, rows->rows);
@@ -301,26 +564,121 @@ static size_t read_strings(mr_csv *csv, const row_list *rows, uint32_t column, u
 
 /* ---- rows ------------------------------------------------------------------------------ */
 
+/* Whether bytes have nothing but delimiters, blanks and empty quoted fields. */
+static int is_empty(const mr_csv *csv, const uint8_t *text, size_t at, size_t stop)
+{
+    for (; at < stop; at++) {
+        if (csv->quotes && text[at] == csv->quote && at + 1 < stop && text[at + 1] == csv->quote &&
+            (at + 2 == stop || text[at + 2] != csv->quote))
+            at++;
+        else if (text[at] != csv->delimiter && text[at] != ' ' && text[at] != '\r')
+            return 0;
+    }
+    return 1;
+}
+
+static int is_blank(mr_string line) { return !mr_trimmed(line).size; }
+
+static int is_header(const mr_csv *csv, mr_string line)
+{
+    mr_string header = csv->dialect.header;
+    if (line.size == header.size + 3 && !memcmp(line.at, BOM, 3))
+        line = (mr_string){line.at + 3, header.size};
+    return line.size == header.size && header.size && !memcmp(line.at, header.at, header.size);
+}
+
+typedef enum { ROW, LEFT_OUT, NEXT_BATCH } line_kind;
+
+/* Decides what the next line is. What is counted or is a fault must be the first line of a batch, because only such a
+ * line is never looked at again. */
+static line_kind examine(mr_csv *csv, const uint8_t *text, int is_first)
+{
+    const mr_csv_dialect *dialect = &csv->dialect;
+    const uint32_t *ends = csv->ends + csv->before;
+    uint32_t start = ends[0] + 1, found = csv->lines[csv->line] - csv->before, stop = ends[found];
+    mr_string line = {text + start, stop - start - (stop > start && text[stop - 1] == '\r')};
+    int is_comment = dialect->comment && line.size && *line.at == dialect->comment;
+    if (is_comment || is_header(csv, line)) {
+        if (is_first)
+            add_finding(csv, is_comment ? MR_CSV_COMMENTS : MR_CSV_HEADERS, text, line, MR_CSV_ROW);
+        return is_first ? LEFT_OUT : NEXT_BATCH;
+    }
+    if (found != csv->fields && is_blank(line) && (found == 1 || found > csv->fields))
+        return LEFT_OUT;
+    if (found > 1 && is_empty(csv, text, start, stop)) {
+        if (dialect->drop_empty)
+            return LEFT_OUT;
+        csv->has_empty = 1;
+    }
+    mr_csv_fault fault = MR_CSV_SOUND;
+    size_t at = start;
+    if (found < csv->fields)
+        fault = MR_CSV_FEW_FIELDS, at = stop;
+    else if (found > csv->fields + dialect->trailing || !is_empty(csv, text, ends[csv->fields], stop))
+        fault = MR_CSV_MANY_FIELDS, at = ends[csv->fields];
+    else if (dialect->leading && !is_empty(csv, text, start, ends[dialect->leading]))
+        fault = MR_CSV_UNNAMED;
+    if (fault && is_first) {
+        set_fault(csv, fault, at);
+        csv->fault_fields = found;
+    }
+    return fault ? NEXT_BATCH : ROW;
+}
+
+/* Whether a line of the right number of fields may be no ordinary row, although its first byte suggests that. */
+static inline int may_be_special(const mr_csv *csv, const uint8_t *line, size_t size)
+{
+    return size - csv->dialect.header.size <= 4 || size <= 3 * (size_t)csv->fields || csv->dialect.leading ||
+           *line == csv->dialect.comment || *line == csv->delimiter;
+}
+
 /* Finds the next rows among the complete lines, and returns how many there are. */
 static size_t next_rows(mr_csv *csv, const uint8_t *text, size_t stop, uint32_t *first)
 {
     size_t rows = 0;
-    for (; csv->line < csv->line_count && rows < MR_BATCH; csv->before = csv->lines[csv->line++]) {
-        uint32_t start = csv->ends[csv->before] + 1, end = csv->lines[csv->line], found = end - csv->before;
+    uint32_t line = csv->line, before = csv->before, count = csv->line_count, fields = csv->fields;
+    const uint32_t *ends = csv->ends, *lines = csv->lines;
+    csv->has_empty = 0;
+    for (; line < count && rows < MR_BATCH; before = lines[line++]) {
+        uint32_t start = ends[before] + 1, end = lines[line];
         if (start >= stop)
             break;
-        if (__builtin_expect(found != csv->fields, 0)) {
-            uint32_t size = csv->ends[end] - start;
-            if (found == 1 && (!size || (size == 1 && text[start] == '\r')))
+        if (end - before != fields ||
+            (csv->is_suspect[text[start]] && may_be_special(csv, text + start, ends[end] - start))) {
+            csv->line = line, csv->before = before;
+            line_kind kind = examine(csv, text, !rows);
+            if (kind == LEFT_OUT)
                 continue;
-            if (!rows)
-                set_fault(csv, found < csv->fields ? MR_CSV_FEW_FIELDS : MR_CSV_MANY_FIELDS,
-                          csv->ends[found < csv->fields ? end : csv->before + csv->fields]);
-            break;
+            if (kind == NEXT_BATCH)
+                break;
         }
-        first[rows++] = csv->before + 1;
+        first[rows++] = before + 1;
     }
+    csv->line = line, csv->before = before;
     return rows;
+}
+
+static void count_empty_rows(mr_csv *csv, const row_list *rows)
+{
+    for (size_t row = 0; row < rows->rows; row++) {
+        size_t start = mr_csv_row_start(csv, row), stop = csv->ends[rows->first[row] + csv->fields - 1];
+        if (is_empty(csv, rows->text, start, stop))
+            add_finding(csv, MR_CSV_EMPTY_ROWS, rows->text, (mr_string){rows->text + start, stop - start}, MR_CSV_ROW);
+    }
+}
+
+/* Reads the values of rows. After a faulty row, only the rows before it count. */
+static void read_columns(mr_csv *csv, row_list *rows)
+{
+    uint8_t *spare = csv->spare;
+    int irregular = is_irregular(&csv->dialect);
+    for (uint32_t c = 0; c < csv->columns; c++) {
+        csv->column[c].nulls = 0;
+        if (!mr_type_is_text(csv->column[c].type))
+            rows->rows = read_numbers(csv, rows, c);
+        else
+            rows->rows = irregular ? read_strings(csv, rows, c, &spare, 1) : read_strings(csv, rows, c, &spare, 0);
+    }
 }
 
 /* Goes back to a row that was found. */
@@ -341,18 +699,21 @@ size_t mr_csv_read(mr_csv *csv, const uint8_t *text, size_t len, size_t stop, in
             csv->fault = MR_CSV_SOUND; /* of a row that is not wanted */
         if (csv->fault || csv->next >= stop || (final ? !left : left < MR_MASK_LANE))
             return 0;
-        scan(csv, text, len, final);
+        if (!scan(csv, text, len, final))
+            return 0;
     }
     mr_csv_fault later = csv->fault; /* scan() found it, in a row behind these */
     size_t later_at = csv->fault_at, found = rows.rows;
-    uint8_t *spare = csv->spare;
-    for (uint32_t c = 0; c < csv->columns; c++) { /* after a faulty row, only the rows before it count */
-        csv->column[c].nulls = 0;
-        rows.rows = mr_type_is_text(csv->column[c].type) ? read_strings(csv, &rows, c, &spare)
-                                                          : read_numbers(csv, &rows, c);
-    }
-    if (rows.rows < found)
+    mr_csv_finding before[MR_CSV_FINDINGS];
+    memcpy(before, csv->finding, sizeof before);
+    read_columns(csv, &rows);
+    if (rows.rows < found) {
         go_back(csv, csv->first[rows.rows]);
+        memcpy(csv->finding, before, sizeof before); /* some may be of rows behind the faulty one */
+        read_columns(csv, &rows);
+    }
+    if (csv->has_empty)
+        count_empty_rows(csv, &rows);
     if (rows.rows) /* the next call finds the faulty row again, as its first */
         set_fault(csv, later, later_at);
     csv->next = (size_t)(uint32_t)(csv->ends[csv->before] + 1);

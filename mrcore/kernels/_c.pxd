@@ -533,8 +533,35 @@ cdef extern from "mr_csv.h" nogil:
     size_t mr_csv_ends "MR_CSV_ENDS"(uint32_t fields)
     ctypedef enum mr_csv_fault:
         MR_CSV_SOUND
+    enum:
+        MR_CSV_FINDINGS
+        MR_CSV_IS_MISSING
+        MR_CSV_IS_TEXT
+        MR_CSV_IS_CODE
+        MR_CSV_IS_PADDED
+        MR_CSV_IS_LONG
+    ctypedef struct mr_csv_dialect:
+        uint8_t escape
+        uint8_t comment
+        uint8_t lazy_quotes
+        uint8_t skip_spaces
+        uint8_t decimal
+        uint8_t thousands
+        uint8_t drop_empty
+        uint8_t growing
+        uint32_t leading
+        uint32_t trailing
+        mr_string header
+    ctypedef struct mr_csv_finding:
+        size_t count
+        size_t at
+        size_t size
+        uint32_t column
     ctypedef struct mr_csv:
         mr_mask_fn mask
+        mr_csv_dialect dialect
+        mr_csv_finding *finding
+        uint32_t fault_fields
         uint8_t delimiter
         uint8_t quote
         int quotes
@@ -557,6 +584,10 @@ cdef extern from "mr_csv.h" nogil:
     size_t mr_csv_read(mr_csv *csv, const uint8_t *text, size_t size, size_t stop, int final)
     size_t mr_csv_row_start(const mr_csv *csv, size_t row)
     size_t mr_csv_row_end(const mr_csv *csv)
+    unsigned mr_csv_classify(const mr_csv_dialect *dialect, mr_string text)
+
+cdef extern from "mr_missing.h" nogil:
+    int mr_is_missing(mr_string text)
 
 cdef extern from "mr_utf8.h" nogil:
     size_t mr_utf8_valid(const uint8_t *text, size_t len)

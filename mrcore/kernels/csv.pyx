@@ -9,7 +9,25 @@ from mrcore.kernels.memory cimport Pages
 
 # What is wrong with a row, by the number in mr_csv.h.
 FAULTS = ("", "few fields", "many fields", "bare quote", "after quote", "open quote", "other type", "too large",
-          "zeros first", "not utf-8")
+          "zeros first", "not utf-8", "unnamed")
+# What is worth telling, likewise.
+FINDINGS = ("empty rows", "headers", "comments", "markers", "respelled")
+# Bits of a column's ``guessed``.
+GUESSED, GAPS, SHORTEST = 1, 2, 4
+# Bits of what a value is; see mr_csv_classify().
+IS_INT, IS_FLOAT, IS_NOT_FINITE, IS_MISSING, IS_TEXT, IS_CODE, IS_PADDED, IS_LONG = [1 << bit for bit in range(8)]
+cdef enum:
+    EXAMPLES_MAX = 8
+    EXAMPLE_BYTES = 200
+
+
+def is_missing(bytes text not None):
+    """Returns whether a text is a marker of a missing value, such as ``NA`` (``csrc/mr_missing.h``)."""
+    return bool(_c.mr_is_missing(mr_string(<const uint8_t *><const char *>text, len(text))))
+
+
+cdef uint8_t byte_of(bytes given):
+    return given[0] if given else 0
 
 
 cdef class CsvReader(TextReader):
@@ -19,19 +37,25 @@ cdef class CsvReader(TextReader):
         columns: takes the values of the wanted columns.
         fields: number of fields of each row.
         wanted: for each column, the index of its field.
-        guessed: for each column, whether its type was guessed, so that 007 is not taken for a number.
+        guessed: for each column, whether its type was guessed, so that 007 is not taken for a number; or these bits
+            of ``csrc/mr_csv.h``: GUESSED, GAPS and SHORTEST.
         delimiter: one byte.
         quote: one byte, or empty if no byte quotes.
         nulls: texts that stand for null if they are not quoted. A field without bytes is always null.
+        escape, comment, decimal, thousands: one byte each, or empty; these and the other arguments are those of
+            ``mr_csv_dialect``.
     """
 
     cdef _c.mr_csv csv
     cdef Pages ends, lines
     cdef bytearray masks, settings
     cdef list nulls
+    cdef bytes header
 
     def __init__(self, Columns columns not None, uint32_t fields, wanted, guessed=(), *, bytes delimiter=b",",
-                 bytes quote=b'"', nulls=()):
+                 bytes quote=b'"', nulls=(), bytes escape=b"", bytes comment=b"", bint lazy_quotes=False,
+                 bint skip_spaces=False, bytes decimal=b"", bytes thousands=b"", bint drop_empty=False,
+                 uint32_t leading=0, uint32_t trailing=0, bytes header=b""):
         cdef uint32_t column, count = columns.count
         cdef const uint8_t[::1] text
         cdef uint32_t *field
@@ -39,7 +63,13 @@ cdef class CsvReader(TextReader):
         cdef mr_string *null
         if not 1 <= fields <= 1 << 20 or len(wanted) != count or any(not 0 <= one < fields for one in wanted):
             raise ValueError(f"columns {wanted} of {fields} fields")
+        if leading >= fields or trailing > 1 << 20:
+            raise ValueError(f"{leading} leading and {trailing} trailing fields of {fields}")
         memset(&self.csv, 0, sizeof(_c.mr_csv))
+        self.header = header
+        self.csv.dialect = _c.mr_csv_dialect(
+            byte_of(escape), byte_of(comment), lazy_quotes, skip_spaces, byte_of(decimal), byte_of(thousands),
+            drop_empty, False, leading, trailing, mr_string(<const uint8_t *><const char *>header, len(header)))
         super().__init__(columns)
         self.nulls = [each for each in nulls if each]
         self.settings = bytearray(len(self.nulls) * sizeof(mr_string) + count * (sizeof(uint32_t) + 1) + 1)
@@ -51,9 +81,9 @@ cdef class CsvReader(TextReader):
         is_guessed = <uint8_t *>(field + count)
         for column in range(count):
             field[column] = wanted[column]
-            is_guessed[column] = bool(guessed and guessed[column])
+            is_guessed[column] = guessed[column] if guessed else 0
         self.masks = bytearray(_c.MR_CSV_SCAN // _c.MR_MASK_LANE * _c.MR_MASK_BYTES * sizeof(uint64_t))
-        self.ends = Pages(_c.mr_csv_ends(fields) * sizeof(uint32_t))
+        self.ends = Pages(_c.mr_csv_ends(fields + trailing) * sizeof(uint32_t))
         self.lines = Pages((_c.MR_CSV_SCAN + 1) * sizeof(uint32_t))
         self.csv.mask = dispatch().mask
         self.csv.delimiter, self.csv.quote = delimiter[0], quote[0] if quote else 0
@@ -84,6 +114,59 @@ cdef class CsvReader(TextReader):
         self.say(self.csv.next, FAULTS[<int>self.csv.fault], self.csv.fault_at, self.csv.fault_column,
                  _c.mr_csv_row_end(&self.csv))
         return self.columns.rows
+
+    def set_growing(self, bint growing):
+        """Says whether more lines may follow a text that is given as final."""
+        self.csv.dialect.growing = growing
+
+    @property
+    def fault_fields(self):
+        """The number of fields of a row that has too few."""
+        return self.csv.fault_fields
+
+    def take_findings(self):
+        """Returns what was found since the last call: for each of :data:`FINDINGS` that there was, its name, how
+        often, and of the first one offset, size and column, or -1."""
+        cdef _c.mr_csv_finding *one
+        found = []
+        for kind in range(_c.MR_CSV_FINDINGS):
+            one = &self.csv.finding[kind]
+            if one.count:
+                column = -1 if one.column == _c.MR_CSV_ROW else <int>one.column
+                found.append((FINDINGS[kind], one.count, one.at, one.size, column))
+                one.count = 0
+        return found
+
+    def classify(self, uint32_t column, dict examples not None):
+        """Returns what the values of a text column in the last batch are as numbers: the bits of all of them.
+
+        Args:
+            examples: gets the first few different values that are missing or text, and the first of each other
+                combination of bits, with their bits. It stops at too many texts, because nothing can change then.
+        """
+        cdef _c.mr_column *values
+        cdef size_t row, texts = sum([bits == IS_TEXT for bits in examples.values()])
+        cdef unsigned kind, found = 0
+        cdef uint8_t seen[256]
+        if column >= self.columns.count or not _c.mr_type_is_text(self.columns.column[column].type):
+            raise ValueError(f"column {column} is not one of strings")
+        memset(seen, 0, sizeof(seen))
+        for kind in examples.values():
+            seen[kind & 255] = 1
+        values = &self.columns.column[column]
+        for row in range(self.columns.rows):
+            if texts >= EXAMPLES_MAX:
+                break
+            if values.nulls and values.null[row]:
+                continue
+            kind = _c.mr_csv_classify(&self.csv.dialect, values.strings[row])
+            found |= kind
+            if not seen[kind] or kind == _c.MR_CSV_IS_TEXT or (kind == _c.MR_CSV_IS_MISSING and len(examples) < 32):
+                seen[kind] = 1
+                text = (<const char *>values.strings[row].at)[:min(values.strings[row].size, <size_t>EXAMPLE_BYTES)]
+                texts += kind == _c.MR_CSV_IS_TEXT and text not in examples
+                examples[text] = kind
+        return found
 
     def starts(self, size_t base):
         """Returns ``base`` plus the offset of each row that was read last."""
