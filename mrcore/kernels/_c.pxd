@@ -617,10 +617,28 @@ cdef extern from "mr_json.h" nogil:
         const mr_json_key *wanted
         uint32_t wanted_count
         uint32_t known_count
+        uint32_t *slots
+        uint32_t slot_count
         uint8_t *room
         uint8_t *room_end
         uint8_t *next
+    const int MR_JSON_OTHERS
+    ctypedef struct mr_json_null:
+        mr_string text
+        uint32_t column
+    ctypedef struct mr_json_other:
+        uint64_t hash
+    ctypedef struct mr_json_place:
+        uint64_t depth
+        uint8_t in_string
+        uint8_t in_array
+    size_t mr_json_to_lines(mr_json_place *place, const uint8_t *text, size_t size, uint8_t *out)
+    size_t mr_json_outline(mr_json_place *place, const uint8_t *text, size_t size, uint64_t depth_max, uint8_t *out)
+    void mr_json_index(mr_json_object *object)
     ctypedef struct mr_json:
+        const mr_json_null *null
+        uint32_t nulls
+        mr_json_other *other
         mr_json_object *object
         uint32_t columns
         uint32_t rest
