@@ -13,6 +13,10 @@ BOM = b"\xef\xbb\xbf"
 NUMBERS = ("int", "float")
 PLAIN_TYPES = tuple(kind for kind in TYPES if kind != "json")
 """The types whose values every format has."""
+WIDE_DECIMALS = tuple([f"decimal(38,{scale})" for scale in range(39)])
+"""Decimals of Parquet and Arrow that may need more than 64 bits, by their number of places."""
+WIDE_TYPES = (*WIDE_DECIMALS, "uint64", "uuid")
+"""Types of Parquet and Arrow whose values only Python compares and computes with."""
 
 
 def check_type(kind: str, *, is_json: bool = False) -> None:
@@ -40,6 +44,7 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
         arrow: its type in Parquet and Arrow output, if ``type`` does not say all of it; else empty.
         numbers: ``int`` or ``float`` if it is text whose values are such numbers, or one of the ``markers``.
         markers: texts among these numbers that stand for a missing value, such as ``NA``.
+        optional: a file of Parquet or Arrow may lack it, and has nulls there.
     """
 
     name: str
@@ -52,6 +57,7 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     arrow: str = ""
     numbers: str = ""
     markers: tuple[str, ...] = ()
+    optional: bool = False
 
 
 class Csv(msgspec.Struct, frozen=True, array_like=True, tag="csv"):
