@@ -359,13 +359,14 @@ class _Lowering:
                     stage = self._left(stage, node.columns, ordered=ordered)
         else:
             assert isinstance(node, Write)
-            emit = Lines(node.format, node.partitions, node.columns, node.folders)
+            emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
             if node.format in ROW_FORMATS and not is_native(node):
                 from mrcore.plan.row_functions import line_of
 
                 code = line_of(node.format, node.columns)
                 stage = self._finish(stage, ordered=ordered) if stage.native else stage
-                if stage.exchange is not None and node.single and node.format == "arrow":  # such parts cannot be merged
+                is_table = node.single and node.format in ("arrow", "parquet") and can_be_left(node.columns)
+                if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
                     stage = self._left(stage, node.columns, ordered=ordered)
                 if node.folders:
                     from mrcore.engine.folder_parts import FolderRow

@@ -26,6 +26,7 @@ from mrcore.engine.row_spec import RowAggregate, RowStep
 from mrcore.engine.spec import LINES as LINES
 from mrcore.engine.spec import KeyExtraction
 from mrcore.formats.row_form import Column, RowForm
+from mrcore.formats.text_options import TextOptions
 from mrcore.plan.digests import Digested, Identity, digest_of
 
 TYPE_CHECKING = False
@@ -322,6 +323,7 @@ class Write(End, frozen=True, eq=False):
     partitions: int | None = None
     columns: tuple[Column, ...] = ()  # of rows in the files; empty if they are not known, as those of JSON may be
     folders: tuple[Column, ...] = ()  # further columns, whose values are names of folders; rows come sorted by them
+    text: TextOptions | None = None  # compression, and escaping of formulas
 
 
 class Collect(End, frozen=True, eq=False):
