@@ -65,16 +65,12 @@ def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> Abstra
 
 
 def _may_log(graph: StageGraph) -> bool:
-    """Whether rows may be late or have unknown keys, or functions of the user's run, which may log."""
-    if any(source.is_in_order for stage in graph.stages for source in stage.sources):
-        return True
+    """Whether functions of the user's run, which may log."""
     if all(stage.is_native for stage in graph.stages):  # most jobs, which need not load what answers this
         return False
-    from mrcore.plan.known_columns import KnownColumns
     from mrcore.plan.programs import calls_users_code
 
-    chains = [chain for stage in graph.stages for chain in (*[one.chain for one in stage.sources], stage.after)]
-    return calls_users_code(graph) or any(isinstance(call.code, KnownColumns) for one in chains for call in one.calls)
+    return calls_users_code(graph)
 
 
 def _watched_stream() -> TextIO | None:

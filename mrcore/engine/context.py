@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 
 from mrcore.errors import UsageError, UserCodeError, plain_text
+from mrcore.findings import Kind, now_reading, report
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,6 +24,10 @@ RESERVED = frozenset(
     }
 )  # fmt: skip
 """Names of mrcore's own counters, which a result has together with those of the functions."""
+_OTHER_KEY = Kind(
+    "keys_left_out", "a key of JSON was left out, which is no column because the files do not begin with it",
+    "state its type when the files are read, as in types={'name': 'string'}",
+)  # fmt: skip
 
 
 class Counter:
@@ -107,6 +112,12 @@ class Context:
         """Adds to a counter of mrcore's own (for the engine)."""
         self._counters.setdefault(name, Counter()).add(n)
 
+    def leave_out_key(self, key: str) -> None:
+        """Sets :attr:`other_key`, and tells the user (for the engine)."""
+        self.other_key = key
+        if key:
+            report(_OTHER_KEY, 0, key)
+
     def status(self, text: str) -> None:
         """Says what the task is doing. The job's progress shows the text."""
         self._note("status", plain_text(str(text)[:TEXT_MAX]))
@@ -119,6 +130,7 @@ class Context:
         """Sets the file of the records that follow (for the engine)."""
         self.input = RecordInput(at)
         self.input.file = None if path is None else os.fsdecode(path)
+        now_reading(path)
 
     def on_trial(self) -> Context:
         """Returns a context for trial calls: same record, own counters, no reports (for the engine)."""

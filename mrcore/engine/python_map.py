@@ -155,7 +155,7 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     return TaskResult(
         spec.task, env.output, bytes_in, output.size, records_in, output.records, output.check,
         counters=task.ctx.counts(), types=sink.types, payload=sink.payload_bytes, skipped=task.skipped,
-        pruned=task.pruned, other_key=task.ctx.other_key,
+        pruned=task.pruned,
     )  # fmt: skip
 
 
@@ -190,7 +190,6 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
         spec.task, env.output, bytes_in, run.size, records_in, run.records, run.check, collector.writer.pairs,
         collector.spills, memory=collector.memory_peak, key_type=collector.keys.type,
         counters=task.ctx.counts(), skipped=task.skipped, pruned=task.pruned, raw_bytes=run.raw_bytes,
-        other_key=task.ctx.other_key,
     )  # fmt: skip
 
 

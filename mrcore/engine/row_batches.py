@@ -80,7 +80,7 @@ class RowBatches:
             self.finish()  # so that its numbers need not be copied
             return
         if self._ctx is not None and not self._ctx.other_key and columns.text(columns.count - 1):
-            self._ctx.other_key = self._other_key(reader, self._ctx)  # the last column has the lines with other keys
+            self._ctx.leave_out_key(self._other_key(reader, self._ctx))  # the last column has lines with other keys
         made = columns if self._program is None else self._program.run(columns)
         if made.rows:
             buffers = [buffers_of(made, index) for index in range(len(self._schema))]

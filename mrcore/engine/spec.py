@@ -13,6 +13,7 @@ import msgspec
 from mrcore.engine.expressions import Expression
 from mrcore.engine.row_spec import Grouping, RowStep, Sampling
 from mrcore.engine.skipped_rows import SkipReport
+from mrcore.findings import Finding
 from mrcore.formats.row_form import Column, RowForm, TableForm
 from mrcore.storage.mapped import FileState
 
@@ -320,7 +321,8 @@ class TaskResult(msgspec.Struct, frozen=True):
     folder: str = ""  # of the job's output in which the file belongs; only the driver sets it
     pruned: int = 0  # row groups that it did not read, because no row in them could be wanted
     raw_bytes: int = 0  # bytes of shuffled pairs before they were compressed
-    other_key: str = ""  # a key of JSON that it left out because no column has it, and where it is
+    other_key: str = ""  # not used
+    findings: tuple[Finding, ...] = ()  # what the user is told about the data that it read
 
 
 def encode_spec(spec: TaskSpec) -> bytes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mrcore.epochs.records import Epoch, Layout, Output, PartitionCut, Snapshot, StateRun
+from mrcore.findings import Finding
 
 # ---- events ------------------------------------------------------------------------------------
 
@@ -59,6 +60,7 @@ class CutDone(NamedTuple):
         cuts: how far it has read the partitions that are new or have changed since the last cut.
         silence_us: as of :class:`Reported`.
         counters: what it has counted since the last cut.
+        findings: what the user is to be told of the data since then; the counters include it.
     """
 
     worker: int
@@ -66,6 +68,7 @@ class CutDone(NamedTuple):
     cuts: tuple[PartitionCut, ...]
     silence_us: int
     counters: tuple[tuple[str, int], ...] = ()
+    findings: tuple[Finding, ...] = ()
 
 
 class Staged(NamedTuple):
@@ -79,6 +82,7 @@ class Staged(NamedTuple):
     epoch: int
     outputs: tuple[Output, ...]
     counters: tuple[tuple[str, int], ...] = ()
+    findings: tuple[Finding, ...] = ()
 
 
 class Sealed(NamedTuple):

@@ -19,18 +19,33 @@
 ``rows_late`` are rows that came too late for all of their windows, ``rows_untimed`` those without an event time,
 and ``rows_repeated`` events that came again.
 ``row_groups_skipped`` are row groups of Parquet that were not read, because no row in them could fulfil a condition.
+Each kind of :mod:`findings <mrcore.findings>` adds to the counter that it names.
 """
 
 from __future__ import annotations
 
+from mrcore.findings import Finding, Findings, Kind
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from mrcore.engine.skipped_rows import SkipReport
     from mrcore.engine.spec import TaskResult
 
 _MOST = ("merge_passes",)  # the largest value counts, not the sum
+_WINDOWS = (
+    Kind(
+        "rows_late", "rows that came too late for their windows",
+        "with_time(..., disorder=) says how late they may be, and None takes all",
+    ),
+    Kind("rows_untimed", "rows that no window has, because the column of with_time() is empty there or has no time"),
+)  # fmt: skip
+
+
+def left_out_of_windows(counters: Mapping[str, int]) -> list[Finding]:
+    """Returns what the user is told about the rows that the counters say are in no window."""
+    return [Finding(kind, counters[kind.counter]) for kind in _WINDOWS if counters.get(kind.counter)]
 
 
 class Counters:
@@ -39,14 +54,14 @@ class Counters:
     Attributes:
         memory_peak: the most bytes that a task held.
         left_out: the reports of all tasks about rows and records that they left out, stage by stage.
-        other_key: the first key of JSON that tasks left out because no column has it, and where it is; or empty.
+        findings: what they have found in the data.
     """
 
     def __init__(self) -> None:
         self._found: dict[str, int] = {}
         self.left_out: list[SkipReport] = []
         self.memory_peak = 0
-        self.other_key = ""
+        self.findings = Findings()
 
     def add_maps(self, maps: Sequence[TaskResult], *, native: bool, reads_input: bool) -> None:
         """Counts the map tasks of a stage."""
@@ -96,7 +111,6 @@ class Counters:
 
     def _add_all(self, results: Sequence[TaskResult], *, native: bool) -> None:
         self.memory_peak = max([self.memory_peak, *(result.memory for result in results)])
-        self.other_key = self.other_key or next((result.other_key for result in results if result.other_key), "")
         self.left_out += [result.left_out for result in results if result.left_out is not None]
         if pruned := sum(result.pruned for result in results):
             self._add("row_groups_skipped", pruned)
@@ -105,3 +119,7 @@ class Counters:
         for result in results:
             for name, value in result.counters:
                 self._add(name, value)
+            self.findings.merge(result.findings)
+            for found in result.findings:
+                if found.count:
+                    self._add(found.kind.counter, found.count)

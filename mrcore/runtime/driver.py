@@ -15,12 +15,14 @@ from __future__ import annotations
 import os
 
 from mrcore.errors import BadRecordError, shown
-from mrcore.executors.job_events import Noted, Planned
+from mrcore.executors.job_events import Planned
 from mrcore.formats.inputs import Found
+from mrcore.notes import note
 from mrcore.plan.describe import describe
 from mrcore.plan.native_lines import OTHER_ENCODING
 from mrcore.plan.sizing import size_graph
 from mrcore.plan.stages import Files, Runs, Shuffled, Stored, Text
+from mrcore.runtime.counters import left_out_of_windows
 from mrcore.runtime.finished import find_finished
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.job_scope import JobScope
@@ -33,20 +35,9 @@ from mrcore.runtime.stages.group_stages import GroupStages
 from mrcore.runtime.stages.native_stages import NativeStages
 from mrcore.runtime.stages.stage_steps import StageSteps
 
-LEFT_OUT_OF_WINDOWS = {
-    "rows_late": "rows that came too late for their windows: {:,}: with_time(..., disorder=) says how late they may "
-    "be, and None takes all",
-    "rows_untimed": "rows that no window has, because the column of with_time() is empty there or has no time: {:,}",
-}
-"""What the user is told about rows that windows left out, by the counter that has their number."""
-OTHER_KEY = (
-    "a key of JSON was left out, which is no column because the files do not begin with it: {}: state its type when "
-    "the files are read, as in types={{'name': 'string'}}"
-)
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Sequence
 
     from mrcore.plan.options import Options
     from mrcore.plan.sizing import Sizing
@@ -110,8 +101,8 @@ def _run_ends(
         except BadRecordError as error:
             raise _located(error, graph, sizing) or error from error
         counters = [steps.counters.counted(one.records, one.bytes) for one in steps.deliveries.values()]
-        for text in _told(counters[0], steps.counters.other_key):
-            control.say(Noted("log", text))
+        for found in (*steps.counters.findings.take(), *left_out_of_windows(counters[0])):
+            note(found.text())
         jobs = [describe(graph) | {"reducers": driver.parts[end]} for end in graph.ends]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
         outputs = execution.commit(jobs, counters, skipped)
@@ -142,15 +133,6 @@ def _about(graph: StageGraph, sizing: Sizing, control: JobControl) -> dict[str, 
 
         about["plan"] = told_stages(graph)
     return about
-
-
-def _told(counters: Mapping[str, int], other_key: str) -> Iterator[str]:
-    """Yields what the user is told about rows and keys that were left out."""
-    for name, told in LEFT_OUT_OF_WINDOWS.items():
-        if rows := counters.get(name, 0):
-            yield told.format(rows)
-    if other_key:
-        yield OTHER_KEY.format(other_key)
 
 
 def _known(

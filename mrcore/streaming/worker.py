@@ -20,6 +20,7 @@ import msgspec
 from mrcore.epochs.events import Assign, Close, Cut, CutDone, Progress, Read, Reported, Restore, Seal, Sealed, Staged
 from mrcore.epochs.records import Output, PartitionCut
 from mrcore.errors import MrcoreError
+from mrcore.findings import Findings
 from mrcore.streaming.exchange import Laid, Merge
 from mrcore.streaming.moved_keys import move_keys
 from mrcore.streaming.operator_choice import operator_of
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from mrcore.epochs.records import StateRun, Times
+    from mrcore.findings import Finding
     from mrcore.streaming.exchange import Exchange
     from mrcore.streaming.followed_file import FollowedFile
     from mrcore.streaming.operator_choice import Functions
@@ -161,6 +163,7 @@ class StreamWorker:
         self._passed: tuple[Output, ...] = ()  # files of the epoch with rows that no window takes
         self._empty_s, self._silence_us = 0.0, 0  # since when no partition has had rows
         self._writing: _Writing | None = None
+        self._findings = Findings()
 
     def read(self) -> Reported:
         """Reads what is there, at most a piece of one partition: the one that is most behind in time.
@@ -220,9 +223,11 @@ class StreamWorker:
                     self._read_again(self._partitions[cut.name], cut)
                 return self._cut(epoch)
             case Close():
-                return self._close(action)
+                with self._findings:
+                    return self._close(action)
             case Merge(_, epoch, parts):
-                return self._stage(epoch, [(part, self._exchange.read(pieces)) for part, pieces in parts])
+                with self._findings:
+                    return self._stage(epoch, [(part, self._exchange.read(pieces)) for part, pieces in parts])
             case Seal(_, epoch, is_urgent):
                 self._watch.turn(SNAPSHOT)
                 while self._writing is not None:  # nobody waits for that one any more
@@ -285,11 +290,14 @@ class StreamWorker:
         watch.turn(SOURCE)
         operator.times, operator.source = partition.times, partition.cut.name
         before = first = file.records
-        for batch in file.read(now_s, until):
-            watch.turn(OPERATOR)
-            operator.take(batch, partition.cut.number, first)
-            watch.turn(SOURCE)
-            first = file.records
+        with self._findings:
+            self._findings.file = partition.cut.name
+            for batch in file.read(now_s, until):
+                watch.turn(OPERATOR)
+                operator.take(batch, partition.cut.number, first)
+                watch.turn(SOURCE)
+                first = file.records
+            self._findings.file = ""
         watch.rows += file.records - before
         watch.size += file.take_size()
         if file.records == before:
@@ -340,7 +348,12 @@ class StreamWorker:
         if skipped := self._reading.take_skipped():
             counters["records_skipped"] = skipped
         self._changed, self._has_rows = {}, False
-        return CutDone(self._settings.number, epoch, tuple(cuts), self._silence_us, tuple(counters.items()))
+        return CutDone(self._settings.number, epoch, tuple(cuts), self._silence_us, *self._counted(counters.items()))
+
+    def _counted(self, counters: Iterable[tuple[str, int]]) -> tuple[tuple[tuple[str, int], ...], tuple[Finding, ...]]:
+        """Returns counters, with those of the findings since the last call, and these findings."""
+        found = self._findings.take()
+        return (*counters, *[(one.kind.counter, one.count) for one in found if one.count]), found
 
     def _close(self, action: Close) -> Laid | Staged:
         for name in action.floors:
@@ -372,7 +385,7 @@ class StreamWorker:
         outputs += self._added.take_outputs() if self._added else ()
         self._epoch = epoch + 1
         counters = [pair for one in self._operators.values() for pair in one.counters().items()]
-        return Staged(self._settings.number, epoch, tuple(outputs), tuple(counters))
+        return Staged(self._settings.number, epoch, tuple(outputs), *self._counted(counters))
 
 
 def _name_of(epoch: int, part: int) -> str:

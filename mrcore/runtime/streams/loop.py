@@ -21,6 +21,7 @@ from mrcore.epochs.events import (
     Close,
     Compact,
     Compacted,
+    CutDone,
     CutWanted,
     End,
     Found,
@@ -30,6 +31,7 @@ from mrcore.epochs.events import (
     Reported,
     Restart,
     Retract,
+    Staged,
     StopWanted,
     TellCut,
     Ticked,
@@ -37,6 +39,8 @@ from mrcore.epochs.events import (
 )
 from mrcore.epochs.ledger import Ledger
 from mrcore.errors import UsageError
+from mrcore.notes import note
+from mrcore.runtime.counters import left_out_of_windows
 from mrcore.runtime.streams.catching_up import CatchingUp
 from mrcore.streaming.sources.cut import Cut, cut_of
 from mrcore.streaming.sources.followed import Followed
@@ -49,6 +53,7 @@ if TYPE_CHECKING:
     from mrcore.epochs.events import Action, Event
     from mrcore.epochs.options import Options
     from mrcore.epochs.records import PartitionCut
+    from mrcore.findings import Kind
     from mrcore.runtime.streams.epoch_sinks import EpochSinks
     from mrcore.runtime.streams.meter import Meter
     from mrcore.runtime.streams.state_folder import StateFolder
@@ -123,6 +128,7 @@ class StreamLoop:
         self._drains, self._looked_s = False, -math.inf
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._lock = threading.Lock()
+        self._told: dict[Kind, None] = {}
         self.rows_out = self.epochs = self.losses = self._published = 0
 
     def stop(self, *, drains: bool) -> None:
@@ -199,7 +205,16 @@ class StreamLoop:
     def _handle(self, event: Event) -> list[Action]:
         if self._catching_up is not None:
             self._catching_up.note(event)
+        if isinstance(event, CutDone | Staged) and not self.ledger.is_replaying:
+            self._tell(event)
         return self.ledger.handle(event, _now_us())
+
+    def _tell(self, answer: CutDone | Staged) -> None:
+        """Prints a note the first time that a kind of thing is found in the data."""
+        for found in (*answer.findings, *left_out_of_windows(dict(answer.counters))):
+            if found.kind not in self._told:
+                self._told[found.kind] = None
+                note(found.text(is_final=False))
 
     def _look(self) -> None:
         """Looks for new files, and whether somebody wants the end of the stream."""
