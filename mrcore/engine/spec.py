@@ -15,6 +15,7 @@ from mrcore.engine.row_spec import Grouping, RowStep, Sampling
 from mrcore.engine.skipped_rows import SkipReport
 from mrcore.findings import Finding
 from mrcore.formats.row_form import Column, RowForm, TableForm
+from mrcore.formats.text_options import TextOptions
 from mrcore.storage.mapped import FileState
 
 REGEX = "regex:"  # before the pattern of a tokenizer
@@ -201,6 +202,10 @@ class CallFunctions(msgspec.Struct, frozen=True, array_like=True, tag="functions
     code: Code
 
 
+class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
+    """Copies the bytes of the spans, one after the other, into a part, which compresses them."""
+
+
 # ---- where the result goes --------------------------------------------------------------------
 
 
@@ -234,6 +239,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         table: the file is one of Parquet or Arrow; functions make its rows as lines of CSV.
         folders: columns whose values are the names of folders: there is a file for each combination of values, and a
             list of them (:mod:`mrcore.storage.part_list`). The rows come sorted by these columns.
+        text: what happens to the text on its way into the file; None: nothing.
     """
 
     form: str = "lines"
@@ -243,6 +249,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     head: bytes = b""
     table: TableForm | None = None
     folders: tuple[str, ...] = ()
+    text: TextOptions | None = None
 
 
 class SketchWrite(msgspec.Struct, frozen=True, array_like=True, tag="sketch"):
@@ -254,7 +261,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 
 
 Source = TextSource | ElementSource | RowSource | RunSource
-Operator = CountKeys | IndexKeys | GroupRows | FindSessions | CallFunctions
+Operator = CountKeys | IndexKeys | GroupRows | FindSessions | CallFunctions | CopyText
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 
 
