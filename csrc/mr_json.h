@@ -3,21 +3,25 @@
  * A recursive descent goes from mark to mark (mr_json_marks.h), so it skips most bytes.
  *
  * Wanted columns are paths of keys, such as user.name. They form a tree of objects, and each of these remembers the keys
- * of the line before. As long as a line has the same keys in the same order, one comparison a key finds its column and
- * excludes that the key is there twice.
+ * of the line before. As long as a line has the same keys in the same order, one comparison a key finds its column. Other
+ * keys are looked up in a hash table.
  *
  *   A missing key and the value null are null. An empty line is left out.
- *   Of values that are not wanted, only the structure is checked.
- *   A column of strings whose type the user stated takes all values, as they are written.
+ *   NaN, Infinity and -Infinity are floats, as Python writes them.
+ *   Of keys that are not wanted, only the structure is checked: they may be there twice, and their values of any depth.
+ *   A column of strings whose type the user stated takes all values, as they are written; one of floats takes
+ *   numbers in quotes, too.
  */
 #ifndef MR_JSON_H
 #define MR_JSON_H
 
 #include "mr_column.h"
+#include "mr_json_documents.h"
 #include "mr_json_marks.h"
 
 #define MR_JSON_DEPTH 200 /* most objects and arrays inside each other */
 #define MR_JSON_KEYS 128  /* most keys that an object remembers        */
+#define MR_JSON_OTHERS 1024 /* most keys of a line, beside its columns, of which none may be there twice */
 #define MR_JSON_NONE 0xFFFFFFFFu
 
 /* What is wrong with a line. */
@@ -30,7 +34,8 @@ typedef enum {
     MR_JSON_TOO_LARGE = 5,  /* a number that int64 or a double cannot hold                  */
     MR_JSON_NOT_UTF8 = 6,
     MR_JSON_BAD_ESCAPE = 7, /* a backslash before something else, or half of a surrogate pair */
-    MR_JSON_CONTROL = 8     /* a character below the blank in a string, which must be escaped   */
+    MR_JSON_CONTROL = 8,    /* a character below the blank in a string, which must be escaped   */
+    MR_JSON_INEXACT = 9     /* an int beyond 2^53 in a column that was guessed to have floats   */
 } mr_json_fault;
 
 /* A key of an object. */
@@ -44,9 +49,11 @@ typedef struct {
 typedef struct {
     const mr_json_key *wanted;
     uint32_t wanted_count, known_count;
+    uint32_t *slots;                  /* hash table: 1 + an index of `wanted`, or 0      */
+    uint32_t slot_count;              /* a power of two, more than `wanted_count`        */
+    uint64_t line;                    /* the last one that has this object               */
     uint8_t *room, *room_end;         /* for the bytes of known keys                     */
-    uint8_t *next;                    /* the part of it that is free                     */
-    mr_json_key known[MR_JSON_KEYS];  /* of the last line, all different                 */
+    mr_json_key known[MR_JSON_KEYS];  /* of the last line; wanted ones are all different */
 } mr_json_object;
 
 /* What stands before a value in the last line, from the end of the value before it: such as `, "name": `. */
@@ -58,6 +65,17 @@ typedef struct {
 
 #define MR_JSON_GAPS 64
 
+/* A string, number or word that stands for null. */
+typedef struct {
+    mr_string text;
+    uint32_t column; /* MR_JSON_NONE: in all of them */
+} mr_json_null;
+
+/* The hash of a key that is no column, and the line that has it. */
+typedef struct {
+    uint64_t hash, line;
+} mr_json_other;
+
 typedef struct {
     mr_json_object *object; /* the tree; the first one is the line itself                           */
     uint32_t columns;
@@ -67,6 +85,10 @@ typedef struct {
     mr_column *column;      /* with room for MR_BATCH rows; types are set                           */
     uint32_t *seen;         /* for each column, 1 + the last row that has a value for it            */
     uint8_t *spare;         /* room for strings with escapes in them, as large as the text          */
+    const mr_json_null *null; /* those for all columns come first                                   */
+    uint32_t nulls;
+    mr_json_other *other;   /* a hash table of 2 * MR_JSON_OTHERS, all zero at first, if there is a `rest` */
+    uint64_t line;          /* counts the lines that were walked through                            */
     mr_json_marks marks;
     uint32_t gaps;          /* number of them, or 0 if one is longer than it can be                 */
     mr_json_gap gap[MR_JSON_GAPS];
@@ -77,6 +99,9 @@ typedef struct {
     size_t next;             /* offset of the first line that was not read                         */
     size_t start[MR_BATCH];  /* offsets of the rows that were read                                 */
 } mr_json;
+
+/* Enters the wanted keys of an object into its slots, which are all zero. */
+void mr_json_index(mr_json_object *object);
 
 /* Begins at the line at offset `at` of a text. */
 void mr_json_begin(mr_json *json, size_t at);

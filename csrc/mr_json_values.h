@@ -21,8 +21,9 @@ typedef struct {
     size_t row;
     uint8_t *spare;
     unsigned depth;
-    int has_others; /* the line has a key that is not wanted */
-    size_t end;     /* of the line; the text may end there   */
+    size_t others;  /* keys of the line that are no columns, if whole lines are wanted */
+    size_t deep_at; /* the last value of the line that is too deep to be read, or 0    */
+    size_t end;     /* of the line; the text may end there                             */
 } line_walk;
 
 /* Returns the byte at the next mark. */
@@ -127,6 +128,51 @@ static inline int put_short_number(line_walk *walk, mr_column *column, mr_string
     return is_short;
 }
 
+static int is_word(mr_string text, const char *word)
+{
+    return text.size == strlen(word) && !memcmp(text.at, word, text.size);
+}
+
+static int is_not_finite(mr_string text)
+{
+    return is_word(text, "NaN") || is_word(text, "Infinity") || is_word(text, "-Infinity");
+}
+
+/* Whether a text is a value without quotes or brackets. */
+static int is_plain(mr_string text)
+{
+    return mr_json_is_number(text) || is_word(text, "null") || is_word(text, "true") || is_word(text, "false") ||
+           is_not_finite(text);
+}
+
+/* Whether some texts stand for null in all columns. Then each value has to be compared with them. */
+static inline int has_nulls(const mr_json *json) { return json->nulls && json->null->column == MR_JSON_NONE; }
+
+/* Makes a value null if its text stands for that; returns whether it does. */
+static int put_null(line_walk *walk, uint32_t c, mr_string text)
+{
+    for (const mr_json_null *null = walk->json->null, *end = null + walk->json->nulls; null < end; null++)
+        if ((null->column == c || null->column == MR_JSON_NONE) && null->text.size == text.size &&
+            !memcmp(null->text.at, text.at, text.size)) {
+            set_null(&walk->json->column[c], walk->row);
+            return 1;
+        }
+    return 0;
+}
+
+/* Whether a number is written as an int, and is beyond 2^53, from where on floats do not have all ints. */
+static int is_long_int(mr_string text)
+{
+    int64_t whole;
+    mr_status status = text.size < 16 ? MR_CORRUPT : mr_int64_parse(text.at, text.size, &whole);
+    if (status == MR_OK)
+        return whole > INT64_C(1) << 53 || whole < -(INT64_C(1) << 53);
+    for (size_t i = 1; status == MR_OVERFLOW && i < text.size; i++)
+        if (text.at[i] < '0' || text.at[i] > '9')
+            return 0;
+    return status == MR_OVERFLOW;
+}
+
 static int put_number(line_walk *walk, uint32_t c, mr_string text)
 {
     mr_column *column = &walk->json->column[c];
@@ -138,13 +184,15 @@ static int put_number(line_walk *walk, uint32_t c, mr_string text)
     mr_status status = MR_CORRUPT;
     if (mr_json_is_number(text) && column->type == MR_TYPE_INT)
         status = fast ? mr_int64_parse_before(text.at, text.size, &whole) : mr_int64_parse(text.at, text.size, &whole);
-    else if (mr_json_is_number(text))
+    else if (column->type == MR_TYPE_FLOAT && (mr_json_is_number(text) || is_not_finite(text)))
         status = fast ? mr_float64_parse_before(text.at, text.size, &real)
                       : mr_float64_parse(text.at, text.size, &real);
     if (column->type == MR_TYPE_INT)
         memcpy(&column->numbers[walk->row], &whole, sizeof whole);
     else
         memcpy(&column->numbers[walk->row], &real, sizeof real);
+    if (column->type == MR_TYPE_FLOAT && (real >= 0x1p53 || real <= -0x1p53) && walk->json->guessed[c] && is_long_int(text))
+        return fail(walk, MR_JSON_INEXACT, (size_t)(text.at - walk->text), c);
     if (status == MR_OK)
         return 1;
     return fail(walk, status == MR_OVERFLOW ? MR_JSON_TOO_LARGE : MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text), c);
@@ -157,11 +205,6 @@ static int put_text(line_walk *walk, uint32_t c, mr_string text)
         return fail(walk, MR_JSON_NOT_UTF8, (size_t)(text.at - walk->text) + valid, c);
     walk->json->column[c].strings[walk->row] = text;
     return 1;
-}
-
-static int is_word(mr_string text, const char *word)
-{
-    return text.size == strlen(word) && !memcmp(text.at, word, text.size);
 }
 
 /* Puts a date, timestamp or decimal into a column. */
@@ -198,6 +241,8 @@ static int put_plain(line_walk *walk, uint32_t c, mr_string text)
         set_null(column, walk->row);
         return 1;
     }
+    if (has_nulls(walk->json) && put_null(walk, c, text))
+        return 1;
     if (column->type == MR_TYPE_INT || column->type == MR_TYPE_FLOAT)
         return put_number(walk, c, text);
     if (column->type == MR_TYPE_BOOL && (is_word(text, "true") || is_word(text, "false"))) {
@@ -215,12 +260,23 @@ static int put_plain(line_walk *walk, uint32_t c, mr_string text)
 static int put_string(line_walk *walk, uint32_t c, mr_string content)
 {
     mr_type type = walk->json->column[c].type;
+    if (walk->json->nulls) {
+        mr_string text = content;
+        uint8_t *spare = walk->spare;
+        if (memchr(text.at, '\\', text.size) && !unescape(walk, &text))
+            walk->json->fault = MR_JSON_SOUND; /* whether that is a fault depends on the type */
+        walk->spare = spare;
+        if (put_null(walk, c, text))
+            return 1;
+    }
     if (type == MR_TYPE_JSON)
         return put_text(walk, c, (mr_string){content.at - 1, content.size + 2});
     if (type == MR_TYPE_BINARY)
         return put_binary(walk, c, content);
     if (type >= MR_TYPE_DATE)
         return put_value(walk, c, content);
+    if (type == MR_TYPE_FLOAT && !walk->json->guessed[c] && (mr_json_is_number(content) || is_not_finite(content)))
+        return put_number(walk, c, content);
     if (type != MR_TYPE_STRING)
         return fail(walk, MR_JSON_OTHER_TYPE, (size_t)(content.at - 1 - walk->text), c);
     if (!put_text(walk, c, content))

@@ -1,4 +1,4 @@
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from mrcore.kernels.columns import Columns, TextReader
 
@@ -7,4 +7,12 @@ FAULTS: tuple[str, ...]
 class JsonReader(TextReader):
     def __init__(
         self, columns: Columns, paths: Sequence[tuple[bytes, ...]], guessed: Sequence[bool] = (),
+        nulls: Sequence[bytes] = (), markers: Sequence[Sequence[bytes]] = (), memory: int = ...,
+        too_long: Callable[[int], Exception] = ...,
     ) -> None: ...
+
+class JsonPass:
+    @property
+    def is_open(self) -> bool: ...
+    def lines(self, text: bytes | bytearray | memoryview) -> bytes: ...
+    def outline(self, text: bytes | bytearray | memoryview, depth_max: int) -> bytes: ...

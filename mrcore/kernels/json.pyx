@@ -1,4 +1,4 @@
-"""Reads JSON lines into columns (``csrc/mr_json.h``)."""
+"""Reads JSON lines into columns (``csrc/mr_json.h``), and makes lines of other JSON (``csrc/mr_json_documents.h``)."""
 from libc.string cimport memcpy, memset
 
 from mrcore.kernels cimport _c
@@ -9,7 +9,7 @@ from mrcore.kernels.memory cimport Pages
 
 # What is wrong with a line, by the number in mr_json.h.
 FAULTS = ("", "structure", "duplicate", "too deep", "other type", "too large", "not utf-8", "bad escape",
-          "control")
+          "control", "inexact")
 KEY_ROOM = 4096  # bytes of keys that each object remembers
 
 
@@ -30,6 +30,13 @@ cdef list tree_of(paths):
     return objects
 
 
+cdef size_t slots_for(size_t keys):
+    cdef size_t slots = 2
+    while slots < 2 * keys:
+        slots *= 2
+    return slots
+
+
 cdef class JsonReader(TextReader):
     """Reads JSON lines.
 
@@ -38,16 +45,26 @@ cdef class JsonReader(TextReader):
         paths: for each column, the keys that lead to it; none: the column, which is of JSON, has the whole line if that
             has a key that no other column wants, and else null.
         guessed: for each column, whether its type was guessed. Strings whose type was not take all values as written.
+        nulls: texts that stand for null: strings without their quotes, numbers or words.
+        markers: for each column, strings that stand for null in it alone.
+        memory: bytes for the marks of one line: its brackets, commas, colons and strings.
+        too_long: makes the error for a line that has more, of the number of its bytes so far.
     """
 
     cdef _c.mr_json json
     cdef Pages memory, marks
     cdef bytearray masks
     cdef bytes names
+    cdef list null_texts
+    cdef size_t marks_max
+    cdef object too_long
 
-    def __init__(self, Columns columns not None, paths, guessed=()):
+    def __init__(self, Columns columns not None, paths, guessed=(), nulls=(), markers=(), size_t memory=1 << 33,
+                 too_long=MemoryError):
         cdef uint32_t count = columns.count, index
-        cdef size_t keys, at
+        cdef size_t keys, at, others
+        cdef uint32_t *slots
+        cdef _c.mr_json_null *null
         cdef _c.mr_json_key *key
         cdef _c.mr_json_object *tree
         cdef const uint8_t *name
@@ -59,27 +76,41 @@ cdef class JsonReader(TextReader):
         objects = tree_of(paths)
         keys = sum([len(wanted) for wanted in objects])
         self.names = b"".join([one for wanted in objects for one in wanted])
+        self.null_texts = [(bytes(text), _c.MR_JSON_NONE) for text in nulls]
+        self.null_texts += [(bytes(text), column) for column, texts in enumerate(markers) for text in texts]
+        others = 2 * _c.MR_JSON_OTHERS if () in paths else 0
         self.memory = Pages(
             len(objects) * (sizeof(_c.mr_json_object) + KEY_ROOM) + keys * sizeof(_c.mr_json_key)
-            + (_c.MR_JSON_SCAN + 2 + count) * sizeof(uint32_t) + count + 1
+            + len(self.null_texts) * sizeof(_c.mr_json_null) + others * sizeof(_c.mr_json_other)
+            + (_c.MR_JSON_SCAN + 2 + count + sum([slots_for(len(wanted)) for wanted in objects])) * sizeof(uint32_t)
+            + count + 1
         )
         tree = <_c.mr_json_object *>self.memory.address
         key = <_c.mr_json_key *>(tree + len(objects))
-        self.json.marks.lines = <uint32_t *>(key + keys)
+        null = <_c.mr_json_null *>(key + keys)
+        self.json.null, self.json.nulls = null, len(self.null_texts)
+        for text, column in self.null_texts:
+            null.text.at, null.text.size, null.column = <const uint8_t *><const char *>text, len(text), column
+            null += 1
+        self.json.other = <_c.mr_json_other *>null
+        self.json.marks.lines = <uint32_t *>(self.json.other + others)
         self.json.seen = self.json.marks.lines + _c.MR_JSON_SCAN + 2
-        is_guessed = <uint8_t *>(self.json.seen + count)
+        slots = self.json.seen + count
+        is_guessed = <uint8_t *>(slots + <size_t>sum([slots_for(len(wanted)) for wanted in objects]))
         name = <const uint8_t *><const char *>self.names
         at = <size_t>(is_guessed + count)
         self.json.object = tree
         for wanted in objects:
             tree.wanted, tree.wanted_count, tree.known_count = key, len(wanted), 0
-            tree.room = tree.next = <uint8_t *>at
+            tree.slots, tree.slot_count, tree.room = slots, slots_for(len(wanted)), <uint8_t *>at
+            slots += tree.slot_count
             at += KEY_ROOM
             tree.room_end = <uint8_t *>at
             for text, (column, inner) in wanted.items():
                 key[0] = _c.mr_json_key(name, len(text), column, inner)
                 name += len(text)
                 key += 1
+            _c.mr_json_index(tree)
             tree += 1
         for index in range(count):
             is_guessed[index] = bool(guessed and guessed[index])
@@ -88,6 +119,8 @@ cdef class JsonReader(TextReader):
         self.json.rest = paths.index(()) if () in paths else _c.MR_JSON_NONE
         self.json.marks.mask = dispatch().mask_json
         self.json.marks.masks = <uint64_t *><uint8_t *>self.masks
+        self.too_long = too_long
+        self.marks_max = max(3 * _c.MR_JSON_SCAN, min(memory // sizeof(uint32_t), 0xFFFFFFFF))
         self._give_marks(3 * _c.MR_JSON_SCAN)
 
     cdef int _give_marks(self, size_t count) except -1:
@@ -115,7 +148,9 @@ cdef class JsonReader(TextReader):
                 status = _c.mr_json_read(&self.json, text, size, stop, final, &self.columns.rows)
             if status == _c.MR_OK:
                 break
-            self._give_marks(2 * self.json.marks.room)
+            if self.json.marks.room >= self.marks_max:
+                raise self.too_long(size - self.json.next)
+            self._give_marks(min(2 * <size_t>self.json.marks.room, self.marks_max))
         self.say(self.json.next, FAULTS[<int>self.json.fault], self.json.fault_at, self.json.fault_column,
                  _c.mr_json_row_end(&self.json))
         return self.columns.rows
@@ -124,3 +159,34 @@ cdef class JsonReader(TextReader):
         """Returns ``base`` plus the offset of each row that was read last."""
         cdef size_t row
         return [base + self.json.start[row] for row in range(self.columns.rows)]
+
+
+cdef class JsonPass:
+    """One pass over a text of JSON that comes in pieces. All pieces go to the same method."""
+
+    cdef _c.mr_json_place place
+
+    @property
+    def is_open(self):
+        """Whether the text so far ends inside a string, an object or an array."""
+        return bool(self.place.depth or self.place.in_string or self.place.in_array)
+
+    def lines(self, const uint8_t[::1] text not None):
+        """Returns the next piece with a line for each row: each value, and each element of a top-level array."""
+        cdef size_t size = text.shape[0]
+        cdef bytearray made = bytearray(2 * size)
+        cdef uint8_t *out = <uint8_t *>made
+        if size:
+            with nogil:
+                size = _c.mr_json_to_lines(&self.place, &text[0], size, out)
+        return out[:size]
+
+    def outline(self, const uint8_t[::1] text not None, uint64_t depth_max):
+        """Returns the next piece with empty arrays and short strings; objects deeper than ``depth_max`` are empty."""
+        cdef size_t size = text.shape[0]
+        cdef bytearray made = bytearray(size)
+        cdef uint8_t *out = <uint8_t *>made
+        if size:
+            with nogil:
+                size = _c.mr_json_outline(&self.place, &text[0], size, depth_max, out)
+        return out[:size]

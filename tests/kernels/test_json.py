@@ -15,7 +15,7 @@ from text_windows import read_all
 
 from mrcore.kernels import cpu
 from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.json import FAULTS, JsonReader
+from mrcore.kernels.json import FAULTS, JsonPass, JsonReader
 
 SCAN = 32768  # MR_JSON_SCAN
 Path = tuple[str, ...]
@@ -93,11 +93,12 @@ def test_bytes_are_in_base64(value, data):
 
 GOOD = {
     "int": ["0", "7", "-12", "123456789012", "1234567890123456", "-123456789012345", "12345678901234567", "null", "5 "],
-    "float": ["0.5", "-1.25", "3", "1e5", "0.1234567890123", "null"],
+    "float": ["0.5", "-1.25", "3", "1e5", "0.1234567890123", "null", "-Infinity", "9007199254740992"],
     "string": ['""', '"x"', '"a,b}"', '"é"', '"\\n\\u00e9"', '"longer than a lane of bytes"', "null"],
     "bool": ["true", "false", "null"],
 }
 BAD = ["01", "-", "-01", "1.", ".5", "nul", "truth", "1,", "1}", '"\t"', '"a', '"\\x"', "[1]", "{}", "", "9" * 20]
+BAD += ["inf", "9007199254740993"]
 
 
 @given(
@@ -143,7 +144,7 @@ def test_more_rows_than_a_batch_and_keys_than_are_remembered():
     (b'{"n":1,}', "structure", 7, -1), (b'{"n":nan}', "other type", 5, 0), (b'{"n":"1"}', "other type", 5, 0),
     (b'{"n":9223372036854775808}', "too large", 5, 0), (b'{"n":1,"n":2}', "duplicate", 8, -1),
     (b'{"t":"a\xff"}', "not utf-8", 7, 1), (b'{"t":"\\ud800x"}', "bad escape", 6, -1), (b'{"t":7}', "other type", 5, 1),
-    (b'{"t":"a\tb"}', "control", 6, 1), (b'{"z":' + b"[" * 300 + b"]" * 300 + b"}", "too deep", 205, -1),
+    (b'{"t":"a\tb"}', "control", 6, 1), (b'{"t":' + b"[" * 300 + b"]" * 300 + b"}", "too deep", 205, -1),
 ])  # fmt: skip
 def test_faults_name_line_byte_and_column(line, fault, at, column):
     reader, columns = reader_of(("int", "string"), [("n",), ("t",)])
@@ -159,6 +160,50 @@ def test_faults_name_line_byte_and_column(line, fault, at, column):
     reader.begin(text, reader.fault_end)
     assert reader.read(len(text), len(text), True) == 1
     assert (columns.values(0), reader.starts(100)) == ([3], [100 + text.index(b'{"n":3}')])
+
+
+@pytest.mark.parametrize("other", [
+    b'"z":NaN', b'"z":[Infinity,{"y":-Infinity}]', b'"z":1e999', b'"z":"\\q\\ud800\xff"', b'"\\ud800":1', b'"\\q":1',
+    b'"z":1,"z":2', b'"z":' + b'[{"a":' * 300 + b"1" + b"}]" * 300, b'"u":{"z":1,"z":2}',
+])  # fmt: skip
+def test_a_key_that_is_not_wanted_is_no_fault(other):
+    text = b'{%b,"n":1}\n{"n":2,%b}\n' % (other, other) * 3
+    assert read(text, ("int", "int"), [("n",), ("u", "n")]) == ([(1, None), (2, None)] * 3, "")
+
+
+@pytest.mark.parametrize(("line", "fault"), [
+    (b'{"z":1,"n":1,"z":2}', "duplicate"), (b'{"z":' + b"[" * 300 + b"]" * 300 + b"}", "too deep"),
+    (b'{"u":{},"u":{"n":1}}', "duplicate"),
+])  # fmt: skip
+def test_whole_lines_are_checked_in_all_keys(line, fault):
+    assert read(b'{"z":1}\n' + line, ("int", "int", "json"), [("n",), ("u", "n"), ()]) == ([(None, None, {"z": 1})], fault)
+
+
+def test_texts_stand_for_null_in_all_columns_or_in_one():
+    columns = Columns(("int", "string", "float"))
+    reader = JsonReader(columns, [(b"a",), (b"b",), (b"c",)], [True] * 3, [b"n/a", b"-999"], [(), (), [b""]])
+    text = b'{"a":1,"b":"","c":""}\n{"a":-999,"b":"n\\/a","c":"n/a"}\n' * 3 + b'{"a":""}\n'
+    assert read_all(reader, columns, text, 0) == ([(1, "", None), (None, None, None)] * 3, "other type")
+
+
+def test_a_line_with_more_marks_than_the_memory_holds_is_refused():
+    columns = Columns(("int",))
+    with pytest.raises(MemoryError):
+        read_all(JsonReader(columns, [(b"b",)], memory=1), columns, b'{"a":[%b1]}' % (b"1," * 4 * SCAN), 0)
+
+
+@given(st.lists(OBJECTS, max_size=4), st.sampled_from([None, 0, 2]), st.booleans(), st.integers(1, 40))
+def test_documents_become_lines_at_the_same_offsets(rows, indent, is_array, size):
+    text = json.dumps(rows, indent=indent) if is_array else "\r\n".join(json.dumps(row, indent=indent) for row in rows)
+    walk, data = JsonPass(), text.encode()
+    lines = b"".join([walk.lines(data[at : at + size]) for at in range(0, len(data), size)])
+    assert (len(lines), walk.is_open) == (len(data), False)
+    assert [json.loads(line) for line in lines.rstrip().split(b"\n") if lines.strip()] == rows
+
+
+def test_an_outline_has_no_elements_and_no_deep_members():
+    text = b'{"a": [1, "]", {}], "b": {"c": {"d": "}"}, "e": "x \\" y"}, "f": "%b"}' % (b"\\n" * 5000)
+    assert json.loads(JsonPass().outline(text, 2)) == {"a": [], "b": {"c": {}, "e": 'x " y'}, "f": "\n" * 4096}
 
 
 def test_a_column_of_stated_strings_takes_values_as_they_are_written():

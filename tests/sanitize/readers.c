@@ -89,19 +89,31 @@ static uint64_t read_json(const mr_dispatch *dispatch, const uint8_t *text, size
                                  {names + 4, 1, 4, MR_JSON_NONE}};
     const mr_json_key inner[1] = {{names + 2, 1, 2, MR_JSON_NONE}};
     static const uint8_t guessed[FIELDS] = {1, 0, 1, 0};
+    const mr_json_null nulls[2] = {{{(const uint8_t *)"17", 2}, MR_JSON_NONE}, {{names, 1}, 0}};
+    uint32_t slots[10] = {0};
     uint8_t *room = fresh(2 * KEY_ROOM);
     mr_json_object *tree = fresh(2 * sizeof *tree);
     for (unsigned i = 0; i < 2; i++) {
         tree[i].wanted = i ? inner : root;
         tree[i].wanted_count = i ? 1 : 4;
         tree[i].known_count = 0;
-        tree[i].room = tree[i].next = room + i * KEY_ROOM;
+        tree[i].line = 0;
+        tree[i].room = room + i * KEY_ROOM;
         tree[i].room_end = tree[i].room + KEY_ROOM;
+        tree[i].slot_count = i ? 2 : 8;
+        tree[i].slots = slots + 8 * i;
+        mr_json_index(&tree[i]);
     }
     batch batch;
     batch_start(&batch);
     mr_json json = {.object = tree, .columns = FIELDS, .rest = MR_JSON_NONE, .guessed = guessed,
                     .column = batch.column, .seen = fresh(FIELDS * sizeof(uint32_t)), .spare = fresh(len)};
+    json.nulls = len % 3;
+    json.null = nulls + (json.nulls == 1);
+    if (len % 2) { /* the column of JSON has whole lines, too */
+        json.rest = 3;
+        json.other = memset(fresh(2 * MR_JSON_OTHERS * sizeof *json.other), 0, 2 * MR_JSON_OTHERS * sizeof *json.other);
+    }
     json.marks.mask = dispatch->mask_json;
     json.marks.room = 2 * MR_JSON_SCAN;
     json.marks.at = fresh(json.marks.room * sizeof(uint32_t));
@@ -119,6 +131,7 @@ static uint64_t read_json(const mr_dispatch *dispatch, const uint8_t *text, size
         at = json.fault ? mr_json_row_end(&json) : len;
         CHECK(at);
     }
+    free(json.other);
     free(json.seen);
     free(json.spare);
     free(json.marks.at);
@@ -128,6 +141,27 @@ static uint64_t read_json(const mr_dispatch *dispatch, const uint8_t *text, size
     free(tree);
     free(room);
     return sum;
+}
+
+/* Both passes stay in their room, and give the same for a text in two pieces. */
+static void check_documents(const uint8_t *text, size_t len, size_t cut)
+{
+    for (int is_outline = 0; is_outline < 2; is_outline++) {
+        uint64_t sums[2] = {0};
+        for (int pieces = 0; pieces < 2; pieces++) {
+            mr_json_place place = {0};
+            for (size_t at = 0, size = pieces ? cut : len; at < len; at += size, size = len - at) {
+                uint8_t *out = fresh(is_outline ? size : 2 * size);
+                size_t made = is_outline ? mr_json_outline(&place, text + at, size, 2, out)
+                                         : mr_json_to_lines(&place, text + at, size, out);
+                CHECK(is_outline || made >= size);
+                for (size_t i = 0; i < made; i++)
+                    sums[pieces] = sums[pieces] * 31 + out[i];
+                free(out);
+            }
+        }
+        CHECK(sums[0] == sums[1]);
+    }
 }
 
 /* Text of pieces that are likely to meet in files of rows. */
@@ -168,7 +202,8 @@ void check_readers(void)
     static const char *const json[] = {"{\"a\":1,\"b\":2.5,\"d\":{\"c\":\"x\"}}\n", "{\"a\":1,\"b\":-0.25e3}\n", "{", "}",
                                        "\"", "\\", "\n", ":", ",", "[", "]", "\"a\"", "{\"d\":{\"c\":\"\\u00e9\\n\"}}\n",
                                        "{\"x\":[1,{}],\"b\":null}\n", "{\"e\":\"/+Bc\",\"a\":1}\n",
-                                       "{\"e\":\"\\/w==\"}\n", " ", "17", "\\ud83d\\ude00"};
+                                       "{\"e\":\"\\/w==\"}\n", " ", "17", "{\"b\":NaN,\"\\q\":-Infinity}\n",
+                                       "{\"b\":9007199254740993}\n", "{\"b\":\"2.5\",\"a\":\"a\"}\n", "\\ud83d\\ude00"};
     dice dice = {23};
     for (size_t round = 0; round < 20000; round++)
         check_base64(&dice);
@@ -183,6 +218,7 @@ void check_readers(void)
             CHECK(!dispatch || read_csv(dispatch, rows, len) == of_rows);
             CHECK(!dispatch || read_json(dispatch, lines, len) == of_lines);
         }
+        check_documents(lines, len, 1 + roll(&dice, len));
         free(rows);
         free(lines);
     }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import math
+from collections import Counter
 from typing import Any
 
 
@@ -15,8 +16,8 @@ def json_lines(text: bytes, paths: list[tuple[str, ...]], types: tuple[str, ...]
         if not line.strip(b" \t\r"):
             continue
         try:
-            found = json.loads(line.decode(), object_pairs_hook=Object, parse_constant=_refuse)
-            if not isinstance(found, Object) or found.has_key_twice:
+            found = json.loads(line.decode(), object_pairs_hook=Object, parse_float=_finite)
+            if not isinstance(found, Object):
                 return rows, True
             rows.append(tuple([_typed(_at(found, path), kind) for path, kind in zip(paths, types, strict=True)]))
         except (ValueError, RecursionError):
@@ -25,31 +26,37 @@ def json_lines(text: bytes, paths: list[tuple[str, ...]], types: tuple[str, ...]
 
 
 class Object(dict[str, Any]):
-    """An object, and whether it has a key twice: that is a fault of the row and of objects with columns in them."""
+    """An object, and the keys that it has twice: that is a fault if they lead to a column."""
 
     def __init__(self, pairs: list[tuple[str, Any]]) -> None:
         super().__init__(pairs)
-        self.has_key_twice = len(self) < len(pairs)
+        self.twice = [key for key, count in Counter(key for key, _ in pairs).items() if count > 1]
 
 
-def _refuse(word: str) -> None:
-    raise ValueError(word)
+class _TooLarge(float):
+    """A finite number that no float holds."""
+
+
+def _finite(text: str) -> float:
+    return _TooLarge(text) if math.isinf(float(text)) else float(text)
 
 
 def _at(found: Any, path: tuple[str, ...]) -> Any:
     for key in path:
-        if isinstance(found, Object) and found.has_key_twice:
+        if isinstance(found, Object) and key in found.twice:
             raise ValueError("a key twice")
         found = found.get(key) if isinstance(found, Object) else None
     return found
 
 
 def _typed(value: Any, kind: str) -> Any:
-    if isinstance(value, float) and math.isinf(value):
+    if isinstance(value, _TooLarge):
         raise ValueError("too large")
     if value is None or kind == "json":
         return value
     if kind == "float" and type(value) is int:
+        if abs(value) > 1 << 53:
+            raise ValueError("inexact")
         return float(value)
     if type(value).__name__ != {"string": "str", "binary": "str"}.get(kind, kind):
         raise ValueError("other type")
