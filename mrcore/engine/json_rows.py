@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import json
+import re
+import shlex
 
-import msgspec
-
-from mrcore.errors import BadRecordError, shown
-from mrcore.formats.decompression import count_lines
-from mrcore.formats.row_form import BOM, Column, JsonLines
+from mrcore.errors import BadRecordError, BudgetError, shown
+from mrcore.formats.decompression import reader_of, text_reader
+from mrcore.formats.inputs import STREAM
+from mrcore.formats.json_documents import LinesOfDocuments, is_document, read_up_to
+from mrcore.formats.json_text import json_decoder
+from mrcore.formats.row_form import BOM, NUMBERS, Column, JsonLines
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
-from mrcore.storage.mapped import open_input
+from mrcore.storage.mapped import open_input, shown_name
 from mrcore.storage.remote_files import count_byte, read_at
 
 TYPE_CHECKING = False
@@ -20,97 +23,180 @@ if TYPE_CHECKING:
     from mrcore.kernels.columns import TextReader
 
 LF = b"\n"
-encode = msgspec.json.encode
+MARKS_SHARE = 4  # the marks of a line may take a quarter of the memory
+SHOWN_BYTES = 60
+_PIECE = 1 << 20
+_DEPTH_MAX = 200
+_STRING = rb'"(?:[^"\\]++|\\.)*+"'
 
 _FAULTS = {
     "structure": "a line that is no object of JSON",
     "duplicate": "an object with a key twice",
-    "too deep": "objects and arrays more than 200 deep",
+    "too deep": f"objects and arrays more than {_DEPTH_MAX} deep",
     "other type": "a value that is not of type {type}",
     "too large": "a number that does not fit type {type}",
+    "inexact": "an integer with more digits than type {type} keeps",
     "not utf-8": "text that is not UTF-8",
     "bad escape": "an escape that JSON does not have, or half of a surrogate pair",
     "control": "a control character in a string, which JSON writes as an escape",
 }
+_SKIP = "leave it out with --skip-bad (skip_bad=)"
 
 
 class JsonRows:
     """Opens the files of a source of JSON lines.
+
+    Args:
+        memory: bytes that the task may hold.
 
     Attributes:
         columns: which the kernel fills. If the source wants whole rows, the last one has those lines that have a key
             which is no column.
     """
 
-    def __init__(self, source: RowSource) -> None:
-        self._wanted = source.columns
-        self._keeps_last = isinstance(source.form, JsonLines) and source.form.keeps_last
+    def __init__(self, source: RowSource, memory: int = 1 << 32) -> None:
+        assert isinstance(source.form, JsonLines)
+        self._wanted, self._form, self._memory, self._path = source.columns, source.form, memory, b""
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
-        self.columns = Columns([column.type for column in columns], msgspec.json.decode)
-        paths = [tuple([key.encode() for key in column.path]) for column in columns]
-        self._reader = JsonReader(self.columns, paths, [column.guessed for column in columns])
+        self.columns = Columns([column.type for column in columns], json_decoder(source.form.nulls))
+        self._reader = JsonReader(
+            self.columns, [tuple([key.encode() for key in column.path]) for column in columns],
+            [column.guessed for column in columns], [text.encode() for text in source.form.nulls],
+            [[text.encode() for text in one.markers if one.type in NUMBERS] for one in columns],
+            memory // MARKS_SHARE, self._too_long,
+        )  # fmt: skip
 
     def open(self, fd: int, path: bytes) -> tuple[JsonReader, int]:
         """Returns the kernel that reads a file, and the offset of its first line."""
+        self._path = path
         return self._reader, len(BOM) if read_at(fd, len(BOM), 0) == BOM else 0
 
     def mended(self, fault: str, line: bytes | bytearray) -> bytes:
         """Returns what a faulty line stands for, if the user has said so; else an empty text."""
-        if not self._keeps_last:
+        if not self._form.keeps_last or fault == "structure":
             return b""
-        try:
-            # The kernel stops at a value that does not fit before it sees that a later one replaces it.
-            return _without_copies(bytes(line)) + LF if fault == "duplicate" or _has_copies(line) else b""
-        except (msgspec.DecodeError, ValueError, RecursionError):
-            return b""
+        # The kernel stops at a value that does not fit before it sees that a later one replaces it.
+        text = bytes(line).strip()
+        made = _without_copies(text, _DEPTH_MAX)
+        return made + LF if made != text else b""
 
     def fault_of(self, reader: TextReader) -> tuple[str, str]:
         """Returns the column with the fault at which the kernel stopped, or an empty string, and what the fault is."""
-        known = 0 <= reader.fault_column < len(self._wanted)
-        column = self._wanted[reader.fault_column] if known else Column("", "")
+        column = self._column_of(reader)
         return column.name, _FAULTS[reader.fault].format(type=column.type)
 
     def error(self, fd: int, span: Span, reader: TextReader, base: int) -> BadRecordError:
         """Returns what to say of the line at which the kernel stopped; its text begins at ``base`` of the file."""
-        fault, column = reader.fault, reader.fault_column
-        place = f"{_line(fd, span, base + reader.next)}, byte {base + reader.fault_at}"
-        remedy, (name, text) = "mend the line, or leave it out with --skip-bad", self.fault_of(reader)
-        if fault == "duplicate":
-            remedy = "mend the line, take the last value with --duplicates last, or leave the line out with --skip-bad"
-        if 0 <= column < len(self._wanted):
-            kind = self._wanted[column].type
-            place += f", column {name}"
-            if fault in ("other type", "too large"):
-                floats = f", or {name}=float if it is a number" if kind == "int" else ""
-                remedy = f"write --type {name}=string to take all values as text{floats}, or leave the line out "
-                remedy = f"{'JSON has bytes in base64: ' * (kind == 'binary')}{remedy}with --skip-bad"
-        return BadRecordError(f"{text}: {place}: {remedy}")
+        fault, column, at = reader.fault, self._column_of(reader), base + reader.fault_at
+        place = f"{self._line(fd, span, base + reader.next)}, byte {at}" + f", column {column.name}" * bool(column.path)
+        if fault in ("other type", "too large", "inexact"):
+            found = _value_in(read_at(fd, 4 * SHOWN_BYTES + 1, at - 1))
+            remedy = f"{_remedy(column, fault, found)}; or {_SKIP}"
+        elif fault == "duplicate":
+            found = _value_in(read_at(fd, 4 * SHOWN_BYTES + 1, at - 1))
+            remedy = f"take the last value with --duplicates last (duplicates='last'), mend the line, or {_SKIP}"
+        else:
+            start = max(base + reader.next, at - SHOWN_BYTES // 2)
+            found, remedy = read_at(fd, SHOWN_BYTES, start).partition(LF)[0].strip(), f"mend the line, or {_SKIP}"
+            if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _PIECE, 0)):
+                remedy = "a file with an array, or with objects over several lines, is read only when it is complete: "
+                remedy += "read it without follow=True, or write an object in each line, as jq -c does"
+        cut = "..." * (len(found) > SHOWN_BYTES)
+        return BadRecordError(f"{self.fault_of(reader)[1]}: {place}: {shown(found[:SHOWN_BYTES])}{cut}: {remedy}")
 
     def error_of(self, fd: int, span: Span, at: int, why: str) -> BadRecordError:
         """Returns what to say of the line at offset ``at``, one of whose values is no JSON."""
-        place = f"{_line(fd, span, at)}, byte {at}"
-        return BadRecordError(f"no JSON: {why}: {place}: mend the line, or leave it out with --skip-bad")
+        return BadRecordError(f"no JSON: {why}: {self._line(fd, span, at)}, byte {at}: mend the line, or {_SKIP}")
+
+    def _column_of(self, reader: TextReader) -> Column:
+        return self._wanted[reader.fault_column] if 0 <= reader.fault_column < len(self._wanted) else Column("", "")
+
+    def _too_long(self, size: int) -> BudgetError:
+        return BudgetError(
+            f"a row of {size:,} bytes or more, with more values than fit into memory: {shown(shown_name(self._path))}: "
+            f"a task has {self._memory:,} bytes of memory: raise --memory (memory=), or lower -j (workers=)"
+        )
+
+    def _line(self, fd: int, span: Span, at: int) -> str:
+        """Returns the file, and the number of the line at an offset; of a document that of the row.
+
+        The text before a piece of compressed input is read again, which is not possible of a pipe.
+        """
+        name, is_changed = shown(shown_name(span.path)), False
+        lines = count_byte(fd, LF, span.start if span.packing else 0, at)
+        if span.packing == STREAM:
+            return name if span.start else f"{name}, {'row' if self._form.has_documents else 'line'} {1 + lines}"
+        if span.packing and (span.start or self._form.has_documents):
+            with open_input(span.original) as packed:
+                read = text_reader(reader_of(packed), span.packing, span.path)
+                if self._form.has_documents:
+                    changed = LinesOfDocuments(read, span.path, is_whole=False)
+                    read = changed.readinto
+                for start in range(0, span.start + 1, _PIECE):
+                    lines += read_up_to(read, min(_PIECE, span.start + 1 - start)).count(LF, 0, span.start - start)
+                is_changed = self._form.has_documents and changed.is_document
+        return f"{name}, {'row' if is_changed else 'line'} {1 + lines}"
 
 
-def _has_copies(line: bytes | bytearray) -> bool:
-    """Whether an object in a line of JSON has a key twice."""
-    found: list[bool] = []
-    json.loads(line, object_pairs_hook=lambda pairs: found.append(len(dict(pairs)) < len(pairs)))
-    return any(found)
+def _value_in(text: bytes) -> bytes:
+    """Returns the key or value that begins at the second byte of a text, or at the first if that is its quote."""
+    text = (text if text.startswith(b'"') else text[1:]).partition(LF)[0]
+    found = re.match(_STRING + rb'|[^\s,\]}"\[{]+', text)
+    return found[0] if found else text.strip()
 
 
-def _without_copies(value: bytes) -> bytes:
-    """Returns an object of JSON in which each key has its last value, as it is written, also in objects inside it."""
-    if not value.lstrip().startswith(b"{"):
+def _remedy(column: Column, fault: str, value: bytes) -> str:
+    """Returns the options with which a column takes a value that it does not take as it is."""
+
+    def state(kind: str) -> str:
+        return f"--type {shlex.quote(f'{column.name}={kind}')} (types={{{column.name!r}: {kind!r}}})"
+
+    try:
+        made = json.loads(value, parse_int=float)
+    except ValueError:
+        made = []
+    text = made if type(made) is str else value.decode(errors="replace")
+    is_number = re.fullmatch(r"-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,2})?|NaN|-?Infinity", text, re.ASCII) is not None
+    as_text = f"write {state('string')} to take all values as text"
+    keeps = "" if column.numbers else f"{state('json')} to copy, group or join values of any type as they are"
+    if fault == "inexact":
+        return f"write {state('float')} to round it, or {keeps}"
+    if column.type in NUMBERS and is_number and (column.type == "int" or type(made) is str) and len(text) < 300:
+        keeps *= type(made) is str or fault == "too large"
+        return f"write {state('float')} to read all values as floats{', or ' * bool(keeps)}{keeps}"
+    if fault == "too large" or column.type not in (*NUMBERS, "bool", "string"):
+        return "JSON has bytes in base64: " * (column.type == "binary") + as_text
+    if column.type == "string":
+        return f"{as_text}, or {keeps}"
+    ways = [f"write {keeps}"] if keeps else []
+    if type(made) not in (list, dict) and len(text) <= SHOWN_BYTES and text.isprintable():
+        option = f"--null{'=' if text.startswith('-') else ' '}{shlex.quote(text)}"
+        ways.insert(0, f"if it stands for a missing value, write {option} (nulls=[{text!r}])")
+    return "; or ".join(ways) or "mend the line"
+
+
+def _without_copies(value: bytes, depth: int) -> bytes:
+    """Returns an object of JSON in which each key has its last value, as it is written, also in objects inside it.
+
+    A text without such keys, or one that is no object, stays as it is.
+    """
+    if not depth or not value.startswith(b"{") or not value.endswith(b"}"):
         return value
-    found = msgspec.json.decode(value, type=dict[str, msgspec.Raw])
-    return b"{%b}" % b",".join([b"%b:%b" % (encode(key), _without_copies(bytes(one))) for key, one in found.items()])
-
-
-def _line(fd: int, span: Span, at: int) -> str:
-    """Returns file and number of the line at an offset. The lines before a piece of compressed input are read again."""
-    before, start = 0, 0
-    if span.packing and span.start:
-        with open_input(span.original) as packed:
-            before, start = count_lines(packed, span.packing, span.path, span.start), span.start
-    return f"{shown(span.path)}, line {1 + before + count_byte(fd, LF, start, at)}"
+    members: dict[object, bytes] = {}
+    level, start, colon, is_same = 0, 1, 0, True
+    for mark in re.finditer(_STRING + rb"|[\[\]{},:]", value):
+        level += (mark[0] in (b"[", b"{")) - (mark[0] in (b"]", b"}"))
+        if level == 1 and mark[0] == b":":
+            colon = mark.end()
+        elif level == 0 or (level == 1 and mark[0] == b","):
+            if colon <= start or (level == 0 and mark.end() < len(value)):
+                return value
+            written, inner = value[start : colon - 1].strip(), value[colon : mark.start()].strip()
+            try:
+                key = json.loads(written) if written.startswith(b'"') else written
+            except ValueError:
+                key = written
+            made = _without_copies(inner, depth - 1)
+            is_same &= made == inner and key not in members
+            members[key], start = b"%b:%b" % (written, made), mark.end()
+    return value if is_same or level else b"{%b}" % b",".join(members.values())

@@ -1,4 +1,4 @@
-"""Values as text in JSON, as native code writes them: NaN and infinities, which JSON has not, are null."""
+"""Values as text in JSON. As in native code, NaN and infinities, which JSON has not, are read, and written as null."""
 
 from __future__ import annotations
 
@@ -9,13 +9,49 @@ import math
 from decimal import Decimal
 from typing import Any
 
+import msgspec
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection
+
+_decode = msgspec.json.Decoder().decode
 
 
 class _HasDecimalError(ValueError):
     """JSON has such numbers, but its encoder does not write them."""
+
+
+def decode_json(text: bytes) -> Any:
+    """Returns the value of a text, which may have ``NaN``, ``Infinity`` and ``-Infinity``.
+
+    Raises:
+        msgspec.DecodeError: it has another fault.
+    """
+    try:
+        return _decode(text)
+    except msgspec.DecodeError:
+        if b"NaN" not in text and b"Infinity" not in text:
+            raise
+    # The standard library takes these words, but also half a surrogate pair and 1e400, so the rest is checked first.
+    _decode(text.replace(b"-Infinity", b"null").replace(b"Infinity", b"null").replace(b"NaN", b"null"))
+    try:
+        return json.loads(text)
+    except ValueError as error:
+        raise msgspec.DecodeError(str(error)) from None
+
+
+def json_decoder(nulls: Collection[str]) -> Callable[[bytes], Any]:
+    """Returns :func:`decode_json`, or a function like it for which these strings, numbers and words are null."""
+
+    def cleared(value: Any) -> Any:
+        if type(value) is dict:
+            return {key: cleared(one) for key, one in value.items()}
+        if type(value) is list:
+            return [cleared(one) for one in value]
+        return None if (value if type(value) is str else json.dumps(value)) in nulls else value
+
+    return (lambda text: cleared(decode_json(text))) if nulls else decode_json
 
 
 def json_encoder(default: Callable[[Any], Any]) -> Callable[[Any], str]:

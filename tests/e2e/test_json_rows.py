@@ -84,7 +84,7 @@ def test_any_elements_are_written_as_json(shell, monkeypatch):
 def test_a_faulty_line_ends_the_job_or_is_left_out(shell, way):
     shell.write("x.jsonl", b'{"k":1,"v":2}\n' * 100_000 + b'{"k":1,"v":"x"}\n' + b'{"k":1,"v":2}\n' * 10)
     what = ("aggregate", "--by", "k", "--agg", "sum:v", *way[:2], "--split", "300KB", "x.jsonl")
-    message = "a value that is not of type int: x.jsonl, line 100001, byte 1400011, column v: write --type v=string"
+    message = 'a value that is not of type int: x.jsonl, line 100001, byte 1400011, column v: "x": '
     assert shell.run(*what).failed(3, message)
     done = shell.run(*what, "--skip-bad", "1")
     assert (done.status, done.out) == (0, b"k,sum_v\n1,200020\n")
@@ -119,5 +119,5 @@ def test_a_file_without_json_lines_is_named(shell):
     refused = shell.run("aggregate", "--by", "a", "--agg", "count", "x.jsonl")
     assert refused.failed(3, "x.jsonl, line 2: JSON is malformed: invalid character (byte 6): each line")
     shell.write("deep.jsonl", b'{"b":1}\n{"a":' + b"[" * 3000 + b"]" * 3000 + b"}\n")
-    refused = shell.run("aggregate", "--by", "b", "--agg", "count", "deep.jsonl")
+    refused = shell.run("convert", "deep.jsonl")
     assert refused.failed(3, "objects and arrays more than 200 deep: deep.jsonl, line 2")

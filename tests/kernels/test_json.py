@@ -176,7 +176,8 @@ def test_a_key_that_is_not_wanted_is_no_fault(other):
     (b'{"u":{},"u":{"n":1}}', "duplicate"),
 ])  # fmt: skip
 def test_whole_lines_are_checked_in_all_keys(line, fault):
-    assert read(b'{"z":1}\n' + line, ("int", "int", "json"), [("n",), ("u", "n"), ()]) == ([(None, None, {"z": 1})], fault)
+    found = read(b'{"z":1}\n' + line, ("int", "int", "json"), [("n",), ("u", "n"), ()])
+    assert found == ([(None, None, {"z": 1})], fault)
 
 
 def test_texts_stand_for_null_in_all_columns_or_in_one():
