@@ -17,6 +17,7 @@ from mrcore.engine.row_spec import BOUNDS, Windows
 from mrcore.engine.spec import NO_DOCUMENT, GroupRows, NumberOnly, PartWrite, RowSource, ShuffleWrite, TaskResult
 from mrcore.engine.unpacking import held_by_unpacking, plain
 from mrcore.errors import BudgetError, MrcoreError, shown
+from mrcore.findings import now_reading
 from mrcore.formats import parquet
 from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.gather import GroupReader
@@ -61,6 +62,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         grouper.begin(run, spec.task)
         try:
             for span in source.spans:
+                now_reading(None if span.document == NO_DOCUMENT else span.path)
                 if span.document == NO_DOCUMENT:
                     span = msgspec.structs.replace(span, path=env.file(span.path))
                 pipeline.begin()

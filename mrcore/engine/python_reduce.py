@@ -84,7 +84,7 @@ def write_rows(
         spec.task, path or env.output, bytes_in, output.size, merge.records_in, output.records, output.check,
         passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
         counters=ctx.counts(), types=output.sink.types, payload=output.sink.payload_bytes,
-        skipped=skipped, other_key=ctx.other_key,
+        skipped=skipped,
     )  # fmt: skip
 
 

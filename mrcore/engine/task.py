@@ -9,6 +9,7 @@ from mrcore.engine.reduce_task import run_reduce
 from mrcore.engine.skipped_rows import SkipLog
 from mrcore.engine.spec import FindSessions, GroupRows, RunSource
 from mrcore.errors import BudgetError
+from mrcore.findings import Findings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,9 +27,9 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         env.disk.begin()
     env.left_out = SkipLog()
     try:
-        result = _run(spec, env)
-        report = env.left_out.report()
-        return result if report is None else msgspec.structs.replace(result, left_out=report)
+        with Findings() as findings:
+            result = _run(spec, env)
+        return msgspec.structs.replace(result, left_out=env.left_out.report(), findings=findings.take())
     except MemoryError as error:
         kind = "reduce" if isinstance(spec.source, RunSource) else "map"
         raise BudgetError(f"out of memory: {kind} task {spec.task}: lower --memory or -j") from error

@@ -10,7 +10,7 @@ from source_tree import Breach, Rule, Tree, breaches, imports, module_name, read
 
 LAYERS = {
     "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
-    "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1,
+    "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1, "findings": 1,
     "epochs": 2,
     "storage": 3,
     "formats": 4, "telemetry": 4, "views": 4,
@@ -49,6 +49,7 @@ THIRD_PARTY = {  # packages that name what they use; all others may use all of C
     "scheduler": frozenset({"msgspec"}),  # its journal records
     "epochs": frozenset({"msgspec"}),  # the same
     "wire": frozenset({"msgspec"}),
+    "findings": frozenset({"msgspec"}),
 }
 HOMES = {  # an optional dependency -> the only place that may import it
     "pyarrow": "mrcore.formats",
