@@ -3,15 +3,34 @@
 from __future__ import annotations
 
 import datetime
+import functools
+import itertools
+import operator
 from decimal import Decimal
 from typing import Any, NoReturn
 
-from mrcore.engine.expressions import INT_MAX, PLACES_MAX, Call, Col, Expression, Lit, literal_of, show
+from mrcore.engine.expressions import (
+    INT_MAX,
+    IS_IN,
+    PLACES_MAX,
+    Call,
+    Col,
+    Expression,
+    Lit,
+    compact,
+    literal_of,
+    set_of,
+    show,
+)
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+    _Cases = tuple["_Cases", "Expr", "Expr"] | None  # the cases before the last one, its condition, and its value
+
+VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
 
 
 class Expr:
@@ -21,17 +40,26 @@ class Expr:
     comparisons. ``docs/expressions.md`` says what each does with nulls, zeros and NaN.
     """
 
-    __slots__ = ("made",)
+    __slots__ = ("_calls",)
     __hash__ = None  # type: ignore[assignment]  # because == makes an expression
 
     def __init__(self, made: Expression) -> None:
-        self.made = made
+        self._calls = made
+
+    @property
+    def made(self) -> Expression:
+        """The expression as a plan holds it."""
+        return compact(self._calls)
+
+    def __reduce__(self) -> tuple[type[Expr], tuple[Expression]]:
+        return Expr, (self.made,)
 
     def __repr__(self) -> str:
-        return f"<Expr {show(self.made)}>"
+        return f"<Expr {show(self._calls)}>"
 
     def __bool__(self) -> NoReturn:
-        raise UsageError(f"{show(self.made)} is neither true nor false before the job runs: write & | ~ for and or not")
+        remedy = "write & | ~ for and or not"
+        raise UsageError(f"{show(self._calls)} is neither true nor false before the job runs: {remedy}")
 
     def __add__(self, other: Any) -> Expr:
         return _call("add", self, other)
@@ -117,12 +145,21 @@ class Expr:
         return _call("is_null", self)
 
     def is_in(self, values: Iterable[Any]) -> Expr:
-        """Whether the value is one of these."""
-        made = lit(False)
-        for index, value in enumerate(values):
-            same = _call("equal", self, value)
-            made = made | same if index else same
-        return made
+        """Whether the value is one of these. As in SQL, it is null instead of false if one of them is None.
+
+        Raises:
+            UsageError: there are more than 1,000,000, or they take more than 32 MiB.
+        """
+        taken = list(itertools.islice(values, VALUES_MAX + 1))
+        remedy = "read them as rows, and write join(those, on=..., how='semi')"
+        if len(taken) > VALUES_MAX:
+            raise UsageError(f"is_in() has more than {VALUES_MAX:,} values: {remedy}")
+        if len(taken) < 2 or isinstance(self._calls, Lit) or Expr in map(type, taken):
+            return functools.reduce(operator.or_, [self == one for one in taken]) if taken else lit(False)
+        made = set_of([one if type(one) is str else _entry_of(one) for one in taken])
+        if len(str(made.value)) > VALUES_BYTES_MAX:
+            raise UsageError(f"the values of is_in() take more than {VALUES_BYTES_MAX >> 20} MiB: {remedy}")
+        return Expr(Call(IS_IN, (self._calls, made)))
 
     def between(self, least: Any, most: Any) -> Expr:
         """Whether the value is neither less than ``least`` nor larger than ``most``."""
@@ -255,18 +292,30 @@ def lit(value: bool | int | float | str | bytes | datetime.date | Decimal | None
 
     A ``datetime`` with a zone becomes that of UTC.
     """
+    return Expr(_literal(value))
+
+
+def _literal(value: Any) -> Lit:
     if isinstance(value, datetime.datetime) and value.tzinfo is not None:
         value = value.astimezone(datetime.UTC).replace(tzinfo=None)
     if isinstance(value, bytes | datetime.date | Decimal):
         found = literal_of(value)
         if found is None:
             raise UsageError(f"{value!r} in an expression: a decimal has 18 digits at most, and no exponent")
-        return Expr(found)
+        return found
     if type(value) not in (bool, int, float, str, type(None)):
         raise UsageError(f"{value!r} in an expression: write a number, a str, bytes, a date, True, False or None")
     if type(value) is int and not -INT_MAX - 1 <= value <= INT_MAX:
         raise UsageError(f"an int beyond int64 in an expression: {value}: write it as a float")
-    return Expr(Lit(value))
+    return Lit(value)
+
+
+def _entry_of(value: Any) -> Any:
+    """Returns a value as a set holds it; see :data:`mrcore.engine.expressions.SET`."""
+    if type(value) is float or (type(value) is int and abs(value) <= INT_MAX):
+        return value
+    made = _literal(value)
+    return (made.value, made.kind) if made.kind else made.value
 
 
 def coalesce(*values: Any) -> Expr:
@@ -282,14 +331,14 @@ def coalesce(*values: Any) -> Expr:
 class When:
     """The beginning of ``mr.when(condition).then(value).otherwise(other)``."""
 
-    __slots__ = ("_cases",)
+    __slots__ = ("_cases", "_condition")
 
-    def __init__(self, cases: tuple[tuple[Expr, Expr], ...], condition: Any) -> None:
-        self._cases = (*cases, (expression_of(condition), lit(None)))
+    def __init__(self, cases: _Cases, condition: Any) -> None:
+        self._cases, self._condition = cases, expression_of(condition)
 
     def then(self, value: Any) -> Then:
         """Says the value where the condition is true."""
-        return Then((*self._cases[:-1], (self._cases[-1][0], expression_of(value))))
+        return Then((self._cases, self._condition, expression_of(value)))
 
 
 class Then:
@@ -297,7 +346,7 @@ class Then:
 
     __slots__ = ("_cases",)
 
-    def __init__(self, cases: tuple[tuple[Expr, Expr], ...]) -> None:
+    def __init__(self, cases: _Cases) -> None:
         self._cases = cases
 
     def when(self, condition: Any) -> When:
@@ -306,15 +355,16 @@ class Then:
 
     def otherwise(self, value: Any) -> Expr:
         """Says the value for all other rows, and returns the expression."""
-        made = expression_of(value)
-        for condition, then in reversed(self._cases):
+        made, cases = expression_of(value), self._cases
+        while cases:
+            cases, condition, then = cases
             made = _call("choose", condition, then, made)
         return made
 
 
 def when(condition: Any) -> When:
     """Begins an expression that chooses: ``mr.when(mr.col("n") > 9).then("many").otherwise("few")``."""
-    return When((), condition)
+    return When(None, condition)
 
 
 def expression_of(value: Any) -> Expr:
@@ -323,4 +373,4 @@ def expression_of(value: Any) -> Expr:
 
 
 def _call(operation: str, *arguments: Any) -> Expr:
-    return Expr(Call(operation, tuple([expression_of(one).made for one in arguments])))
+    return Expr(Call(operation, tuple([expression_of(one)._calls for one in arguments])))

@@ -2,18 +2,39 @@
 
 from __future__ import annotations
 
+import functools
 from decimal import Decimal
+from typing import Any
 
-from mrcore.engine.expressions import OPERATIONS, TIME_PARTS, TIMES, Call, Col, Expression, Lit, literal_of, show
+from mrcore.engine.expressions import (
+    INT_MAX,
+    IS_IN,
+    OPERATIONS,
+    SET,
+    TIME_PARTS,
+    TIMES,
+    Call,
+    Col,
+    Expression,
+    Lit,
+    compact,
+    entries_of,
+    fold,
+    literal_of,
+    set_of,
+    show,
+)
 from mrcore.engine.float_bounds import compared_exactly
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.kernels.value import DECIMALS, counted, read_value
+from mrcore.kernels.value import DECIMALS, read_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
 _ALIKE = ("same", "number")
+_PLAIN: dict[type, str] = {bool: "bool", int: "int", float: "float", str: "string"}
+_DAY = 86_400_000_000  # microseconds
 
 
 def type_of(expression: Expression, types: Mapping[str, str]) -> str:
@@ -35,19 +56,27 @@ def typed(expression: Expression, types: Mapping[str, str]) -> Expression:
     Texts beside dates, timestamps, decimals and bytes become such values. Arguments and errors are those of
     :func:`type_of`.
     """
-    return _typed(expression, types)[0]
+    return compact(_typed(expression, types)[0])
 
 
 def _typed(expression: Expression, types: Mapping[str, str]) -> tuple[Expression, str]:
-    if isinstance(expression, Col):
-        if expression.name not in types:
-            known = ", ".join(types)
-            raise UsageError(f"no column {expression.name!r}{did_you_mean(expression.name, types)}: there are {known}")
-        return expression, types[expression.name]
-    if isinstance(expression, Lit):
-        plain = {bool: "bool", int: "int", float: "float", str: "string"}
-        return expression, expression.kind or plain.get(type(expression.value), "null")
-    made = [_typed(one, types) for one in expression.arguments]
+    return fold(expression, lambda leaf: (leaf, type_of_leaf(leaf, types)), typed_call)
+
+
+def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
+    """Returns the type of a column or a literal; see :func:`type_of`."""
+    if isinstance(leaf, Lit):
+        return leaf.kind or _PLAIN.get(type(leaf.value), "null")
+    if leaf.name not in types:
+        known = ", ".join(types)
+        raise UsageError(f"no column {leaf.name!r}{did_you_mean(leaf.name, types)}: there are {known}")
+    return types[leaf.name]
+
+
+def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+    """Returns a call as :func:`typed` does, and its type, given the same of its arguments."""
+    if expression.operation == IS_IN:
+        return _typed_is_in(expression, *made[0]), "bool"
     arguments, given = [one for one, _ in made], [kind for _, kind in made]
     name = _OF_TIMES.get((expression.operation, *given), expression.operation)
     operation = OPERATIONS[name]
@@ -79,6 +108,64 @@ def _typed(expression: Expression, types: Mapping[str, str]) -> tuple[Expression
     return _folded(name, tuple(arguments)), gives
 
 
+def _typed_is_in(expression: Call, value: Expression, kind: str) -> Expression:
+    """Returns tests of sets whose values have the type of what is looked up in them."""
+    values = expression.arguments[1]
+    assert isinstance(values, Lit)
+    if values.kind == f"{SET} {kind}":
+        return Call(IS_IN, (value, values))
+    for one in _first_of_each_type(values):  # refuses what == refuses
+        typed_call(Call("equal", (expression.arguments[0], one)), [(value, kind), (one, type_of_leaf(one, {}))])
+    if kind == "null":
+        return Lit(None)
+    alike, floats, has_null = _sets_for(values, kind)
+    made = _folded(IS_IN, (value, alike))
+    if floats is not None:
+        made = _folded("or", (made, _folded(IS_IN, (to_float(value), floats))))
+    return _folded("or", (made, Lit(None))) if has_null else made
+
+
+def _by_type(values: Lit) -> dict[str, list[Any]]:
+    entries, found = entries_of(values), dict[str, list[Any]]()
+    if values.kind != SET:
+        return {values.kind[len(SET) + 1 :]: entries} if entries else {}
+    for one in entries:
+        value, kind = one if type(one) is list else (one, _PLAIN.get(type(one), "null"))
+        found.setdefault(kind, []).append(value)
+    return found
+
+
+@functools.lru_cache(4)
+def _first_of_each_type(values: Lit) -> list[Lit]:
+    return [Lit(some[0], "" if kind in (*_PLAIN.values(), "null") else kind) for kind, some in _by_type(values).items()]
+
+
+@functools.lru_cache(4)
+def _sets_for(values: Lit, kind: str) -> tuple[Lit, Lit | None, bool]:
+    """Returns the values as such of a type; the floats among them, if it is another; and whether one is null.
+
+    Those that no value of the type equals are left out, such as 0.5 for ints.
+    """
+    groups, alike = _by_type(values), list[Any]()
+    has_null = groups.pop("null", None) is not None
+    floats = groups.pop("float", None) if kind != "float" else None
+    if kind != "string":
+        for text in groups.pop("string", ()):
+            read = _read_text(text, kind)
+            groups.setdefault(read.kind, []).append(read.value)
+    for found, some in groups.items():
+        if found == kind:
+            alike += some
+        elif kind == "float":
+            alike += [float(Lit(one, found).object if found != "int" else one) for one in some]
+        else:
+            units = [_DAY if one == "date" else 10 ** (len(DECIMALS) - scale_of(one)) for one in (found, kind)]
+            old, new = [1 if name == "timestamp" else unit for name, unit in zip((found, kind), units, strict=True)]
+            exact = [one * old // new for one in some if not one * old % new]
+            alike += [one for one in exact if -INT_MAX - 1 <= one <= INT_MAX]
+    return set_of(alike, kind), None if floats is None else set_of(floats, "float"), has_null
+
+
 _CASTS = ("to_float", "to_int", "to_text", "to_binary")
 
 _OF_TIMES: dict[tuple[str, ...], str] = {
@@ -104,20 +191,22 @@ def _read_texts(arguments: list[Expression], given: list[str]) -> None:
     others = [kind for kind in given if kind in (*TIMES, *DECIMALS, "binary")]
     for index, one in enumerate(arguments):
         if others and given[index] == "string" and isinstance(one, Lit) and isinstance(one.value, str):
-            if others[0] == "binary":
-                arguments[index], given[index] = literal_of(one.value.encode()) or one, "binary"
-                continue
-            kind = "timestamp" if others[0] in TIMES and len(one.value) > len("2026-01-01") else others[0]
-            try:
-                found = counted(Decimal(one.value) if kind in DECIMALS else read_value(kind, one.value.encode()))
-            except (ValueError, ArithmeticError):
-                found = None
-            if found is None:
-                raise UsageError(f"{one.value!r} beside a {others[0]}: write a value such as {_EXAMPLES[kind[:4]]}")
-            arguments[index], given[index] = Lit(found[1], found[0]), found[0]
+            arguments[index] = read = _read_text(one.value, others[0])
+            given[index] = read.kind
 
 
-_EXAMPLES = {"date": "'2026-01-31'", "time": "'2026-01-31 12:30:00'", "deci": "'1.50'"}
+def _read_text(text: str, beside: str) -> Lit:
+    kind = "timestamp" if beside in TIMES and len(text) > len("2026-01-01") else beside
+    try:
+        found = literal_of(Decimal(text) if kind in DECIMALS else read_value(kind, text.encode()))
+    except (ValueError, ArithmeticError):
+        found = None
+    if found is None:
+        raise UsageError(f"{text!r} beside a {beside}: write a value such as {_EXAMPLES[kind[:4]]}")
+    return found
+
+
+_EXAMPLES = {"date": "'2026-01-31'", "time": "'2026-01-31 12:30:00'", "deci": "'1.50'", "bina": "b'abc'"}
 
 
 def _product(expression: Call, given: list[str]) -> str:
@@ -149,7 +238,7 @@ def converted(expression: Expression, found: str, wanted: str) -> Expression:
 
 def _folded(operation: str, arguments: tuple[Expression, ...]) -> Expression:
     """Returns the call, or null where it is always null, because null alone has no type."""
-    nulls = [one == Lit(None) for one in arguments]
+    nulls = [type(one) is Lit and one.value is None and not one.kind for one in arguments]
     if operation == "is_null":
         return Lit(True) if nulls[0] else Call(operation, arguments)
     is_null = all(nulls) if operation in ("and", "or") else all(nulls[1:]) if operation == "choose" else any(nulls)

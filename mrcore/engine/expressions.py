@@ -4,31 +4,54 @@
 compute the same for whole batches. What each operation does with nulls, zeros and NaN is in ``docs/expressions.md``.
 
 Operations that are not here, such as ``between``, are made of these by :mod:`mrcore.dataflow.expressions`.
+
+A loop easily makes an expression that is thousands of calls deep, or one whose tree doubles in each round. So plans and
+specs hold only what :func:`compact` returns: a small tree, or a :data:`LET` that lists each call once. Comparing,
+pickling and encoding these takes time in proportion to their calls, and little of the stack. :func:`fold` walks both.
 """
 
 from __future__ import annotations
 
 import datetime
+import functools
 import math
 import operator
 import re
 from decimal import ROUND_FLOOR, Context, Decimal, localcontext
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 import msgspec
+from xxhash import xxh3_64_hexdigest
 
+from mrcore.errors import UsageError
 from mrcore.kernels.number import parse_float, parse_int
 from mrcore.kernels.unicode import change_case
 from mrcore.kernels.value import counted, read_value, value_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator, Sequence
+
+T = TypeVar("T")
 
 INT_MAX = (1 << 63) - 1
 TIMES = ("date", "timestamp")
 PLACES_MAX = 22  # that a number is rounded to, behind the point and before it
 _EXACT = Context(prec=60)  # more digits than an operation on two decimals can make before its range is checked
+CALLS_MAX = 50_000  # different ones in an expression, which take some seconds to plan
+TREE_CALLS, TREE_DEPTH = 256, 48  # the largest expression that stays a tree
+SHOWN_MAX = 300  # characters of an expression in an error
+SHOWN_WHOLE = 1 << 20  # and in the text by which a stream knows its steps
+SPELLED_MAX = 256  # values of an is_in that is shown as comparisons, which is how the state of a stream knows it
+
+LET, REF = "let", "ref"
+"""The arguments of ``Call(LET, ...)`` are calls of columns, literals and ``Lit(index, REF)``, which stands for the
+result of an earlier one. The last one gives the value."""
+
+SET = "set"
+"""The kind of a literal with the values of ``is_in``, as a JSON array. An entry is the ``value`` of a literal, or a
+pair with its ``kind``. If all have one type, the kind may be ``set TYPE``, and the entries are the values alone. One
+text is hashed, compared and sent much faster than as many objects."""
 
 
 class Col(msgspec.Struct, frozen=True, array_like=True, tag="col"):
@@ -75,6 +98,111 @@ class Call(msgspec.Struct, frozen=True, array_like=True, tag="call"):
 
 
 Expression = Col | Lit | Call
+
+
+def set_of(entries: Sequence[Any], kind: str = "") -> Lit:
+    """Returns a literal of kind :data:`SET`."""
+    import json  # which has NaN and infinities, unlike msgspec
+
+    return Lit(json.dumps(entries, separators=(",", ":")), f"{SET} {kind}".strip())
+
+
+def entries_of(values: Expression) -> list[Any]:
+    """Returns the entries of a literal of kind :data:`SET`."""
+    import json
+
+    assert isinstance(values, Lit) and isinstance(values.value, str)
+    return json.loads(values.value)  # type: ignore[no-any-return]
+
+
+def literals_of(values: Expression) -> list[Lit]:
+    """Returns the values of a literal of kind :data:`SET`."""
+    assert isinstance(values, Lit)
+    kind = values.kind[len(SET) + 1 :]
+    kind = "" if kind in ("bool", "int", "float", "string") else kind
+    return [Lit(*one) if type(one) is list else Lit(one, kind) for one in entries_of(values)]
+
+
+def fold(expression: Expression, of_leaf: Callable[[Col | Lit], T], of_call: Callable[[Call, list[T]], T]) -> T:
+    """Returns what two functions make of an expression, from its leaves up. They never meet a :data:`LET`.
+
+    Args:
+        of_call: gets a call and what was made of its arguments. The call may be deep: :func:`show` and :func:`compact`
+            take it, but other functions of this module do not.
+    """
+    if not isinstance(expression, Call):
+        return of_leaf(expression)
+    if expression.operation != LET:
+        return of_call(expression, [fold(one, of_leaf, of_call) for one in expression.arguments])
+    calls, made = list[Call](), list[T]()
+    part: Any
+    for part in expression.arguments:
+        arguments, results = [], []
+        for one in part.arguments:
+            is_earlier = type(one) is Lit and one.kind == REF
+            arguments.append(calls[one.value] if is_earlier else one)
+            results.append(made[one.value] if is_earlier else of_leaf(one))
+        calls.append(Call(part.operation, tuple(arguments)))
+        made.append(of_call(calls[-1], results))
+    return made[-1]
+
+
+def _expanded(expression: Call) -> Expression:
+    """Returns the last call of a :data:`LET`, with the earlier ones as its arguments."""
+    return fold(expression, lambda leaf: leaf, lambda call, _: call)
+
+
+def compact(expression: Expression) -> Expression:
+    """Returns the same expression in a form that plans can hold, however deep it is, and whatever its calls share.
+
+    Raises:
+        UsageError: it has more than :data:`CALLS_MAX` calls.
+    """
+    if not isinstance(expression, Call) or expression.operation == LET or _is_small(expression):
+        return expression
+    return Call(LET, tuple(_listed(expression)))
+
+
+def _is_small(call: Call) -> bool:
+    level, count = [call], 1
+    for _ in range(TREE_DEPTH):
+        level = [one for above in level for one in above.arguments if type(one) is Call]
+        count += len(level)
+        if not level or count > TREE_CALLS:
+            return not level
+    return False
+
+
+def _listed(root: Call) -> list[Call]:
+    """Returns the arguments of a :data:`LET`. The deepest argument of a call comes first, so few results wait."""
+    depths, below, left = dict[int, int](), dict[int, Sequence[Expression]](), [root]
+    while left:
+        call = left[-1]
+        if id(call) in below:
+            left.pop()
+            if id(call) not in depths:
+                depths[id(call)] = 1 + max([depths.get(id(one), 0) for one in below[id(call)]])
+            continue
+        below[id(call)] = arguments = [
+            _expanded(one) if type(one) is Call and one.operation == LET else one for one in call.arguments
+        ]
+        left += [one for one in arguments if type(one) is Call]
+        if len(below) > CALLS_MAX:
+            raise UsageError(
+                f"an expression has more than {CALLS_MAX:,} operations: test for many values with is_in(), "
+                "or look values up with join()"
+            )
+    parts, places, left = list[Call](), dict[int, Expression](), [root]
+    while left:
+        call = left[-1]
+        arguments = below[id(call)]
+        missing = [one for one in arguments if type(one) is Call and id(one) not in places]
+        if missing:
+            left.append(max(missing, key=lambda one: depths[id(one)]) if len(missing) > 1 else missing[0])
+            continue
+        places[id(left.pop())] = Lit(len(parts), REF)
+        parts.append(Call(call.operation, tuple([places.get(id(one), one) for one in arguments])))
+    return parts
 
 
 class Operation(NamedTuple):
@@ -222,6 +350,41 @@ def _to_float(value: Any) -> float | None:
         return float(value)  # an infinity
 
 
+@functools.lru_cache(4)
+def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
+    """Returns a function that gives what ``equal`` with each of the values gives, joined by ``or``."""
+    exact = {one.object for one in literals_of(values)}
+    missing = None if None in exact else False
+    floats = {one for one in exact if type(one) is float}
+    has_nan, as_timestamp = any(map(math.isnan, floats)), _time("timestamp")
+    times = {as_timestamp(one) for one in exact if isinstance(one, datetime.date)}
+
+    @functools.cache
+    def converted(convert: Callable[[Any], Any], *kinds: type) -> set[Any]:
+        return {convert(one) for one in exact if type(one) in kinds}
+
+    def test(value: Any) -> bool | None:
+        if value is None:
+            return None
+        try:
+            is_found = value in exact
+        except TypeError:  # a list or a dict
+            return missing
+        if is_found:
+            return True
+        if type(value) is float:
+            is_found = has_nan if math.isnan(value) else value in converted(float, int, Decimal)
+        elif floats and type(value) in (int, Decimal):
+            is_found = float(value) in floats
+        elif isinstance(value, datetime.date):
+            is_found = as_timestamp(value) in times or as_timestamp(value) in converted(as_timestamp, str)
+        elif times and isinstance(value, str):
+            is_found = as_timestamp(value) in times
+        return is_found or missing
+
+    return test
+
+
 TIME_PARTS = ("year", "month", "day", "hour", "minute", "second")
 
 OPERATIONS = {
@@ -267,16 +430,51 @@ OPERATIONS = {
 }
 
 
-def show(expression: Expression) -> str:
-    """Returns an expression as a user may have written it."""
-    if isinstance(expression, Col):
-        return expression.name if expression.name.isidentifier() else repr(expression.name)
-    if isinstance(expression, Lit):
-        return str(expression.object) if expression.kind else repr(expression.value)
-    known, shown = OPERATIONS[expression.operation], [show(one) for one in expression.arguments]
-    if known.sign:
-        return f"({f' {known.sign} '.join(shown)})"
-    return f"{expression.operation}({', '.join(shown)})"
+IS_IN = "is_in"
+"""The operation on a value and a literal of kind :data:`SET`."""
+
+
+def show(expression: Expression, most: int = SHOWN_MAX) -> str:
+    """Returns an expression as a user may have written it. One of more than ``most`` characters is cut."""
+    pieces, size = list[str](), 0
+    for piece in _pieces(expression):
+        pieces.append(piece)
+        size += len(piece)
+        if size > most:
+            return f"{''.join(pieces)[:SHOWN_MAX]}...{_mark(compact(expression)) if most == SHOWN_WHOLE else ''}"
+    return "".join(pieces)
+
+
+def _mark(expression: Expression) -> str:
+    """Returns a digest of what is not shown, because different steps of a stream must have different texts."""
+    return f" #{xxh3_64_hexdigest(repr(expression).encode())}"
+
+
+def _pieces(expression: Expression) -> Iterator[str]:
+    left: list[Expression | str] = [expression]
+    while left:
+        one = left.pop()
+        if isinstance(one, str):
+            yield one
+        elif isinstance(one, Col):
+            yield one.name if one.name.isidentifier() else repr(one.name)
+        elif isinstance(one, Lit):
+            yield str(one.object) if one.kind else repr(one.value)
+        elif one.operation == LET:
+            left.append(_expanded(one))
+        elif one.operation == IS_IN:
+            value, values = one.arguments
+            if 0 < (count := len(entries_of(values))) <= SPELLED_MAX:
+                same = [Call("equal", (value, other)) for other in literals_of(values)]
+                left.append(functools.reduce(lambda a, b: Call("or", (a, b)), same))
+            else:
+                left += [f", {count:,} values{_mark(values)})", value, f"{IS_IN}("]
+        else:
+            sign = OPERATIONS[one.operation].sign
+            left.append(")")
+            for argument in reversed(one.arguments):
+                left += [argument, f" {sign} " if sign else ", "]
+            left[-1] = "(" if sign else f"{one.operation}("
 
 
 def out_of_range(expression: Expression) -> str:
@@ -290,16 +488,19 @@ def is_native(expression: Expression) -> bool:
     """Whether native code can compute an expression; otherwise functions do."""
     if not isinstance(expression, Call):
         return True
-    return OPERATIONS[expression.operation].native and all(map(is_native, expression.arguments))
+    is_known = expression.operation in (LET, IS_IN) or OPERATIONS[expression.operation].native
+    return is_known and all(map(is_native, expression.arguments))
 
 
 def columns_in(expression: Expression) -> dict[str, None]:
     """Returns the names of the columns that an expression reads."""
-    if isinstance(expression, Col):
-        return {expression.name: None}
-    found: dict[str, None] = {}
-    for one in expression.arguments if isinstance(expression, Call) else ():
-        found |= columns_in(one)
+    found, left = dict[str, None](), [expression]
+    while left:
+        one = left.pop()
+        if type(one) is Col:
+            found[one.name] = None
+        elif type(one) is Call:
+            left += reversed(one.arguments)
     return found
 
 
@@ -315,7 +516,33 @@ def function_of(expression: Expression, value_of: Callable[[Any, str], Any]) -> 
     if isinstance(expression, Lit):
         value = expression.object
         return lambda row: value
-    functions = [function_of(one, value_of) for one in expression.arguments]
+    if expression.operation != LET:
+        return _function(expression, [function_of(one, value_of) for one in expression.arguments])
+    steps: list[Callable[[Any], Any]] = []  # each takes a list: the row, and the results of the steps before
+
+    def of_leaf(leaf: Col | Lit) -> Callable[[Any], Any]:
+        function = function_of(leaf, value_of)
+        return function if isinstance(leaf, Lit) else lambda results: function(results[0])
+
+    def of_call(call: Call, functions: list[Callable[[Any], Any]]) -> Callable[[Any], Any]:
+        steps.append(_function(call, functions))
+        return operator.itemgetter(len(steps))
+
+    def compute(row: Any) -> Any:
+        results = [row]
+        for step in steps:
+            results.append(step(results))
+        return results[-1]
+
+    fold(expression, of_leaf, of_call)
+    return compute
+
+
+def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Callable[[Any], Any]:
+    """Returns the function of a call, given those of its arguments."""
+    if expression.operation == IS_IN:
+        first, test = functions[0], _test_of_set(expression.arguments[1])
+        return lambda row: test(first(row))
     known = OPERATIONS[expression.operation]
     special: dict[str, Callable[..., Any]] = {
         "and": _and, "or": _or, "is_null": known.compute, "choose": _choose

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import functools
+import itertools
+from collections.abc import Mapping
+
 import msgspec
 from xxhash import xxh3_64_intdigest
 
@@ -12,7 +16,7 @@ from mrcore.formats.row_form import Column
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Collection, Iterable, Iterator, Sequence
 
 
 class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
@@ -61,7 +65,7 @@ def columns_used(by: tuple[str, ...], aggregates: tuple[RowAggregate, ...]) -> d
     return dict.fromkeys([*by, *[name for one in aggregates for name in one.columns]])
 
 
-class Grouping(msgspec.Struct, frozen=True, array_like=True):
+class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
     """Groups of rows: the columns that make their key, and their aggregates.
 
     Attributes:
@@ -82,7 +86,11 @@ class Grouping(msgspec.Struct, frozen=True, array_like=True):
 
     def index_of(self, name: str) -> int:
         """Returns the index of a column of the rows."""
-        return next(index for index, column in enumerate(self.columns) if column.name == name)
+        return self._indices[name]
+
+    @functools.cached_property
+    def _indices(self) -> dict[str, int]:
+        return {column.name: index for index, column in reversed(list(enumerate(self.columns)))}
 
     def type_of(self, name: str) -> str:
         """Returns the type of a column of the rows."""
@@ -121,10 +129,16 @@ class Where(msgspec.Struct, frozen=True, array_like=True, tag="where"):
     condition: Expression
 
 
-class Select(msgspec.Struct, frozen=True, array_like=True, tag="select"):
-    """Makes a row of new columns: pairs of a name and an expression of the columns before."""
+class Select(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, repr_omit_defaults=True, tag="select"):
+    """Makes a row of new columns: pairs of a name and an expression of the columns before.
+
+    With ``keeps``, the other columns stay without being named, so that a chain of such steps is no larger than what it
+    computes. The last step of a chain names them all the same (:func:`with_last_named`), because that says in which
+    order they stand when :func:`prune` has left some out.
+    """
 
     columns: tuple[tuple[str, Expression], ...]
+    keeps: bool = False
 
 
 class Lookup(msgspec.Struct, frozen=True, array_like=True, tag="lookup"):
@@ -250,42 +264,86 @@ def is_native_step(step: RowStep) -> bool:
     return True
 
 
-def columns_after(columns: tuple[Column, ...], steps: tuple[RowStep, ...]) -> tuple[Column, ...]:
+class TypesOf(Mapping[str, str]):
+    """A view of the types of columns, by name."""
+
+    def __init__(self, columns: Mapping[str, Column]) -> None:
+        self.columns = columns
+
+    def __getitem__(self, name: str) -> str:
+        return self.columns[name].type
+
+    def __contains__(self, name: object) -> bool:
+        return name in self.columns
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.columns)
+
+    def __len__(self) -> int:
+        return len(self.columns)
+
+
+def columns_after(columns: tuple[Column, ...], steps: Sequence[RowStep]) -> tuple[Column, ...]:
     """Returns the columns that rows have after some steps.
 
     Raises:
-        UsageError: as of :func:`mrcore.engine.expressions.type_of`.
+        UsageError: as of :func:`mrcore.engine.expression_types.type_of`.
     """
+    known = {column.name: column for column in columns}
     for step in steps:
-        types = {column.name: column.type for column in columns}
-        if isinstance(step, Where):
-            check_condition(step.condition, types)
-            continue
-        if isinstance(step, TooLate):
-            continue
-        if isinstance(step, Lookup):
-            held = {column.name: column.type for column in step.columns}
-            columns = (*columns, *[Column(new, held[old]) for new, old in step.taken])
-            continue
-        if isinstance(step, Clock):
-            columns = (*columns, *[Column(name, "int") for name in TIMES])
-            continue
-        if isinstance(step, Windows | Sessions | Pieces):
-            columns = tuple([column for column in columns if column.name not in (*TIMES, *BOUNDS)])
-            made, kind = (PIECES, "int") if isinstance(step, Pieces) else (BOUNDS, "timestamp")
-            columns = (*columns, *[Column(name, kind) for name in made])
-            continue
-        known = {column.name: column for column in columns}
-        columns = tuple([
-            msgspec.structs.replace(known[made.name], name=name, path=known[made.name].path or (made.name,))
-            if isinstance(made, Col) and made.name in known
-            else Column(name, type_of(made, types).replace("null", "string"))
-            for name, made in step.columns
-        ])  # fmt: skip
-    return columns
+        take_step(known, step)
+    return columns if all(isinstance(step, Where | TooLate) for step in steps) else tuple(known.values())
 
 
-def check_condition(condition: Expression, types: dict[str, str]) -> None:
+def take_step(known: dict[str, Column], step: RowStep) -> None:
+    """Changes the columns of rows, by name, as a step does. Errors are those of :func:`columns_after`."""
+    made: Iterable[Column] = ()
+    if isinstance(step, Where):
+        check_condition(step.condition, TypesOf(known))
+    elif isinstance(step, Lookup):
+        held = {column.name: column.type for column in step.columns}
+        made = [Column(new, held[old]) for new, old in step.taken]
+    elif isinstance(step, Clock):
+        made = [Column(name, "int") for name in TIMES]
+    elif isinstance(step, Windows | Sessions | Pieces):
+        for name in (*TIMES, *BOUNDS):
+            known.pop(name, None)
+        names, kind = (PIECES, "int") if isinstance(step, Pieces) else (BOUNDS, "timestamp")
+        made = [Column(name, kind) for name in names]
+    elif isinstance(step, Select):
+        made = columns_made(known, step.columns)
+        if not step.keeps:
+            known.clear()
+    known.update([(column.name, column) for column in made])
+
+
+def columns_made(known: Mapping[str, Column], made: Iterable[tuple[str, Expression]]) -> list[Column]:
+    """Returns the columns that named expressions make of others. Errors are those of :func:`columns_after`."""
+    types = TypesOf(known)
+    return [
+        msgspec.structs.replace(old, name=name, path=old.path or (old.name,))
+        if isinstance(one, Col) and (old := known.get(one.name)) is not None
+        else Column(name, type_of(one, types).replace("null", "string"))
+        for name, one in made
+    ]
+
+
+def with_last_named(columns: Iterable[Column], steps: Sequence[RowStep]) -> tuple[RowStep, ...]:
+    """Returns the same steps on these columns, in which the last :class:`Select` of each chain names all it keeps."""
+    made, known = list(steps), {column.name: column for column in columns}
+    if not any(isinstance(step, Select) and step.keeps for step in steps):
+        return tuple(steps)
+    others = [at for at, step in enumerate(steps) if not isinstance(step, Where)]
+    followed = {at for at, after in itertools.pairwise(others) if isinstance(steps[after], Select)}
+    for at in others:
+        step = steps[at]
+        if isinstance(step, Select) and step.keeps and at not in followed:
+            made[at] = Select(tuple({**{name: Col(name) for name in known}, **dict(step.columns)}.items()))
+        take_step(known, step)
+    return tuple(made)
+
+
+def check_condition(condition: Expression, types: Mapping[str, str]) -> None:
     """Refuses a condition that is no truth value.
 
     Raises:
@@ -321,7 +379,9 @@ def prune(steps: tuple[RowStep, ...], wanted: Collection[str]) -> tuple[tuple[Ro
             key = step.by if isinstance(step, Sessions) else ()
             needed = dict.fromkeys([*[name for name in needed if name not in (*BOUNDS, *PIECES)], *key, *TIMES])
         else:
-            step = Select(tuple([(name, one) for name, one in step.columns if name in needed]))
-            needed = {name: None for _, one in step.columns for name in columns_in(one)}
-        made.insert(0, step)
-    return tuple(made), needed
+            step = Select(tuple([(name, one) for name, one in step.columns if name in needed]), step.keeps)
+            for name in dict(step.columns) if step.keeps else tuple(needed):
+                del needed[name]
+            needed |= {name: None for _, one in step.columns for name in columns_in(one)}
+        made.append(step)
+    return tuple(reversed(made)), needed

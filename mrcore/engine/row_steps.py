@@ -1,15 +1,17 @@
 """Steps on rows that native code takes in one pass over a batch: it leaves rows out, and computes columns.
 
 :class:`RowProgram` turns the steps into a program for :mod:`mrcore.kernels.compute`. Equal parts of expressions are
-computed once. :mod:`mrcore.engine.row_pipeline` takes those steps that may make several batches of one.
+computed once, and results share registers. :mod:`mrcore.engine.row_pipeline` takes those steps that may make
+several batches of one.
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+import collections
+from typing import Any, NamedTuple
 
-from mrcore.engine.expression_types import type_of, typed
-from mrcore.engine.expressions import Call, Col, Expression, Lit, out_of_range
+from mrcore.engine.expression_types import type_of, type_of_leaf, typed, typed_call
+from mrcore.engine.expressions import IS_IN, Call, Col, Expression, Lit, entries_of, fold, out_of_range
 from mrcore.engine.row_spec import RowStep, Select, Where
 from mrcore.kernels.compute import Computer
 
@@ -17,6 +19,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.kernels.columns import Columns
+
+CONSTANTS_KEPT = 64  # each takes a register for good; further ones are written anew for each batch
 
 
 class RowProgram:
@@ -29,8 +33,9 @@ class RowProgram:
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
         made = _Compiler(columns, steps, numbered=numbered)
-        self._faults = made.faults
-        self._computer = Computer(made.types, len(columns), made.constants, made.steps, made.results)
+        self._faults = [step.expression for step in made.steps]
+        program = [step[:-1] for step in made.steps]
+        self._computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets)
 
     def run(self, columns: Columns) -> Columns:
         """Returns the new columns of a batch, which are valid until the next one.
@@ -41,7 +46,7 @@ class RowProgram:
         try:
             return self._computer.run(columns)
         except OverflowError as error:
-            raise OverflowError(self._faults[error.args[0]]) from None
+            raise OverflowError(out_of_range(self._faults[error.args[0]])) from None
 
 
 class _Step(NamedTuple):
@@ -50,6 +55,7 @@ class _Step(NamedTuple):
     a: int
     b: int
     c: int
+    expression: Expression  # that an error names
 
 
 class _Compiler:
@@ -58,62 +64,79 @@ class _Compiler:
     Attributes:
         types: of the registers. The first ones are the columns that are read.
         constants: registers that have the same value in all rows.
+        sets: registers that have a set of values instead of rows.
         steps: what to compute, in order.
-        faults: for each step, what an error says if its result has no room.
         results: the registers of the columns that come out.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool) -> None:
         self.types = [column.type for column in columns]
         self.constants: list[tuple[int, bool | int | float | str | None]] = []
+        self.sets: list[tuple[int, list[Any]]] = []
         self.steps: list[_Step] = []
-        self.faults: list[str] = []
         self._known: dict[tuple[object, ...], int] = {}
         self._places = {column.name: index for index, column in enumerate(columns)}
+        self._kinds = {column.name: column.type for column in columns}
         numbers = [self._new("int")] if numbered else []
         for register in numbers:
             self._add("number", register, (register,), Lit(0))
         for step in steps:
-            self._kinds = {name: self.types[register] for name, register in self._places.items()}
             assert isinstance(step, Where | Select)
             if isinstance(step, Where):
-                self._add("keep", 0, (self._register(typed(step.condition, self._kinds), "bool"),), step.condition)
-            else:
-                self._places = {
-                    name: self._register(typed(one, self._kinds), type_of(one, self._kinds))
-                    for name, one in step.columns
-                }
+                condition = self._register(step.condition, "bool")
+                self._add("keep", condition, (condition,), step.condition)
+                continue
+            made = {name: self._register(one, "") for name, one in step.columns}
+            if not step.keeps:
+                self._places, self._kinds = {}, {}
+            self._places |= made
+            self._kinds |= {name: self.types[register] for name, register in made.items()}
         self.results = [*self._places.values(), *numbers]
         self._take_kept()
+        self._reuse_registers(len(columns))
 
     def _add(self, operation: str, out: int, registers: tuple[int, ...], expression: Expression) -> None:
         a, b, c = (*registers, registers[0], registers[0])[:3]
-        self.steps.append(_Step(operation, out, a, b, c))
-        self.faults.append(out_of_range(expression))
+        self.steps.append(_Step(operation, out, a, b, c, expression))
 
     def _register(self, expression: Expression, wanted: str) -> int:
-        """Returns the register of an expression; ``wanted`` is the type of a null."""
-        if isinstance(expression, Col):
-            return self._places[expression.name]
-        kind = type_of(expression, self._kinds).replace("null", wanted).replace("null", "string")
-        if isinstance(expression, Lit):
-            key: tuple[object, ...] = ("literal", kind, repr(expression.value))
-            if key not in self._known:
-                self._known[key] = self._new(kind)
-                self.constants.append((self._known[key], expression.value))
-            return self._known[key]
-        registers = self._arguments(expression, kind)
-        name = f"{expression.operation} {self.types[registers[-1]]}"
+        """Returns the register of an expression; ``wanted`` is the type of a null, if the expression does not say."""
+        made = fold(typed(expression, self._kinds), self._of_leaf, self._of_call)
+        return made if isinstance(made, int) else self._constant(made, wanted or type_of(expression, self._kinds))
+
+    def _of_leaf(self, leaf: Col | Lit) -> int | Lit:
+        """Returns the register of a column. A literal gets one where it is used, which decides the type of a null."""
+        return self._places[leaf.name] if isinstance(leaf, Col) else leaf
+
+    def _of_call(self, call: Call, arguments: list[int | Lit]) -> int | Lit:
+        given = [self.types[one] if isinstance(one, int) else type_of_leaf(one, {}) for one in arguments]
+        kind = typed_call(call, list(zip(call.arguments, given, strict=True)))[1].replace("null", "string")
+        if call.operation == IS_IN:
+            given[1], arguments[1] = given[0], self._new(given[0])
+            self.sets.append((len(self.types) - 1, entries_of(call.arguments[1])))
+        known = next((found for found in reversed(given) if found != "null"), kind)
+        wanted = ["bool", kind, kind] if call.operation == "choose" else [known] * len(given)
+        pairs = zip(arguments, wanted, strict=True)
+        registers = tuple([one if isinstance(one, int) else self._constant(one, like) for one, like in pairs])
+        name = f"{call.operation} {self.types[registers[-1]]}"
         if (name, *registers) not in self._known:
             self._known[name, *registers] = out = self._new(kind)
-            self._add(name, out, registers, expression)
+            self._add(name, out, registers, call)
         return self._known[name, *registers]
 
-    def _arguments(self, expression: Call, kind: str) -> tuple[int, ...]:
-        given = [type_of(one, self._kinds) for one in expression.arguments]
-        known = next((found for found in reversed(given) if found != "null"), kind)
-        wanted = ["bool", kind, kind] if expression.operation == "choose" else [known] * len(given)
-        return tuple([self._register(one, like) for one, like in zip(expression.arguments, wanted, strict=True)])
+    def _constant(self, literal: Lit, wanted: str) -> int:
+        kind = type_of_leaf(literal, {}).replace("null", wanted).replace("null", "string")
+        key = ("literal", kind, repr(literal.value))
+        if key in self._known:
+            return self._known[key]
+        register = self._new(kind)
+        if len(self.constants) < CONSTANTS_KEPT or literal.value is None:
+            self._known[key] = register
+            self.constants.append((register, literal.value))
+        else:
+            self.sets.append((self._new(kind), [literal.value]))
+            self._add("repeat", register, (register + 1,), literal)
+        return register
 
     def _new(self, kind: str) -> int:
         self.types.append(kind)
@@ -121,18 +144,37 @@ class _Compiler:
 
     def _take_kept(self) -> None:
         """Has each register take the kept rows that is read behind a ``keep``."""
-        constant = dict.fromkeys(register for register, _ in self.constants)
-        live = dict.fromkeys(self.results)
-        made, faults = list[_Step](), list[str]()
-        for step, text in zip(reversed(self.steps), reversed(self.faults), strict=True):
+        fixed = {register for register, _ in (*self.constants, *self.sets)}
+        live = dict.fromkeys([register for register in self.results if register not in fixed])
+        made = list[_Step]()
+        for step in reversed(self.steps):
             if step.operation == "keep":
-                taken = [register for register in live if register not in constant]
-                made += [_Step("take", register, register, register, register) for register in taken]
-                faults += [text] * len(taken)
-                live[step.a] = None
-            else:
+                made += [_Step("take", one, one, one, one, step.expression) for one in live]
+            live |= {one: None for one in (step.a, step.b, step.c) if one not in fixed}
+            if step.operation != "keep":
                 live.pop(step.out, None)
-                live |= dict.fromkeys((step.a, step.b, step.c))
             made.append(step)
-            faults.append(text)
-        self.steps, self.faults = made[::-1], faults[::-1]
+        self.steps = made[::-1]
+
+    def _reuse_registers(self, read: int) -> None:
+        """Gives a result the register of one that nothing reads any more, so memory does not grow with the steps."""
+        fixed = [*range(read), *[register for register, _ in (*self.constants, *self.sets)]]
+        places, types = {old: new for new, old in enumerate(fixed)}, [self.types[one] for one in fixed]
+        last = {one: at for at, step in enumerate(self.steps) for one in step[1:-1]}
+        last |= dict.fromkeys([*fixed, *self.results], len(self.steps))
+        free = collections.defaultdict[str, list[int]](list)
+        for at, (operation, out, a, b, c, expression) in enumerate(self.steps):
+            if out not in places:
+                kind = self.types[out]
+                if not free[kind]:
+                    free[kind].append(len(types))
+                    types.append(kind)
+                places[out] = free[kind].pop()
+            self.steps[at] = _Step(operation, places[out], places[a], places[b], places[c], expression)
+            for one in (out, a, b, c):
+                if last[one] == at:
+                    last[one] = -1
+                    free[self.types[one]].append(places[one])
+        self.types, self.results = types, [places[one] for one in self.results]
+        self.constants = [(places[register], value) for register, value in self.constants]
+        self.sets = [(places[register], values) for register, values in self.sets]

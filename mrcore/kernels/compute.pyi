@@ -12,5 +12,6 @@ class Computer:
         constants: Sequence[tuple[int, bool | int | float | str | None]],
         steps: Sequence[tuple[str, int, int, int, int]],
         results: Sequence[int],
+        sets: Sequence[tuple[int, Sequence[bool | int | float | str]]] = (),
     ) -> None: ...
     def run(self, columns: Columns) -> Columns: ...

@@ -11,6 +11,7 @@ from mrcore.kernels.value import DECIMALS, TYPES
 cdef enum:
     TEXT_BYTES = 1 << 16  # least room for text that is made of a batch
 
+cdef uint64_t SET_NAN = 0x7FF8000000000000  # MR_SET_NAN
 cdef dict numbered = {}
 EXACT = ("int", *DECIMALS)  # types that are computed as ints
 TIMES = ("date", "timestamp")
@@ -74,6 +75,8 @@ _name(_c.MR_TO_TEXT, "to_binary", "string")
 _name(_c.MR_TO_INT, "to_int", "bool", "float", "string", *DECIMALS)
 _name(_c.MR_READ_FLOAT, "to_float", "string")
 _name(_c.MR_ROUND, "round", "int")
+_name(_c.MR_IS_IN, "is_in")
+numbered["repeat"] = _c.MR_REPEAT
 numbered["keep"], numbered["take"], numbered["number"] = _c.MR_KEEP, _c.MR_TAKE, _c.MR_NUMBER
 OPERATIONS = dict(numbered)
 
@@ -87,6 +90,7 @@ cdef class Computer:
         constants: pairs of a column and the value that it has in all rows.
         steps: operation, result, and three arguments, which are columns.
         results: the columns that come out.
+        sets: pairs of a column and its values, for ``is_in`` and ``repeat``. Such a column has no rows.
     """
 
     cdef Columns results
@@ -97,8 +101,9 @@ cdef class Computer:
     cdef size_t read, count, columns
     cdef _c.mr_computer computer
 
-    def __init__(self, types, size_t read, constants, steps, results):
+    def __init__(self, types, size_t read, constants, steps, results, sets=()):
         cdef size_t at, index, size = 0
+        cdef list with_rows
         cdef int kind
         cdef _c.mr_step *step
         cdef mr_column *column
@@ -113,7 +118,10 @@ cdef class Computer:
                 raise IndexError(f"step {index}: {self.columns} columns")
             step[index].operation, step[index].out = OPERATIONS[operation], out
             step[index].a, step[index].b, step[index].c = a, b, c
-        size = self.columns * (sizeof(mr_column) + sizeof(_c.mr_room) + _c.MR_BATCH * (1 + sizeof(mr_string)))
+        values = dict(sets)
+        with_rows = [number for number in range(len(types)) if number not in values]
+        size = self.columns * (sizeof(mr_column) + sizeof(_c.mr_room))
+        size += len(with_rows) * _c.MR_BATCH * (1 + sizeof(mr_string))
         self.memory, self.made = Pages(), Pages()
         self.memory.reserve(size + 64)
         at = <size_t>self.memory.address
@@ -123,12 +131,13 @@ cdef class Computer:
         for index in range(self.columns):
             kind = TYPES.index(types[index])
             column[index].type = <_c.mr_type>kind
+        for index in with_rows:
             if _c.mr_type_is_text(column[index].type):
                 room[index].strings = <mr_string *>at
             else:
                 room[index].numbers = <uint64_t *>at
             at += _c.MR_BATCH * sizeof(mr_string)
-        for index in range(self.columns):
+        for index in with_rows:
             room[index].null = <uint8_t *>at
             at += _c.MR_BATCH
             column[index].null = room[index].null
@@ -136,6 +145,46 @@ cdef class Computer:
         self.computer.column, self.computer.room = column, room
         for index, value in constants:
             self.fill(&column[index], value)
+        repeated = {a for operation, _, a, _, _ in steps if operation == "repeat"}
+        for index, some in values.items():
+            self.fill_set(&column[index], some, index in repeated)
+
+    cdef int fill_set(self, mr_column *column, values, bint as_it_is) except -1:
+        """Puts values into a column in the order that ``csrc/mr_compute.h`` asks for. A constant keeps its bits."""
+        cdef size_t index, count
+        cdef double real
+        cdef uint64_t bits
+        cdef bytes text
+        cdef bytearray room
+        cdef bint is_text = _c.mr_type_is_text(column.type)
+        cdef list found = []
+        if is_text:
+            encoding = "latin-1" if column.type == _c.MR_TYPE_BINARY else "utf-8"
+            found = sorted(sorted([one.encode(encoding, "surrogatepass") for one in values]), key=len)
+        else:
+            for value in values:
+                if column.type != _c.MR_TYPE_FLOAT:
+                    bits = <uint64_t><int64_t>value
+                else:
+                    real = value
+                    memcpy(&bits, &real, sizeof(bits))
+                    if not as_it_is:
+                        bits = SET_NAN if real != real else 0 if real == 0 else bits
+                found.append(bits)
+            found.sort()
+        count = len(found)
+        room = bytearray(sizeof(uint64_t) + count * (sizeof(mr_string) if is_text else sizeof(uint64_t)))
+        self.texts += [room, found] if is_text else [room]
+        column.numbers = <uint64_t *><uint8_t *>room
+        column.numbers[0] = count
+        column.strings = <mr_string *>(column.numbers + 1)
+        for index in range(count):
+            if is_text:
+                text = found[index]
+                column.strings[index] = mr_string(<const uint8_t *><const char *>text, len(text))
+            else:
+                column.numbers[index + 1] = found[index]
+        return 0
 
     cdef int fill(self, mr_column *column, value) except -1:
         cdef uint64_t bits = 0

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import functools
+import contextlib
 from typing import Any
 
 import msgspec
 from xxhash import xxh3_128_digest
 
+from mrcore.engine.expressions import Call, Col
 from mrcore.formats.row_form import Column
 
 _PLAIN = (type(None), bool, int, float, str, bytes)
@@ -53,13 +54,11 @@ def _part(value: Any) -> bytes:
     kind = type(value)
     if kind in _PLAIN:
         return xxh3_128_digest(f"{kind.__name__} {value!r}".encode())
+    if kind in (Call, Col) or (kind is tuple and value and all(type(one) is Column for one in value)):
+        with contextlib.suppress(UnicodeEncodeError):  # these may have thousands of parts, which are all plain
+            return xxh3_128_digest(b"encoded " + msgspec.msgpack.encode(value))
     if isinstance(value, tuple):
         return xxh3_128_digest(kind.__name__.encode() + digest_of(value))
-    if kind is Column:  # a plan has the same ones in nearly every node
-        return _of_column(value)
     if isinstance(value, msgspec.Struct):
         return digest_of([kind.__name__, *(getattr(value, name) for name in value.__struct_fields__)])
     return xxh3_128_digest(b"object %d" % id(value.of if kind is Identity else value))
-
-
-_of_column = functools.lru_cache(1 << 12)(lambda column: digest_of(msgspec.structs.astuple(column)))

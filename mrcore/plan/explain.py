@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from mrcore.config import show_size
-from mrcore.engine.expressions import show
+from mrcore.engine.expressions import SHOWN_WHOLE, show
 from mrcore.engine.program import BatchFunction
 from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping
 from mrcore.formats.row_form import Arrow, Csv, JsonLines, Parquet
@@ -73,6 +73,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
 
 SHOWN_MAX = 200  # characters of a chain in one line
+EXPRESSION_MAX = 2000  # characters of an expression
 PATHS_SHOWN = 2
 STEPS_SHOWN = 12
 DEPTH_MAX = 30  # nodes below this depth are not indented further
@@ -91,7 +92,7 @@ def show_chain(plan: Node, *, is_whole: bool = False) -> str:
     calls: list[str] = []
     size = 0
     while plan.inputs and (is_whole or size < SHOWN_MAX):
-        calls.append(f".{show_node(plan)}")
+        calls.append(f".{show_node(plan, SHOWN_WHOLE if is_whole else EXPRESSION_MAX)}")
         size += len(calls[-1])
         plan = _seen(plan.inputs[0])
     return (f"{show_node(plan)}" if not plan.inputs else "...") + "".join(reversed(calls))
@@ -123,8 +124,8 @@ def show_tree(plan: Node) -> str:
     return "\n".join(lines)
 
 
-def show_node(node: Node) -> str:
-    """Returns the call that made a node."""
+def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
+    """Returns the call that made a node, with ``most`` characters of each expression."""
     if isinstance(node, Scan) and node.form is not None and node.column is not None:
         return f"read_{_FORMS[type(node.form)]}({_show_paths(node.paths)}).field({node.column.name!r})"
     if isinstance(node, Scan):
@@ -133,7 +134,7 @@ def show_node(node: Node) -> str:
         given = show_given(node) if isinstance(node, FollowedTable) else ""
         return f"read_{_FORMS[type(node.form)]}({_show_paths(node.paths)}{given})"
     if isinstance(node, Where):
-        return f"where({show(node.condition)})"
+        return f"where({show(node.condition, most)})"
     if isinstance(node, Order):
         return f"sort_by({', '.join([f'-{name}' if descends else name for name, descends in node.by])})"
     if isinstance(node, Join):
@@ -142,7 +143,7 @@ def show_node(node: Node) -> str:
     if isinstance(node, TimeNode):
         return show_time(node)
     if isinstance(node, Select):
-        columns = ", ".join(f"{name}={show(made)}" for name, made in node.columns if not name.startswith(HIDDEN))
+        columns = ", ".join(f"{name}={show(one, most)}" for name, one in node.columns if not name.startswith(HIDDEN))
         return f"{'with_columns' if node.keeps else 'select'}({columns})"
     if isinstance(node, GroupBy):
         return f"group_by({', '.join(map(repr, node.by))}).agg({show_aggregates(node.aggregates)})"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from mrcore.engine.expression_types import typed
-from mrcore.engine.expressions import Expression, Lit, function_of, show
+from mrcore.engine.expressions import SHOWN_WHOLE, Expression, Lit, function_of, show
 from mrcore.formats.row_form import Column
 from mrcore.plan.nodes import Apply, Node, Select
 from mrcore.plan.properties import columns_of, fields_of
@@ -72,7 +72,9 @@ class FunctionColumns(RowMaker):
         return "with_columns" if self.keeps else "select"
 
     def __repr__(self) -> str:
-        shown = [f"{name}={one.name if isinstance(one, Function) else show(one)}" for name, one in self.made]
+        shown = [
+            f"{name}={one.name if isinstance(one, Function) else show(one, SHOWN_WHOLE)}" for name, one in self.made
+        ]
         return f"{self.step}({', '.join(shown)})"
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:

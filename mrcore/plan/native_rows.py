@@ -15,7 +15,7 @@ from mrcore.engine.expressions import Col, Lit, columns_in, is_native, show
 from mrcore.engine.folder_parts import FolderRow
 from mrcore.engine.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
 from mrcore.engine.pruning import conditions_of
-from mrcore.engine.row_spec import RowStep, columns_after, is_native_step
+from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, take_step, with_last_named
 from mrcore.formats.row_form import Column, Columnar, JsonLines, Parquet
 from mrcore.plan.best_rows import BestOf, GroupedPair, RowsOfBest
 from mrcore.plan.joins import LEFT, JoinedRows, Looked, Side
@@ -28,7 +28,7 @@ from mrcore.plan.stages import Call, Chain, Fold, LeftRows, Lines, Rows, Shuffle
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from mrcore.engine.expressions import Expression
     from mrcore.plan.stages import Source, Stage
@@ -65,7 +65,8 @@ def columns_read(source: Source) -> tuple[Columns, bool]:
         for _, computed in call.code.columns:
             used |= columns_in(computed)
         if not call.code.keeps:  # a value inside an object is in the object's column
-            found = [one for one in read.columns if any(f"{name}.".startswith(f"{one.name}.") for name in used)]
+            outer = {name[:at] for name in used for at, character in enumerate(f"{name}.") if character == "."}
+            found = [one for one in read.columns if one.name in outer]
             return tuple(found) or read.columns[:1], False
     return read.columns, True
 
@@ -75,13 +76,13 @@ def conditions_on(source: Source) -> tuple[Expression, ...]:
     read = source.read
     if not isinstance(read, Rows) or not (isinstance(read.form, Parquet) or any(one.in_path for one in read.columns)):
         return ()
-    steps, columns = list(read.steps), read.columns
+    steps, known = list(read.steps), _by_name(read.columns)
     for call in source.chain.calls:
-        step = _step_of(call, columns)
+        step = _step_of(call, known)
         if step is None:
             break
         steps.append(step)
-        columns = columns_after(columns, (step,))
+        take_step(known, step)
     return conditions_of(steps)
 
 
@@ -146,13 +147,13 @@ def feeding_of(source: Source) -> RowFeeding | None:
     if isinstance(source.read.form, Columnar) and any(column.type == "json" for column in columns):
         return None  # native code has these values as text, which loses their types
     steps, inner = list[RowStep](), _looked_into(source, columns)
-    after = (*columns, *inner)
+    after = _by_name((*columns, *inner))
     for call in source.chain.calls:
         step = _step_of(call, after)
         if step is None or isinstance(step, row_spec.Lookup) or _replaces(call, inner):
             break
         steps.append(step)
-        after = columns_after(after, (step,))
+        take_step(after, step)
     return RowFeeding(tuple(steps), inner) if steps and all(column.name for column in columns) else None
 
 
@@ -160,7 +161,7 @@ def _looked_into(source: Source, columns: Columns) -> Columns:
     """Returns the columns inside the values of others that the first steps of a source read."""
     if not isinstance(source.read, Rows) or not source.read.inner:
         return ()
-    used, names = dict[str, None](), [column.name for column in columns]
+    used, names = dict[str, None](), _by_name(columns)
     for call in source.chain.calls:
         if isinstance(call.code, Condition):
             used |= columns_in(call.code.expression)
@@ -247,26 +248,29 @@ def _writing(chain: Chain, columns: Columns, emit: object) -> RowWriting | None:
 
 def _steps(chain: Chain, columns: Columns) -> tuple[tuple[RowStep, ...], Columns] | None:
     """Returns the steps that all functions but the last take, and the columns after them; None: not all are ours."""
-    steps = list[RowStep]()
+    steps, known = list[RowStep](), _by_name(columns)
     for call in chain.calls[:-1]:
-        step = _step_of(call, columns)
+        step = _step_of(call, known)
         if step is None:
             return None
         steps.append(step)
-        columns = columns_after(columns, (step,))
-    if chain.hooks != Hooks() or any(column.type == "json" or not column.name for column in columns):
+        take_step(known, step)
+    if chain.hooks != Hooks() or any(column.type == "json" or not column.name for column in known.values()):
         return None
-    return tuple(steps), columns
+    return with_last_named(columns, steps), tuple(known.values())
 
 
-def _step_of(call: Call, columns: Columns) -> RowStep | None:
+def _by_name(columns: Columns) -> dict[str, Column]:
+    return {column.name: column for column in columns}
+
+
+def _step_of(call: Call, known: Mapping[str, Column]) -> RowStep | None:
     """Returns the step that a function takes; None: it is a user's, or looks into objects."""
     made: RowStep
     if isinstance(call.code, Condition):
         made, read = row_spec.Where(call.code.expression), columns_in(call.code.expression)
     elif isinstance(call.code, Computed):
-        kept = {column.name: Col(column.name) for column in columns} if call.code.keeps else {}
-        made = row_spec.Select(tuple({**kept, **dict(call.code.columns)}.items()))
+        made = row_spec.Select(call.code.columns, call.code.keeps)
         read = {name: None for _, one in made.columns for name in columns_in(one)}
     elif isinstance(call.code, KnownColumns):
         read = dict.fromkeys(call.code.names)
@@ -277,12 +281,11 @@ def _step_of(call: Call, columns: Columns) -> RowStep | None:
     elif isinstance(call.code, Looked):
         made, read = call.code.lookup, {name: None for name, _ in call.code.lookup.on}
     elif isinstance(call.code, FolderRow):
-        left = [column.name for column in columns if column.name not in call.code.by]
+        left = [name for name in known if name not in call.code.by]
         made, read = row_spec.Select(tuple([(name, Col(name)) for name in left])), dict.fromkeys(call.code.by)
     else:
         return None
-    names = dict.fromkeys(column.name for column in columns)
-    return made if all(name in names for name in read) and is_native_step(made) else None
+    return made if all(name in known for name in read) and is_native_step(made) else None
 
 
 def why_python(stage: Stage) -> str:

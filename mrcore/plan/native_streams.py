@@ -73,4 +73,5 @@ def steps_after(
     writing = doing_of(last, source) if isinstance(source.read, LeftRows) and last.exchange is None else None
     if writing is None:
         return None
-    return tuple([Select((*one.columns, *kept)) if isinstance(one, Select) else one for one in writing.steps])
+    steps = writing.steps
+    return tuple([Select((*one.columns, *kept), one.keeps) if isinstance(one, Select) else one for one in steps])

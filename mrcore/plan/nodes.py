@@ -16,8 +16,9 @@ its elements.
 
 from __future__ import annotations
 
+import functools
 import operator
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -32,6 +33,8 @@ from mrcore.plan.digests import Digested, Identity, digest_of
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+
+T = TypeVar("T")
 
 
 class Counting(msgspec.Struct, frozen=True):
@@ -53,13 +56,13 @@ class Hooks(msgspec.Struct, frozen=True):
     teardown: Callable[[Any], Any] | None = None
 
 
-class Node(Digested, frozen=True, eq=False, kw_only=True):
-    """A part of a plan."""
+class Node(Digested, frozen=True, eq=False, kw_only=True, dict=True):
+    """A part of a plan. Its ``__dict__`` holds the results of :func:`cached_in_nodes`."""
 
     @property
     def is_bounded(self) -> bool:
         """Whether its elements end some time."""
-        return all(node.is_bounded for node in self.inputs)
+        return not self.inputs or _is_bounded(self)
 
     @property
     def inputs(self) -> tuple[Node, ...]:
@@ -351,6 +354,42 @@ def ends_of(ends: Sequence[End]) -> Node:
     return ends[0] if len(ends) == 1 else Ends(tuple(numbered))
 
 
+def cached_in_nodes(
+    needs: Callable[[Node], Sequence[Node]] = operator.attrgetter("inputs"),
+) -> Callable[[Callable[[Node], T]], Callable[[Node], T]]:
+    """Decorates a function of a node that calls itself for the node's inputs, so that it runs once for each node.
+
+    It runs for the inputs first, so a plan of any depth takes no more of the stack than a short one.
+
+    Args:
+        needs: returns the inputs for which the function calls itself.
+    """
+
+    def decorate(compute: Callable[[Node], T]) -> Callable[[Node], T]:
+        name = f"{compute.__module__}.{compute.__name__}"
+
+        @functools.wraps(compute)
+        def cached(node: Node) -> T:
+            left = [node]
+            while name not in node.__dict__:
+                if name in left[-1].__dict__:
+                    left.pop()
+                elif missing := [one for one in needs(left[-1]) if name not in one.__dict__]:
+                    left += missing
+                else:
+                    left[-1].__dict__[name] = compute(left[-1])
+            return node.__dict__[name]  # type: ignore[no-any-return]
+
+        return cached
+
+    return decorate
+
+
+@cached_in_nodes()
+def _is_bounded(node: Node) -> bool:
+    return all(one.is_bounded for one in node.inputs)
+
+
 def walk(plan: Node) -> list[Node]:
     """Returns each node of a plan once, inputs before the nodes that read them."""
     found: dict[bytes, Node] = {}
@@ -365,9 +404,18 @@ def walk(plan: Node) -> list[Node]:
     return list(found.values())
 
 
+def on_top_of(node: Node, steps: Sequence[Node]) -> Node:
+    """Returns a chain of steps with another node below it. The last step comes first in ``steps``."""
+    for step in reversed(steps):
+        node = step.reading((node,))
+    return node
+
+
 def rebuild(plan: Node, change: Callable[[Node], Node]) -> Node:
     """Returns the plan with ``change`` applied to each node, inputs first. Equal nodes become one object."""
     made: dict[bytes, Node] = {}
     for node in walk(plan):
-        made[node.digest] = change(node.reading(tuple(made[one.digest] for one in node.inputs)))
+        old = node.reading(tuple([made[one.digest] for one in node.inputs]))
+        new = change(old)
+        made[node.digest] = old if new.digest == old.digest else new  # the old one has cached its properties
     return made[plan.digest]

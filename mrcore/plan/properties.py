@@ -1,6 +1,6 @@
 """What follows from a node: the type, order and partitions of its elements, and whether native code makes them.
 
-These functions compute it when they are called; a node stores none of it.
+These functions compute it when they are called. What depends on a whole chain is cached in the nodes.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import codecs
 
 from mrcore.engine import expressions, row_spec
 from mrcore.engine.expressions import Col
-from mrcore.engine.row_spec import Grouping, columns_after, columns_used
+from mrcore.engine.row_spec import Grouping, columns_after, columns_made, columns_used
 from mrcore.formats.row_form import PLAIN_TYPES, Column, JsonLines
 from mrcore.plan.nodes import (
     Apply,
@@ -36,26 +36,36 @@ from mrcore.plan.nodes import (
     Verify,
     Where,
     Write,
+    cached_in_nodes,
 )
 from mrcore.plan.part_nodes import Best, Limit, RowBatches, Sample
+from mrcore.plan.schemas import Schema
 from mrcore.plan.time_nodes import Changes, Clocked, EventTime, InSessions, InWindows, LateForDays, LateForSessions
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Sequence
 
 _SAME = (  # nodes that leave elements as they are
     Verify, Checkpoint, Cache, Collect, Where, Order, Best, Limit, Sample, EventTime, Changes, LateForDays
 )  # fmt: skip
 _TIMED = Clocked | InWindows | InSessions
+_OF_ROWS = Select | GroupBy | Join | Union | _TIMED | LateForSessions  # they make rows of the rows of their inputs
 NATIVE_ENCODINGS = ("utf-8", "ascii")  # sorting and writing the bytes of such text gives the same as decoding it
 
 
 def maker_of(node: Node) -> Node:
     """Returns the node that made the elements, below filters, checkpoints and others that do not change them."""
-    while isinstance(node, _SAME) or (isinstance(node, Apply) and node.kind == "filter"):
-        node = node.input
-    return node
+    return _maker_below(node) if _leaves_alone(node) else node
+
+
+def _leaves_alone(node: Node) -> bool:
+    return isinstance(node, _SAME) or (isinstance(node, Apply) and node.kind == "filter")
+
+
+@cached_in_nodes(lambda node: [one for one in node.inputs if _leaves_alone(one)])
+def _maker_below(node: Node) -> Node:
+    return maker_of(node.inputs[0])
 
 
 def element_type(node: Node) -> str | None:
@@ -92,81 +102,80 @@ def has_numbers(node: Node) -> bool:
 
 def columns_of(node: Node) -> tuple[Column, ...] | None:
     """Returns the columns of rows; None if the elements are no rows, or only the user's functions know them."""
-    maker = maker_of(node)
-    if isinstance(maker, RowBatches):
-        return maker.code.made
-    if isinstance(maker, Apply):
-        from mrcore.plan.row_makers import RowMaker
-
-        return maker.code.columns if isinstance(maker.code, RowMaker) else None
-    if isinstance(maker, Table):
-        return columns_after((*maker.columns, *maker.inner), maker.steps) if maker.steps else maker.columns
-    if isinstance(maker, Union):
-        if maker.is_known:
-            return maker.columns
-        found = [columns_of(branch) for branch in maker.branches]
-        kinds = [one and [(column.name, column.type) for column in one] for one in found]
-        return found[0] if found and all(one == kinds[0] for one in kinds) else None
-    if isinstance(maker, Join):
-        from mrcore.plan.joins import joined_columns
-
-        sides = columns_of(maker.left), columns_of(maker.right)
-        return None if sides[0] is None or sides[1] is None else joined_columns(maker, sides[0], sides[1])
-    if isinstance(maker, Select):
-        known = fields_of(maker.input)
-        if known is None:
-            return None
-        kept = columns_of(maker.input) or () if maker.keeps else ()
-        return columns_after(known, (step_of(maker, kept),))
-    if isinstance(maker, _TIMED):
-        return _in_time(maker, columns_of(maker.input))
-    if isinstance(maker, LateForSessions):
-        timed = columns_of(maker.input)
-        return None if timed is None else tuple([one for one in timed if not one.name.startswith(row_spec.HIDDEN)])
-    if not isinstance(maker, GroupBy):
-        return None
-    columns = fields_of(maker.input) or maker.columns
-    return None if not columns else Grouping(columns, maker.by, maker.aggregates, maker.shown).results
-
-
-def _in_time(node: Clocked | InWindows | InSessions, columns: tuple[Column, ...] | None) -> tuple[Column, ...] | None:
-    """Returns the columns behind a step on event time, given those before it."""
-    if columns is None:
-        return None
-    return columns_after(columns, (row_spec.Windows(1, 1) if isinstance(node, InSessions) else node.step,))
-
-
-def has_all_columns(node: Node) -> bool:
-    """Whether the known columns of rows are all that they have. JSON may have more keys behind the first MiB."""
-    maker = maker_of(node)
-    if isinstance(maker, Table):
-        return not isinstance(maker.form, JsonLines) or bool(maker.steps)
-    if isinstance(maker, Select):
-        return not maker.keeps or has_all_columns(maker.input)
-    if isinstance(maker, Join | Union):
-        return all(has_all_columns(one) for one in maker.inputs)
-    if isinstance(maker, _TIMED | LateForSessions):
-        return has_all_columns(maker.input)
-    return isinstance(maker, GroupBy)
+    known = schema_of(node)
+    return None if known is None else known.columns
 
 
 def fields_of(node: Node) -> tuple[Column, ...] | None:
     """Returns the columns by which rows can be grouped: those of the rows, and those inside their values."""
-    maker, columns = maker_of(node), columns_of(node)
-    if isinstance(maker, _TIMED):
-        return _in_time(maker, fields_of(maker.input))
-    if columns is not None and isinstance(maker, Apply):
-        return (*columns, *maker.code.inner)  # type: ignore[attr-defined]  # of a RowMaker
-    if isinstance(maker, Union | Join) and columns and any(column.type == "json" for column in columns):
-        found = inner_of_union(maker) if isinstance(maker, Union) else _inner_of_join(maker)
-        return (*columns, *[one for one in found if all(one.name != column.name for column in columns)])
-    if columns is None or not isinstance(maker, Table | Select) or (isinstance(maker, Table) and maker.steps):
-        return columns
-    if isinstance(maker, Table):
-        return (*columns, *maker.inner)
-    names = dict.fromkeys(column.name for column in columns)  # of a Select that keeps objects
-    inner = _kept(fields_of(maker.input) or (), dict(maker.columns)) if maker.keeps else ()
-    return (*columns, *[one for one in inner if len(one.path) > 1 and one.name not in names])
+    known = schema_of(node)
+    return None if known is None else known.columns + known.inner
+
+
+def _rows_read(node: Node) -> Sequence[Node]:
+    """Returns the inputs whose columns decide those of a node."""
+    return node.inputs if _leaves_alone(node) or isinstance(node, _OF_ROWS) else ()
+
+
+@cached_in_nodes(_rows_read)
+def schema_of(node: Node) -> Schema | None:
+    """Returns the same as :func:`fields_of`, by name. Its cost does not grow with the columns that a step keeps."""
+    if _leaves_alone(node):
+        return schema_of(node.inputs[0])
+    if isinstance(node, RowBatches):
+        return Schema(node.code.made)
+    if isinstance(node, Apply):
+        from mrcore.plan.row_makers import RowMaker
+
+        made = node.code.columns if isinstance(node.code, RowMaker) else None
+        return None if made is None else Schema(made, node.code.inner)  # type: ignore[attr-defined]
+    if isinstance(node, Table):
+        fields = (*node.columns, *node.inner)
+        return Schema(columns_after(fields, node.steps)) if node.steps else Schema(node.columns, node.inner)
+    if isinstance(node, Union | Join):
+        return _schema_of_several(node)
+    if isinstance(node, GroupBy):
+        columns = fields_of(node.input) or node.columns
+        return Schema(Grouping(columns, node.by, node.aggregates, node.shown).results) if columns else None
+    known = schema_of(node.input) if isinstance(node, Select | _TIMED | LateForSessions) else None
+    if known is None:
+        return None
+    if isinstance(node, Select):
+        new = columns_made(known, node.columns)
+        return known.with_columns(new) if node.keeps else Schema(new)
+    if isinstance(node, _TIMED):
+        step = row_spec.Windows(1, 1) if isinstance(node, InSessions) else node.step
+        return Schema(columns_after(known.columns, (step,)), known.inner)
+    return Schema([one for one in known.columns if not one.name.startswith(row_spec.HIDDEN)])
+
+
+def _schema_of_several(node: Union | Join) -> Schema | None:
+    if isinstance(node, Join):
+        from mrcore.plan.joins import joined_columns
+
+        left, right = columns_of(node.left), columns_of(node.right)
+        columns = None if left is None or right is None else joined_columns(node, left, right)
+    elif node.is_known:
+        columns = node.columns
+    else:
+        found = [columns_of(branch) for branch in node.branches]
+        kinds = [one and [(column.name, column.type) for column in one] for one in found]
+        columns = found[0] if found and all(one == kinds[0] for one in kinds) else None
+    if columns is None or all(column.type != "json" for column in columns):
+        return None if columns is None else Schema(columns)
+    inner = inner_of_union(node) if isinstance(node, Union) else _inner_of_join(node)
+    names = {column.name for column in columns}
+    return Schema(columns, [one for one in inner if one.name not in names])
+
+
+@cached_in_nodes()
+def has_all_columns(node: Node) -> bool:
+    """Whether the known columns of rows are all that they have. JSON may have more keys behind the first MiB."""
+    if isinstance(node, Table):
+        return not isinstance(node.form, JsonLines) or bool(node.steps)
+    if isinstance(node, GroupBy) or (isinstance(node, Select) and not node.keeps):
+        return True
+    return (_leaves_alone(node) or isinstance(node, _OF_ROWS)) and all(map(has_all_columns, node.inputs))
 
 
 def inner_of_union(union: Union) -> tuple[Column, ...]:
@@ -198,19 +207,14 @@ def _inner_of_join(node: Join) -> tuple[Column, ...]:
 
 def _inner(node: Node) -> tuple[Column, ...]:
     """Returns the columns inside the values of rows."""
-    columns = columns_of(node) or ()
-    return (fields_of(node) or ())[len(columns) :] if any(column.type == "json" for column in columns) else ()
-
-
-def _kept(columns: Iterable[Column], computed: Mapping[str, object]) -> list[Column]:
-    """Returns the columns that are not inside an object which is replaced."""
-    return [column for column in columns if len(column.path) < 2 or column.path[0] not in computed]
+    known = schema_of(node)
+    return known.inner if known is not None and any(column.type == "json" for column in known.columns) else ()
 
 
 def step_of(node: Select, columns: Iterable[Column]) -> row_spec.Select:
     """Returns the step of a node. If it keeps the other columns of rows, it names them: those given here."""
     computed = dict(node.columns)
-    kept = {column.name: Col(column.name) for column in _kept(columns, computed)} if node.keeps else {}
+    kept = {column.name: Col(column.name) for column in columns} if node.keeps else {}
     return row_spec.Select(tuple({**kept, **computed}.items()))
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 from collections import Counter
 
-from mrcore.engine.expressions import Call, Expression, columns_in
+from mrcore.engine.expressions import Call, Expression, columns_in, compact
 from mrcore.engine.pruning import may_fail, renamed
 from mrcore.plan.nodes import GroupBy, Join, Node, Order, Where, walk
 from mrcore.plan.properties import columns_of
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 _OF_LEFT = ("inner", "left", "semi", "anti")  # joins whose rows have the left columns as they were
 _OF_RIGHT = ("inner", "right")
+MOVES_MAX = 32  # steps that a condition passes; each move makes all nodes behind it anew
 
 
 def place_conditions(plan: Node) -> Node:
@@ -52,11 +53,12 @@ class _Placer:
 
     def __init__(self) -> None:
         self.shared = set[bytes]()
+        self._moves = 0  # of the condition at work
 
     def placed(self, node: Where) -> Node:
         """Returns the rows of a ``where()``, which stands as early as it may."""
         below, parts = node.input, _parts(node.condition)
-        if below.digest in self.shared or any(map(may_fail, parts)):
+        if self._moves == MOVES_MAX or below.digest in self.shared or any(map(may_fail, parts)):
             return node
         if isinstance(below, Order):
             return below.reading((self._where(below.input, parts),))
@@ -89,7 +91,10 @@ class _Placer:
     def _where(self, rows: Node, conditions: Sequence[Expression]) -> Node:
         if not conditions:
             return rows
-        return self.placed(Where(rows, functools.reduce(lambda a, b: Call("and", (a, b)), conditions)))
+        self._moves += 1
+        made = self.placed(Where(rows, compact(functools.reduce(lambda a, b: Call("and", (a, b)), conditions))))
+        self._moves -= 1
+        return made
 
 
 def _kinds(columns: Iterable[Column] | None) -> dict[str, str]:

@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from mrcore.engine.expressions import Call, Col
+from mrcore.engine.expressions import IS_IN, Call, Col, Lit, entries_of, fold
 from mrcore.plan.joins import SPARED
-from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, rebuild
+from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, cached_in_nodes, rebuild
 from mrcore.plan.part_nodes import Limit
 
 TYPE_CHECKING = False
@@ -45,6 +45,7 @@ def choose_first_sides(plan: Node) -> Node:
     return rebuild(plan, change)
 
 
+@cached_in_nodes()
 def _guess(node: Node) -> _Guess:
     if isinstance(node, Table):
         return _Guess(node.size or 0, 1)
@@ -66,9 +67,16 @@ def _guess(node: Node) -> _Guess:
 
 def selectivity(condition: Expression) -> float:
     """Returns a guess of the fraction of rows for which a condition is true."""
-    if not isinstance(condition, Call):
-        return UNKNOWN if isinstance(condition, Col) else float(bool(condition.value))
-    parts = [selectivity(one) for one in condition.arguments]
+    return fold(condition, _of_leaf, _of_call)
+
+
+def _of_leaf(leaf: Col | Lit) -> float:
+    return UNKNOWN if isinstance(leaf, Col) else float(bool(leaf.value))
+
+
+def _of_call(condition: Call, parts: list[float]) -> float:
+    if condition.operation == IS_IN:
+        return 1 - (1 - EQUAL) ** len(entries_of(condition.arguments[1]))
     if condition.operation == "and":
         return parts[0] * parts[1]
     if condition.operation == "or":

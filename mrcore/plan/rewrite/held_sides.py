@@ -16,7 +16,7 @@ from mrcore.engine.expressions import is_native
 from mrcore.engine.row_spec import OF_ORDER
 from mrcore.formats import parquet
 from mrcore.kernels.lookup import HOWS
-from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, Write, walk
+from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, Write, cached_in_nodes, walk
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
 
 TYPE_CHECKING = False
@@ -95,6 +95,7 @@ def _can_be_held(node: Join, most: int) -> bool:
     return True
 
 
+@cached_in_nodes()
 def _bytes_most(node: Node) -> int | None:
     """Returns about how many bytes of text the rows of a node have at most; None: nobody knows."""
     if isinstance(node, Table):
@@ -103,7 +104,7 @@ def _bytes_most(node: Node) -> int | None:
         return _bytes_most(node.left)
     if not isinstance(node, Where | Select | GroupBy | Order):
         return None
-    size, columns = _bytes_most(node.input), columns_of(node.input)
-    if size is None or not columns or not isinstance(node, Select) or node.keeps:
+    size = _bytes_most(node.input)
+    if size is None or not isinstance(node, Select) or node.keeps or not (columns := columns_of(node.input)):
         return size
     return size * min(len(node.columns), len(columns)) // len(columns)

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.plan.nodes import Apply, Collect, Hooks, Node, Order, Select, Sort, Verify, walk
+from mrcore.plan.nodes import Apply, Collect, Hooks, Node, Order, Select, Sort, Verify, on_top_of, walk
 from mrcore.plan.part_nodes import FirstOfOrder, Limit
 
 TYPE_CHECKING = False
@@ -47,15 +47,16 @@ def _limited(node: Any, alone: Collection[bytes]) -> Node:
 
 def _of_order(node: Node, limit: int, alone: Collection[bytes]) -> Node | None:
     """Returns the node over rows that are sorted for so many; None if it does not take sorted rows one by one."""
-    if node.digest not in alone:
+    steps = []
+    while node.digest in alone and _is_one_by_one(node):
+        steps.append(node)
+        node = node.inputs[0]
+    if node.digest not in alone or not isinstance(node, Order):
         return None
-    if isinstance(node, Order):
-        return FirstOfOrder(input=node.input, by=node.by, names=node.names, limit=limit)
-    if isinstance(node, Select | Verify) or (isinstance(node, Apply) and _is_one_by_one(node)):
-        found = _of_order(node.input, limit, alone)
-        return None if found is None else node.reading((found,))
-    return None
+    return on_top_of(FirstOfOrder(input=node.input, by=node.by, names=node.names, limit=limit), steps)
 
 
-def _is_one_by_one(node: Apply) -> bool:
-    return node.kind in ("map", "key_by") and node.hooks == Hooks()
+def _is_one_by_one(node: Node) -> bool:
+    if isinstance(node, Apply):
+        return node.kind in ("map", "key_by") and node.hooks == Hooks()
+    return isinstance(node, Select | Verify)

@@ -114,7 +114,9 @@ def _steps_in_python(table: Table) -> Node:
             made = window_step(step_of(step, made))
             continue
         assert not isinstance(step, row_spec.Lookup | row_spec.Pieces)  # lowering makes these
-        made = row_step(Where(made, step.condition) if isinstance(step, row_spec.Where) else Select(made, step.columns))
+        made = row_step(
+            Where(made, step.condition) if isinstance(step, row_spec.Where) else Select(made, step.columns, step.keeps)
+        )
     return made
 
 

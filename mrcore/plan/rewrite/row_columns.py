@@ -5,9 +5,10 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.expression_types import typed
+from mrcore.engine.row_spec import TypesOf
 from mrcore.plan.nodes import Cache, Checkpoint, Collect, GroupBy, Join, Node, Order, Select, Where, rebuild, walk
 from mrcore.plan.part_nodes import Best
-from mrcore.plan.properties import columns_of, fields_of, has_all_columns
+from mrcore.plan.properties import columns_of, fields_of, has_all_columns, schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -51,9 +52,9 @@ def type_expressions(plan: Node) -> Node:
 
 
 def _typed_step(node: Node) -> Node:
-    if not isinstance(node, Where | Select) or (known := fields_of(node.input)) is None:
+    if not isinstance(node, Where | Select) or (known := schema_of(node.input)) is None:
         return node
-    types = {column.name: column.type for column in known}
+    types = TypesOf(known)
     if isinstance(node, Where):
         return msgspec.structs.replace(node, condition=typed(node.condition, types))
     return msgspec.structs.replace(node, columns=_typed(node.columns, types))

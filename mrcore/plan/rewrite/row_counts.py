@@ -59,9 +59,12 @@ def _are_made_natively(rows: Node) -> bool:
         made += [one for _, one in node.columns] if isinstance(node, Select) else []
         if any(map(may_fail, made)):
             return False
-    maker = before_steps(rows)
-    while isinstance(maker, Cache | Checkpoint):
-        maker = before_steps(maker.input)
-    if isinstance(maker, Union):
-        return columns_of(maker) is not None and all(map(_are_made_natively, maker.branches))
-    return isinstance(maker, Table | Join | GroupBy | RowBatches)
+    left, seen = [rows], set[bytes]()
+    while left:
+        maker = before_steps(left.pop())
+        if isinstance(maker, Cache | Checkpoint) or (isinstance(maker, Union) and columns_of(maker) is not None):
+            left += [one for one in maker.inputs if one.digest not in seen]
+            seen.update(one.digest for one in maker.inputs)
+        elif not isinstance(maker, Table | Join | GroupBy | RowBatches):
+            return False
+    return True

@@ -28,7 +28,7 @@ from mrcore.plan.nodes import (
     walk,
 )
 from mrcore.plan.part_nodes import RowBatches
-from mrcore.plan.properties import fields_of, maker_of, partitioned_by, step_of
+from mrcore.plan.properties import maker_of, partitioned_by
 from mrcore.plan.rewrite.limits import push_limit
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.samples import place_samples
@@ -122,15 +122,16 @@ def absorb_row_steps(plan: Node) -> Node:
             steps, below = [row_spec.Sessions(below.by, below.gap, below.grace)], below.input
         while isinstance(below, _ROW_STEPS):
             if isinstance(below, Where):
-                steps.insert(0, row_spec.Where(below.condition))
+                steps.append(row_spec.Where(below.condition))
             elif isinstance(below, Clocked | InWindows | LateForDays):
-                steps.insert(0, below.step)
+                steps.append(below.step)
             else:
-                steps.insert(0, step_of(below, fields_of(below.input) or ()))
+                steps.append(row_spec.Select(below.columns, below.keeps))
             below = below.input
         if not steps or not isinstance(below, Table) or below.steps or not all(map(row_spec.is_native_step, steps)):
             return node
-        return node.reading((msgspec.structs.replace(below, steps=tuple(steps)),))
+        named = row_spec.with_last_named((*below.columns, *below.inner), steps[::-1])
+        return node.reading((msgspec.structs.replace(below, steps=named),))
 
     return rebuild(plan, change)
 

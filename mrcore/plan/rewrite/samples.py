@@ -20,12 +20,12 @@ from mrcore.plan.nodes import (
     Repartition,
     Scan,
     Select,
-    Step,
     Table,
     Tokens,
     Union,
     Verify,
     Where,
+    on_top_of,
     walk,
 )
 from mrcore.plan.part_nodes import Sample, SampledTable
@@ -53,8 +53,18 @@ def place_samples(plan: Node) -> Node:
 
 def _sampled(node: Node, sample: Sampling) -> Node:
     """Returns the elements of a node that a sample has."""
-    if isinstance(node, Union):
-        return node.reading(tuple([_sampled(branch, sample) for branch in node.branches]))
+    made, left = dict[bytes, Node](), [node]
+    while left:
+        branches = left[-1].inputs if isinstance(left[-1], Union) else ()
+        if missing := [one for one in branches if one.digest not in made]:
+            left += missing
+        elif (last := left.pop()).digest not in made:
+            sampled = tuple([made[one.digest] for one in branches])
+            made[last.digest] = last.reading(sampled) if branches else _of_branch(last, sample)
+    return made[node.digest]
+
+
+def _of_branch(node: Node, sample: Sampling) -> Node:
     placed = _by_place(node, sample)
     if placed is not None:
         return placed
@@ -71,18 +81,17 @@ def _by_place(node: Node, sample: Sampling) -> Node | None:
     """Returns the same if the elements have places, else None."""
     from mrcore.plan.sampled import ByPlace
 
+    steps = []
+    while isinstance(node, _PASSED) or (isinstance(node, Apply) and node.kind in ("map", "filter", "key_by")):
+        if _hooks(node):
+            return None
+        steps.append(node)
+        node = node.input
     if type(node) is Table:
         fields = {name: getattr(node, name) for name in node.__struct_fields__ if name != "digest"}
-        return SampledTable(**fields, sample=sample)
-    if isinstance(node, _PASSED) or (isinstance(node, Apply) and node.kind in ("map", "filter", "key_by")):
-        found = None if _hooks(node) else _by_place(node.input, sample)
-        return None if found is None else node.reading((found,))
-    if not _is_source(node) and not _is_sampled(node):
-        apart = _apart(node)
-        if apart is None:
-            return None
-        node = apart
-    return Apply(node, "map_record", ByPlace(sample))
+        return on_top_of(SampledTable(**fields, sample=sample), steps)
+    apart = node if _is_source(node) or _is_sampled(node) else _apart(node)
+    return None if apart is None else on_top_of(Apply(apart, "map_record", ByPlace(sample)), steps)
 
 
 def _is_source(node: Node) -> bool:
@@ -109,17 +118,17 @@ def _apart(node: Node) -> Node | None:
     from mrcore.plan.functions import TokensOf
     from mrcore.plan.sampled import Apart
 
-    if _is_source(node):
-        return Apply(node, "filter", Apart())
-    if isinstance(node, Tokens) and not node.document and not node.keys.cross_lines:
-        below = _apart(node.input)
-        return None if below is None else Apply(below, "flat_map", TokensOf(node.keys))
-    passes = isinstance(node, Where | Select | Verify) or (isinstance(node, Apply) and node.kind != "map_record")
-    if not (passes or _is_sampled(node)) or _hooks(node):
-        return None
-    assert isinstance(node, Step)
-    below = _apart(node.input)
-    return None if below is None else node.reading((below,))
+    steps = list[Node]()
+    while not _is_source(node):
+        passes = isinstance(node, Where | Select | Verify) or (isinstance(node, Apply) and node.kind != "map_record")
+        if isinstance(node, Tokens) and not node.document and not node.keys.cross_lines:
+            steps.append(Apply(node.input, "flat_map", TokensOf(node.keys)))
+        elif (passes or _is_sampled(node)) and not _hooks(node):
+            steps.append(node)
+        else:
+            return None
+        node = node.inputs[0]
+    return on_top_of(Apply(node, "filter", Apart()), steps)
 
 
 def _hooks(node: Node) -> bool:

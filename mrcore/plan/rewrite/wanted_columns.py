@@ -85,7 +85,7 @@ def _wanted_of_sides(node: Join, wanted: Wanted) -> list[Wanted]:
 def _only(rows: Node, wanted: Wanted) -> Node:
     """Returns rows with the wanted columns alone, unless one of these is a value inside an object."""
     columns = columns_of(rows)
-    names = [] if columns is None else [column.name for column in columns]
+    names = _named(column.name for column in columns or ())
     if wanted is None or len(wanted) == len(names) or not all(name in names for name in wanted):
         return rows
     return Select(rows, tuple([(name, Col(name)) for name in names if name in wanted]), keeps=False)
