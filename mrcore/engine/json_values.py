@@ -1,0 +1,109 @@
+"""The operations of expressions on values of type ``json``, which may each have another type.
+
+Only Python computes them. Users do not name them: :mod:`mrcore.plan.rewrite.json_columns` puts them into plans.
+"""
+
+from __future__ import annotations
+
+import json
+from decimal import Decimal
+from typing import Any
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_INVERTED = str.maketrans("0123456789", "9876543210")
+
+
+def key_of(value: Any) -> str:
+    """Returns a string that is equal for equal values of JSON, and sorts as they do.
+
+    Booleans come first, then numbers, strings, and last arrays and objects. ``1`` and ``1.0`` are equal, but neither
+    equals ``true`` or ``"1"``. The order of an object's keys does not matter.
+
+    Raises:
+        TypeError: JSON has no such value.
+    """
+    if type(value) is str:
+        return f"s{value}"
+    if type(value) is bool:
+        return "b true" if value else "b false"
+    if type(value) is float and value.is_integer() and abs(value) <= 2.0**64:
+        value = int(value)
+    if type(value) is int or type(value) is float:
+        return f"n{_ordered(Decimal(value))} {json.dumps(value)}"
+    return f"v {json.dumps(value, sort_keys=True)}"
+
+
+def _ordered(number: Decimal) -> str:
+    """Returns digits that sort as numbers do; NaN is the largest."""
+    if not number or not number.is_finite():
+        return "5" if number.is_nan() else "2" if not number else "4" if number > 0 else "0"
+    digits = f"{number.adjusted() + 50_000:05}{''.join(map(str, number.as_tuple().digits)).rstrip('0')}"
+    return f"3{digits}" if number > 0 else f"1{digits.translate(_INVERTED)}~"
+
+
+def value_of_key(key: str) -> Any:
+    """Returns the value that :func:`key_of` has made a string of."""
+    return key[1:] if key[0] == "s" else json.loads(key.partition(" ")[2])
+
+
+def text_of(value: Any) -> str:
+    """Returns a string as it is, and any other value as JSON."""
+    return value if type(value) is str else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+
+
+def int_of(value: Any, about: str) -> int | None:
+    """Returns an int, or None for a marker.
+
+    Args:
+        about: a list in JSON: the name of the column, and its markers.
+
+    Raises:
+        ValueError: the value is something else.
+    """
+    if type(value) is int and -(1 << 63) <= value < 1 << 63:
+        return value
+    return _check_marker(value, "int", about)
+
+
+def float_of(value: Any, about: str) -> float | None:
+    """Does the same for floats."""
+    return float(value) if type(value) in (int, float) else _check_marker(value, "float", about)
+
+
+def _check_marker(value: Any, kind: str, about: str) -> None:
+    name, *markers = json.loads(about)
+    if value not in markers:
+        from mrcore.engine.json_rows import SHOWN_BYTES, remedy_for
+        from mrcore.formats.row_form import Column
+
+        found = json.dumps(value, ensure_ascii=False)
+        remedy = remedy_for(Column(name, kind, numbers=kind), "other type", found.encode())
+        raise ValueError(f"a value that is not of type {kind}: column {name}: {found[:SHOWN_BYTES]}: {remedy}")
+
+
+def _if_of(kind: type) -> Callable[[Any], Any]:
+    """Returns a function that gives the equal value of a type, or None if there is none."""
+
+    def find(value: Any) -> Any:
+        if {kind, type(value)} == {int, float} and abs(value) < 1 << 63 and kind(value) == value:
+            return kind(value)
+        return value if type(value) is kind and (kind is not int or -(1 << 63) <= value < 1 << 63) else None
+
+    return find
+
+
+OPERATIONS: dict[str, tuple[tuple[str, ...], str, Callable[..., Any]]] = {
+    "json_key": (("any",), "string", key_of),
+    "json_of_key": (("string",), "json", value_of_key),
+    "json_text": (("any",), "string", text_of),
+    "json_int": (("any", "string"), "int", int_of),
+    "json_float": (("any", "string"), "float", float_of),
+    **{
+        f"json_if_{name}": (("any",), name, _if_of(kind))
+        for name, kind in (("int", int), ("float", float), ("string", str), ("bool", bool))
+    },
+}
+"""By name, what they take and give, and their functions; see :class:`mrcore.engine.expressions.Operation`."""
