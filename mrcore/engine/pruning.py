@@ -7,11 +7,26 @@ set has True in it, nobody needs to read the part.
 
 from __future__ import annotations
 
+import bisect
+import functools
 import itertools
 import math
 from typing import Any
 
-from mrcore.engine.expressions import OPERATIONS, Call, Col, Expression, Lit, columns_in, function_of, literal_of
+from mrcore.engine.expressions import (
+    IS_IN,
+    OPERATIONS,
+    Call,
+    Col,
+    Expression,
+    Lit,
+    columns_in,
+    compact,
+    fold,
+    function_of,
+    literal_of,
+    literals_of,
+)
 from mrcore.engine.row_spec import Select, Where
 from mrcore.formats.column_ranges import Range
 
@@ -23,7 +38,7 @@ if TYPE_CHECKING:
 
 COLUMNS_MAX = 4  # of a condition; with more, the combinations would be too many
 UNKNOWN = ""  # stands for a computed column
-_MAY_FAIL = {"add", "subtract", "multiply", "floor", "remainder", "absolute", "days_after"}
+_MAY_FAIL = {"add", "subtract", "multiply", "floor", "remainder", "absolute", "days_after", "parse_int", "parse_float"}
 _ANY = frozenset((True, False, None))
 Results = frozenset[bool | None]
 
@@ -36,52 +51,54 @@ def conditions_of(steps: Iterable[RowStep]) -> tuple[Expression, ...]:
     each row moves that.
     """
     found: list[Expression] = []
-    names: dict[str, str] | None = None  # of the columns that were read, by their present names
+    names: dict[str, str] = {}  # of the columns that were read, by their present names; others have theirs still
     for step in steps:
         if not isinstance(step, Where | Select):
             break
         made = [step.condition] if isinstance(step, Where) else [one for _, one in step.columns]
         if any(map(may_fail, made)):
             break
-        read = [renamed(one, names) for one in made]
+        read = [renamed(one, {name: names.get(name, name) for name in columns_in(one)}) for one in made]
         if isinstance(step, Where):
             found += read
         else:
             kept = zip(step.columns, read, strict=True)
-            names = {name: one.name if isinstance(one, Col) else UNKNOWN for (name, _), one in kept}
+            names |= {name: one.name if isinstance(one, Col) else UNKNOWN for (name, _), one in kept}
     return tuple(found)
 
 
 def may_fail(expression: Expression) -> bool:
     """Whether an expression may have no value for some rows, as an int may leave its range."""
-    if not columns_in(expression):
-        return _constant(expression) is None
-    return isinstance(expression, Call) and (
-        expression.operation in _MAY_FAIL or any(map(may_fail, expression.arguments))
-    )
+
+    def of_call(call: Call, arguments: list[Lit | bool]) -> Lit | bool:  # its constant value, or whether it may fail
+        constants = tuple([one for one in arguments if isinstance(one, Lit)])
+        if len(constants) == len(arguments):
+            return _constant(Call(call.operation, constants)) or True
+        return call.operation in _MAY_FAIL or True in arguments
+
+    return fold(expression, lambda leaf: isinstance(leaf, Lit) and leaf, of_call) is True
 
 
-def _constant(expression: Expression) -> Lit | None:
-    """Returns the value of an expression without columns; None if it cannot be computed."""
-    if isinstance(expression, Lit):
-        return expression
+def _constant(call: Call) -> Lit | None:
+    """Returns the value of a call of literals; None if it cannot be computed."""
     try:
-        value = function_of(expression, lambda row, name: None)(None)
+        value = function_of(call, lambda row, name: None)(None)
     except ArithmeticError:
         return None
     return literal_of(value)
 
 
-def renamed(expression: Expression, names: Mapping[str, str] | None) -> Expression:
-    """Returns an expression with other names of columns; None: with the same. Parts without columns are computed."""
-    if not columns_in(expression):
-        return _constant(expression) or expression
-    if names is None:
-        names = {name: name for name in columns_in(expression)}
-    if isinstance(expression, Col):
-        return Col(names.get(expression.name, UNKNOWN))
-    assert isinstance(expression, Call)
-    return Call(expression.operation, tuple([renamed(one, names) for one in expression.arguments]))
+def renamed(expression: Expression, names: Mapping[str, str]) -> Expression:
+    """Returns an expression with other names of columns. Parts without columns are computed."""
+
+    def of_leaf(leaf: Col | Lit) -> Expression:
+        return Col(names.get(leaf.name, UNKNOWN)) if isinstance(leaf, Col) else leaf
+
+    def of_call(call: Call, arguments: list[Expression]) -> Expression:
+        made = Call(call.operation, tuple(arguments))
+        return _constant(made) or made if all(isinstance(one, Lit) for one in arguments) else made
+
+    return compact(fold(expression, of_leaf, of_call))
 
 
 def may_be_true(condition: Expression, ranges: Mapping[str, Range]) -> bool:
@@ -108,24 +125,49 @@ def _kinds_of(known: Range) -> list[Range]:
 
 def _results(expression: Expression, kinds: Mapping[str, Range]) -> Results:
     """Returns what a truth value may be, if each column has values of one kind."""
-    if isinstance(expression, Lit):
-        return frozenset((expression.value,)) if isinstance(expression.value, bool | None) else _ANY
-    if isinstance(expression, Col):
-        found = kinds.get(expression.name, Range())
-        if not found.has_values:
-            return frozenset((None,))
-        return _ANY if found.least is None else frozenset((found.least, found.most))
-    operation, arguments = expression.operation, expression.arguments
+    return fold(expression, functools.partial(_of_leaf, kinds), functools.partial(_of_call, kinds))
+
+
+def _of_leaf(kinds: Mapping[str, Range], leaf: Col | Lit) -> Results:
+    if isinstance(leaf, Lit):
+        return frozenset((leaf.value,)) if isinstance(leaf.value, bool | None) else _ANY
+    found = kinds.get(leaf.name, Range())
+    if not found.has_values:
+        return frozenset((None,))
+    return _ANY if found.least is None else frozenset((found.least, found.most))
+
+
+def _of_call(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> Results:
+    operation, arguments = call.operation, call.arguments
     if operation == "not":
-        return frozenset(None if one is None else not one for one in _results(arguments[0], kinds))
+        return frozenset(None if one is None else not one for one in results[0])
     if operation in ("and", "or"):
-        pairs = itertools.product(*[_results(one, kinds) for one in arguments])
-        return frozenset((_both if operation == "and" else _either)(*pair) for pair in pairs)
+        return frozenset((_both if operation == "and" else _either)(*pair) for pair in itertools.product(*results))
+    if operation == IS_IN:
+        return _looked_up(_range_of(arguments[0], kinds), _sorted(arguments[1]))
     if operation == "is_null" and isinstance(arguments[0], Col) and arguments[0].name in kinds:
         return frozenset((not kinds[arguments[0].name].has_values,))
     if operation in ("equal", "less"):
         return _compared(operation, *[_range_of(one, kinds) for one in arguments])
     return _ANY
+
+
+def _looked_up(known: Range, values: list[Any]) -> Results:
+    """Returns what ``is_in`` may be. Of the sorted values, only the first from the range's beginning on matters."""
+    if not known.has_values or known.least is None:
+        return _ANY if known.has_values else frozenset((None,))
+    at = bisect.bisect_left(values, _rank(known.least), key=_rank)
+    return _compared("equal", known, Range(values[at], values[at])) if at < len(values) else frozenset((False,))
+
+
+@functools.lru_cache(4)
+def _sorted(values: Lit) -> list[Any]:
+    found = [one.object for one in literals_of(values)]
+    return sorted([one.encode(errors="surrogatepass") if type(one) is str else one for one in found], key=_rank)
+
+
+def _rank(value: Any) -> tuple[bool, Any]:
+    return (True, 0) if value != value else (False, value)  # NaN is the largest
 
 
 def _both(a: bool | None, b: bool | None) -> bool | None:

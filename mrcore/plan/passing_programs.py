@@ -14,7 +14,7 @@ from mrcore.plan.clocks import leave_out_repeats
 from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, Write, walk
 from mrcore.plan.pair_programs import FORMS
 from mrcore.plan.part_nodes import RowBatches
-from mrcore.plan.properties import can_be_left, columns_of, has_all_columns, step_of
+from mrcore.plan.properties import can_be_left, has_all_columns
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.stream_programs import StreamCode, check_end, output_of
 from mrcore.plan.stream_reading import (
@@ -112,7 +112,7 @@ def _step_of(node: Node) -> RowStep:
     if isinstance(node, Where):
         made = row_spec.Where(node.condition)
     elif isinstance(node, Select):
-        made = step_of(node, columns_of(node.input) or ())
+        made = row_spec.Select(node.columns, node.keeps)
     elif isinstance(node, Clocked | LateForDays):
         made = node.step
     if made is None or not is_native_step(made):
