@@ -98,3 +98,8 @@ def column_of(arguments: argparse.Namespace) -> Scan:
     elif found.type != "string":
         raise UsageError(f"column {found.name} holds no text, but {found.type}: write it as text first")
     return Scan(table.paths, None, table.raw, table.form, found)
+
+
+def csv_options_in(arguments: argparse.Namespace) -> list[str]:
+    """Returns the options that the user has given and that only CSV has."""
+    return [f"--{name.replace('_', '-')}" for name, usual in _FOR_CSV.items() if getattr(arguments, name) != usual]
