@@ -8,7 +8,7 @@ from mrcore.dataflow.time_methods import TimeMethods
 from mrcore.engine.expressions import Col
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.properties import can_be_left, columns_of, fields_of
+from mrcore.plan.properties import can_be_left, columns_of, fields_of, schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -44,13 +44,14 @@ class RowMethods(TimeMethods[T_co]):
             UsageError: there is no such column, or types do not fit.
         """
         from mrcore.dataflow.expressions import Expr
-        from mrcore.engine.row_spec import check_condition
+        from mrcore.engine.row_spec import TypesOf, check_condition
 
         if not isinstance(condition, Expr):
             return self._step(nodes.Apply, "filter", _function("where", condition))
-        if (known := fields_of(self._plan)) is not None:
-            check_condition(condition.made, {column.name: column.type for column in known})
-        return self._step(nodes.Where, condition.made)
+        made = condition.made
+        if (known := schema_of(self._plan)) is not None:
+            check_condition(made, TypesOf(known))
+        return self._step(nodes.Where, made)
 
     def select(self, *columns: str, **computed: Any) -> Dataset[dict[str, Any]]:
         """Makes a row of some columns, and of new ones.
@@ -80,7 +81,7 @@ class RowMethods(TimeMethods[T_co]):
         return self._select(_made(computed), keeps=True)
 
     def _select(self, columns: tuple[tuple[str, Any], ...], *, keeps: bool) -> Dataset[Any]:
-        from mrcore.engine.expression_types import type_of
+        from mrcore.engine.row_spec import columns_made
 
         if not columns:
             raise UsageError("no columns: name some")
@@ -90,10 +91,8 @@ class RowMethods(TimeMethods[T_co]):
 
             made = [(name, function_returning(name, one) if callable(one) else one) for name, one in columns]
             return self._step(with_functions, tuple(made), keeps)
-        if (known := fields_of(self._plan)) is not None:
-            types = {column.name: column.type for column in known}
-            for _, made in columns:
-                type_of(made, types)
+        if (known := schema_of(self._plan)) is not None:
+            columns_made(known, columns)
         return self._step(nodes.Select, columns, keeps)
 
     def sort_by(self, *columns: str, descending: bool | Sequence[bool] = False) -> Dataset[T_co]:
