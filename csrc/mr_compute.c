@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "mr_decimal.h"
+#include "mr_missing.h"
 #include "mr_nulls.h"
+#include "mr_number.h"
 #include "mr_time.h"
 
 /* ---- ints ---------------------------------------------------------------------------------- */
@@ -129,6 +131,30 @@ static void to_float(mr_column *out, const mr_column *a, size_t rows)
                                              : mr_decimal_to_float(whole(a, i), mr_type_scale(a->type));
         memcpy(&out->numbers[i], &made, sizeof made);
     }
+}
+
+/* Returns the first row whose text is no number, or `rows`. */
+static size_t parse(mr_column *out, const mr_column *a, size_t rows)
+{
+    mr_nulls_join(out, a, a, rows);
+    for (size_t i = 0; i < rows; i++) {
+        mr_string text = a->strings[i];
+        if (a->type == MR_TYPE_JSON && text.size >= 2 && *text.at == '"')
+            text = (mr_string){text.at + 1, text.size - 2};
+        text = mr_trimmed(text);
+        int64_t number = 0;
+        double made = 0;
+        if (text.size && !(out->type == MR_TYPE_INT ? mr_int64_parse(text.at, text.size, &number)
+                                                    : mr_float64_parse(text.at, text.size, &made))) {
+            memcpy(&out->numbers[i], out->type == MR_TYPE_INT ? (void *)&number : (void *)&made, sizeof number);
+            continue;
+        }
+        if (!mr_is_missing(text))
+            return i;
+        mr_nulls_add(out, i, rows);
+    }
+    mr_nulls_clear(out, rows);
+    return rows;
 }
 
 /* ---- comparisons ----------------------------------------------------------------------------- */
@@ -358,6 +384,11 @@ mr_status mr_compute(mr_computer *computer, const mr_step *steps, size_t count, 
             take(computer, out, &computer->room[step->out]);
         } else if (operation == MR_IS_IN) {
             is_in(out, a, b, rows);
+        } else if (operation == MR_PARSE) {
+            if ((computer->rows = parse(out, a, rows)) < rows) {
+                *failed = i;
+                return MR_CORRUPT;
+            }
         } else if (operation == MR_REPEAT) {
             repeat(out, a, rows);
         } else {

@@ -59,7 +59,8 @@ typedef enum {
     MR_TAKE = 40, /* the kept rows of a column, in its own room                    */
     MR_NUMBER = 41, /* the number of each row in the batch, from 0                   */
     MR_IS_IN = 42,  /* whether a is in the set b                                     */
-    MR_REPEAT = 43  /* in all rows, the constant that is the only value of the set a */
+    MR_REPEAT = 43, /* in all rows, the constant that is the only value of the set a */
+    MR_PARSE = 44   /* the int or float in a text or in JSON; null of mr_is_missing() */
 } mr_operation;
 
 /* A set is a column without nulls whose numbers[0] says how many values it has, which may be more than MR_BATCH.
@@ -93,7 +94,8 @@ void mr_compute_text(const mr_step *step, const mr_column *column, mr_column *ou
 void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a, const mr_column *b, size_t rows);
 
 /* Takes `count` steps. MR_OVERFLOW: an int left its range in step *failed. MR_NEED_ROOM: `text` is too small; enlarge it,
- * and take all steps on the same batch again. */
+ * and take all steps on the same batch again. MR_CORRUPT: PARSE found no number in step *failed; `rows` is the number
+ * of that row. */
 mr_status mr_compute(mr_computer *computer, const mr_step *steps, size_t count, size_t *failed);
 
 #endif

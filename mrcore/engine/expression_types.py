@@ -10,6 +10,7 @@ from mrcore.engine.expressions import (
     INT_MAX,
     IS_IN,
     OPERATIONS,
+    PARSES,
     SET,
     TIME_PARTS,
     TIMES,
@@ -77,6 +78,11 @@ def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tupl
     """Returns a call as :func:`typed` does, and its type, given the same of its arguments."""
     if expression.operation == IS_IN:
         return _typed_is_in(expression, *made[0]), "bool"
+    if expression.operation in PARSES:
+        (value, kind), wanted = made[0], PARSES[expression.operation]
+        if kind in ("string", "json"):
+            return Call(expression.operation, (value,)), wanted
+        return typed_call(Call(f"to_{wanted}", expression.arguments), made)
     arguments, given = [one for one, _ in made], [kind for _, kind in made]
     name = _OF_TIMES.get((expression.operation, *given), expression.operation)
     operation = OPERATIONS[name]

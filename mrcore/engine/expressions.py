@@ -175,7 +175,7 @@ def _is_small(call: Call) -> bool:
 
 def _listed(root: Call) -> list[Call]:
     """Returns the arguments of a :data:`LET`. The deepest argument of a call comes first, so few results wait."""
-    depths, below, left = dict[int, int](), dict[int, Sequence[Expression]](), [root]
+    depths, below, left = dict[int, int](), dict[int, list[Expression]](), [root]
     while left:
         call = left[-1]
         if id(call) in below:
@@ -350,6 +350,21 @@ def _to_float(value: Any) -> float | None:
         return float(value)  # an infinity
 
 
+def _parsed(expression: Call, value: Any) -> int | float | None:
+    """Computes one of :data:`PARSES`."""
+    from mrcore.kernels.csv import is_missing
+
+    text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
+    text = repr(value) if type(value) is float else text  # which may be NaN
+    data = text.encode(errors="replace").strip(b" \t")
+    if value is None or is_missing(data):
+        return None
+    try:
+        return parse_int(data) if expression.operation == "parse_int" else parse_float(data)
+    except (ValueError, OverflowError):
+        raise OverflowError(not_a_number(expression, text)) from None
+
+
 @functools.lru_cache(4)
 def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
     """Returns a function that gives what ``equal`` with each of the values gives, joined by ``or``."""
@@ -429,6 +444,10 @@ OPERATIONS = {
     "round": Operation(("number", "int"), "number", _round),
 }
 
+PARSES = {"parse_int": "int", "parse_float": "float"}
+"""Operations that read a number from text or from a value of JSON, and their types. A marker such as ``NA`` is null.
+Unlike a cast, they fail on all other values, as an int does that leaves its range."""
+
 
 IS_IN = "is_in"
 """The operation on a value and a literal of kind :data:`SET`."""
@@ -462,6 +481,8 @@ def _pieces(expression: Expression) -> Iterator[str]:
             yield str(one.object) if one.kind else repr(one.value)
         elif one.operation == LET:
             left.append(_expanded(one))
+        elif one.operation in PARSES:  # nobody wrote it
+            left += one.arguments
         elif one.operation == IS_IN:
             value, values = one.arguments
             if 0 < (count := len(entries_of(values))) <= SPELLED_MAX:
@@ -484,11 +505,22 @@ def out_of_range(expression: Expression) -> str:
     return f"an int left the range of int64: {show(expression)}: compute with floats"
 
 
+def not_a_number(expression: Call, text: str) -> str:
+    """Returns what an error says of a value that one of :data:`PARSES` cannot read."""
+    kind, (value,), text = PARSES[expression.operation], expression.arguments, text[:SHOWN_MAX]
+    name = value.name if isinstance(value, Col) else show(value)
+    other = "float" if kind == "int" and _to_float(text.strip()) is not None else "string"
+    return (
+        f"not a number of type {kind}: column {name}: {text!r}: if it stands for a missing value, write --null "
+        f"{text!r}, or null={text!r}; else write --type {name}={other}, or types={{{name!r}: {other!r}}}"
+    )
+
+
 def is_native(expression: Expression) -> bool:
     """Whether native code can compute an expression; otherwise functions do."""
     if not isinstance(expression, Call):
         return True
-    is_known = expression.operation in (LET, IS_IN) or OPERATIONS[expression.operation].native
+    is_known = expression.operation in (LET, IS_IN, *PARSES) or OPERATIONS[expression.operation].native
     return is_known and all(map(is_native, expression.arguments))
 
 
@@ -543,6 +575,8 @@ def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Ca
     if expression.operation == IS_IN:
         first, test = functions[0], _test_of_set(expression.arguments[1])
         return lambda row: test(first(row))
+    if expression.operation in PARSES:
+        return lambda row: _parsed(expression, functions[0](row))
     known = OPERATIONS[expression.operation]
     special: dict[str, Callable[..., Any]] = {
         "and": _and, "or": _or, "is_null": known.compute, "choose": _choose

@@ -11,7 +11,7 @@ import collections
 from typing import Any, NamedTuple
 
 from mrcore.engine.expression_types import type_of, type_of_leaf, typed, typed_call
-from mrcore.engine.expressions import IS_IN, Call, Col, Expression, Lit, entries_of, fold, out_of_range
+from mrcore.engine.expressions import IS_IN, Call, Col, Expression, Lit, entries_of, fold, not_a_number, out_of_range
 from mrcore.engine.row_spec import RowStep, Select, Where
 from mrcore.kernels.compute import Computer
 
@@ -41,12 +41,13 @@ class RowProgram:
         """Returns the new columns of a batch, which are valid until the next one.
 
         Raises:
-            OverflowError: an int or a date left its range; the text names the expression.
+            OverflowError: an int or a date left its range, or a text is no number; the text names the expression.
         """
         try:
             return self._computer.run(columns)
         except OverflowError as error:
-            raise OverflowError(out_of_range(self._faults[error.args[0]])) from None
+            call: Any = self._faults[error.args[0]]
+            raise OverflowError(not_a_number(call, error.args[1]) if error.args[1:] else out_of_range(call)) from None
 
 
 class _Step(NamedTuple):
