@@ -8,6 +8,7 @@ import sys
 
 from mrcore.cli.colour import GREEN, RED, painted
 from mrcore.cli.output import write_out
+from mrcore.errors import shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -57,14 +58,14 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         checks |= checks_of(place_of(arguments), count_words)
     for name, check in checks.items():
         try:
-            line = f"{painted('ok', GREEN)}    {name}: {check()}"
+            line = f"{painted('ok', GREEN)}    {name}: {shown(check())}"
         except Exception as error:  # any error is a finding here
             failed += 1
-            line = f"{painted('FAIL', RED)}  {name}: {type(error).__name__}: {error}"
+            line = f"{painted('FAIL', RED)}  {name}: {type(error).__name__}: {shown(str(error))}"
             if name == "coordinator":  # the checks after it would wait for the same
-                write_out(line)
+                write_out(line, is_raw=True)
                 break
-        write_out(line)
+        write_out(line, is_raw=True)
     return 1 if failed else 0
 
 
@@ -103,7 +104,6 @@ def _memory() -> str:
 
 
 def _temporary() -> str:
-    from mrcore.errors import shown
     from mrcore.storage.workdir import default_tmp, temporary
 
     with temporary(default_tmp()) as work:

@@ -6,6 +6,7 @@ import argparse
 
 from mrcore.cli.options import add_compression, add_verb, check_streams
 from mrcore.cli.output import write_out
+from mrcore.cli.output_options import add_raw_control_chars
 from mrcore.cli.row_options import add_rows, rows_of
 from mrcore.errors import UsageError
 
@@ -30,6 +31,7 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
     )
     parser.set_defaults(run=run, output=None)
     parser.add_argument("-n", "--rows", type=int, default=10, metavar="N", help="how many (default: 10)")
+    add_raw_control_chars(parser)
     add_compression(add_rows(parser))
 
 
@@ -47,5 +49,6 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     lines = [encode_row(names)]
     rows: list[dict[str, Any]] = Dataset(table).take(arguments.rows, Inline()) if arguments.rows else []
     lines += [encode_row([row.get(name) for name in names]) for row in rows]
-    write_out(b"".join(lines).decode(errors="backslashreplace").removesuffix("\n"))  # bytes need not be text
+    text = b"".join(lines).decode(errors="backslashreplace")  # bytes need not be text
+    write_out(text.removesuffix("\n"), is_raw=arguments.raw_control_chars)
     return 0

@@ -176,7 +176,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
         columns = os.get_terminal_size(1).columns if os.isatty(1) else None
         lines = table(["ID", "STATE", "ELAPSED", "WHAT"], [_row(job) for job in jobs])
         head, *lines = (line[:columns] for line in lines)
-        write_out(head, *(_coloured(line, job) for line, job in zip(lines, jobs, strict=True)))
+        write_out(head, *(_coloured(line, job) for line, job in zip(lines, jobs, strict=True)), is_raw=True)
     elif words or arguments.state:
         write_note("mrcore: no such job")
     else:

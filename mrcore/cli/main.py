@@ -17,6 +17,7 @@ from mrcore.cli.output import write_note, write_out
 from mrcore.cli.parsing import parse
 from mrcore.cli.stop_requests import Requests, Stopped
 from mrcore.errors import BudgetError, JobDetached, MrcoreError, UserCodeError, shown
+from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     Perform = Callable[[argparse.Namespace, set[int]], int]
+
+_PLACES = ("output", "state", "tmp", "skipped", "dir", "out", "jobs_dir", "token_file")  # that verbs write to
 
 
 def main(argv: list[str] | None = None, requests: Requests | None = None, instead: Perform | None = None) -> int:
@@ -56,6 +59,9 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     Args:
         closed: the standard descriptors that were closed when the process began.
     """
+    for name in _PLACES:
+        if isinstance(path := getattr(arguments, name, None), str):
+            refuse_url(path, "output" if name == "output" else f"--{name.replace('_', '-')}")
     if arguments.verb != "submit":  # whose job runs elsewhere
         _get_ready(arguments)
     status: int = arguments.run(arguments, closed)

@@ -10,31 +10,35 @@ import os
 import sys
 
 from mrcore.errors import OutputExistsError
+from mrcore.terminal import escape_controls, escape_pieces, needs_escapes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
 
-def write_out(*lines: str) -> None:
-    """Prints lines, after everything that was printed before.
+def write_out(*lines: str, is_raw: bool = False) -> None:
+    """Prints lines, after everything that was printed before. Unless ``is_raw``, a terminal gets no control codes.
 
     Raises:
         BrokenPipeError: nobody reads the output.
         OutputExistsError, DiskFullError: standard output is closed, or cannot take more.
     """
     check_open()
+    escapes = not is_raw and needs_escapes(1)
     try:
         for line in lines:
-            print(line)
+            print(escape_controls(line) if escapes else line)
         sys.stdout.flush()
     except OSError as error:
         raise _unwritten(error) from error
 
 
 def write_pieces(pieces: Iterable[bytes]) -> None:
-    """Prints bytes as they are. Raises what :func:`write_out` does."""
+    """Prints bytes: as they are, unless a terminal gets them. Raises what :func:`write_out` does."""
     write_out()
+    if needs_escapes(1):
+        pieces = escape_pieces(pieces)
     for piece in pieces:
         try:
             sys.stdout.buffer.write(piece)
@@ -55,7 +59,7 @@ def _unwritten(error: OSError) -> Exception:
 def write_note(text: str) -> None:
     """Prints to standard error, if that is possible."""
     try:
-        print(text, file=sys.stderr, flush=True)
+        print(escape_controls(text) if needs_escapes(2) else text, file=sys.stderr, flush=True)
     except OSError:
         _discard(2)
 

@@ -172,7 +172,7 @@ def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     from mrcore.cli.stream_lines import counted
     from mrcore.dataflow.streams import MEMORY
-    from mrcore.runtime.sinks.single import copy_file
+    from mrcore.runtime.sinks.single import print_file
     from mrcore.runtime.streams.replay import replay_epoch
     from mrcore.runtime.streams.stored import StoredStream
     from mrcore.streaming.program import ADDED
@@ -183,7 +183,7 @@ def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
         made = replay_epoch(stored, arguments.epoch, os.fsencode(folder), MEMORY)
         outputs = [output for output in made if not output.end]  # the other ends have the same rows
         for output in [one for one in outputs if not one.name.endswith(ADDED)]:  # which are no text
-            copy_file(os.path.join(os.fsencode(folder), b"0", output.name.encode()), 1)
+            print_file(os.path.join(os.fsencode(folder), b"0", output.name.encode()), 1)
     rows = counted(sum([output.rows for output in outputs]), "row")
     write_note(f"mrcore: epoch {arguments.epoch}: {rows}, the same as were published")
     return 0

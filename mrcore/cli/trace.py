@@ -76,9 +76,12 @@ def _check_target(path: bytes, *, overwrite: bool) -> None:
 
 
 def _write_file(path: bytes, pieces: Iterable[bytes]) -> None:
+    from mrcore.formats.compression import compressed
+    from mrcore.runtime.sinks.names import compression_of
     from mrcore.storage.files import publish
     from mrcore.storage.partfile import PartWriter
 
+    pieces = compressed(pieces, compression_of(path))
     path = os.path.realpath(path)  # links to files are followed
     folder, name = os.path.split(path)
     hidden = os.path.join(folder, b".%s.%d.mrcore" % (name[:200], os.getpid()))

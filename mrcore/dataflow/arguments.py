@@ -8,6 +8,7 @@ from typing import Any
 
 from mrcore.errors import UsageError
 from mrcore.storage.remote_files import host_and_place
+from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,12 +35,14 @@ def path_of(path: Path) -> str | bytes:
     """Returns a path as str or bytes.
 
     Raises:
-        UsageError: it is no path.
+        UsageError: it is no path, or a URL.
     """
     try:
-        return os.fspath(path)
+        found = os.fspath(path)
     except TypeError:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
+    refuse_url(found)
+    return found
 
 
 def paths_of(paths: Path | Iterable[Path]) -> tuple[str | bytes, ...]:

@@ -110,8 +110,16 @@ def stream_of(sinks: Sequence[Sink], executor: Executor | None, how: Mapping[str
         snapshot_us=parse_duration(how.get("snapshot", "10s"), "snapshot", least=1),  # type: ignore[arg-type]
         idle_us=code.idle_us,
     )
-    steps = " and ".join([sink.show_steps(is_whole=True) for sink in sinks])  # else another program could go on
+    steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
     return StreamHandle(StreamPlan(code, steps, options, state, ends, memory, str(sync), workers, str(on_gap)))
+
+
+def _text_steps(sink: Sink) -> str:
+    """Returns what happens to the text of an end. It is among the steps, or else another program could go on."""
+    text = getattr(sink.end, "text", None)
+    if text is None:
+        return ""
+    return " with " + ", ".join(filter(None, [text.formulas and "escaped formulas", text.compression]))
 
 
 def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
@@ -144,6 +152,8 @@ def _compact_of(size: object, sinks: Sequence[Sink]) -> int:
         raise UsageError(f"compact={size!r}: write the size that files are to have, from 1MiB on, such as '256MiB'")
     if all(sink.stream_end is not None for sink in sinks):
         raise UsageError("compact= without files: it merges what write_csv() and its like write: leave it out")
+    if any((text := getattr(sink.end, "text", None)) and text.compression for sink in sinks):
+        raise UsageError("compact= with compression=: compressed files are not merged: leave one out, or write Parquet")
     return found
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from mrcore.errors import UsageError
 from mrcore.formats.folders import FOLDERS_MAX, folder_of
+from mrcore.formats.text_encoder import TextPart
 from mrcore.storage.part_list import FolderPart, beside, encode_list, part_name
 from mrcore.storage.partfile import PartWriter
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.parquet_part import ParquetPart
     from mrcore.formats.row_form import TableForm
+    from mrcore.formats.text_options import TextOptions
     from mrcore.kernels.columns import Columns
 
 
@@ -27,10 +29,13 @@ class FolderParts:
     Args:
         head: text with which each of them begins.
         table: they are Parquet or Arrow.
+        text: what happens to their lines.
     """
 
-    def __init__(self, path: bytes, *, head: bytes, table: TableForm | None, sync: bool) -> None:
-        self._path, self._head, self._table, self._sync = path, head, table, sync
+    def __init__(
+        self, path: bytes, *, head: bytes, table: TableForm | None, sync: bool, text: TextOptions | None = None
+    ) -> None:
+        self._path, self._head, self._table, self._text, self._sync = path, head, table, text, sync
         self._part: PartWriter | ParquetPart | None = None
         self._listed: list[FolderPart] = []
         self.size, self.check = 0, ""  # of the list
@@ -42,7 +47,7 @@ class FolderParts:
         if self._part is None:
             path = part_name(self._path, len(self._listed))
             if self._table is None:
-                self._part = PartWriter(path, sync=self._sync).__enter__()
+                self._part = TextPart(path, self._text, sync=self._sync).__enter__()
                 self._part.write(self._head)
             else:
                 from mrcore.engine.parquet_part import ParquetPart

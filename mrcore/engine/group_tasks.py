@@ -19,6 +19,7 @@ from mrcore.engine.unpacking import held_by_unpacking, plain
 from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.findings import now_reading
 from mrcore.formats import parquet
+from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.gather import GroupReader
 from mrcore.kernels.grouping import States
@@ -165,11 +166,11 @@ def _rows_of(
     yield from reader.finish()
 
 
-class _TextPart(PartWriter):
+class _TextPart(TextPart):
     """A part file of lines."""
 
     def __init__(self, target: PartWrite, grouping: Grouping, path: bytes, sync: bool, disk: DiskBudget | None) -> None:
-        super().__init__(path, sync=sync, disk=disk)
+        super().__init__(path, target.text, sync=sync, disk=disk)
         self._lines = LineWriter(_FORMS[target.form], [column.name for column in grouping.results])
         self._head = target.head
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from mrcore.engine.pickling import dump_by_name, dumps, loads
 from mrcore.engine.user_code import Enough, leave_if_forked
+from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.codec import ValueCodec
 from mrcore.kernels.output import Output, escape
 from mrcore.storage.partfile import PartWriter
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from mrcore.engine.folder_parts import FolderParts
     from mrcore.engine.parquet_part import ParquetPart
     from mrcore.formats.row_form import TableForm
+    from mrcore.formats.text_options import TextOptions
     from mrcore.kernels.columns import Columns, LineWriter
     from mrcore.storage.budget import DiskBudget
 
@@ -39,12 +41,13 @@ class PythonOutput:
         head: text before the first element.
         table: the file is Parquet or Arrow; the elements are lines of CSV.
         in_folders: there is a file for each call of :meth:`end_folder`.
+        text: what happens to lines on their way into the file.
     """
 
     def __init__(
         self, path: bytes, *, columns: int, keyed: bool, sync: bool, disk: DiskBudget | None, limit: int | None = None,
         types: tuple[str | None, ...] = (), head: bytes = b"", table: TableForm | None = None,
-        in_folders: bool = False,
+        in_folders: bool = False, text: TextOptions | None = None,
     ) -> None:  # fmt: skip
         self._keyed, self._head, self._is_text = keyed, b"" if in_folders else head, not keyed and table is None
         self._file: PartWriter | RunWriter | ParquetPart | FolderParts
@@ -52,7 +55,7 @@ class PythonOutput:
         if in_folders:
             from mrcore.engine.folder_parts import FolderParts
 
-            self._file = self._folders = FolderParts(path, head=head, table=table, sync=sync)
+            self._file = self._folders = FolderParts(path, head=head, table=table, text=text, sync=sync)
         elif keyed:
             self._file = RunWriter(path, 1, kind="values", sync=sync, disk=disk)
         elif table is not None:
@@ -60,7 +63,7 @@ class PythonOutput:
 
             self._file = ParquetPart(path, table, sync=sync, disk=disk)
         else:
-            self._file = PartWriter(path, sync=sync, disk=disk)
+            self._file = TextPart(path, text, sync=sync, disk=disk)
         self._pid, self._rows, self._told = os.getpid(), 0, 0
         self.sink = Output(
             self._write, ValueCodec(dumps, loads), columns=columns, keyed=keyed, literal=literal, limit=limit,

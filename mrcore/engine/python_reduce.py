@@ -71,6 +71,7 @@ def write_rows(
             keyed=target.form != "lines", sync=spec.sync,
             disk=None if target.is_result else env.disk,  # a budget for intermediate files only
             limit=target.limit, head=target.head, table=target.table, in_folders=bool(target.folders),
+            text=target.text,
         ) as output,
     ):  # fmt: skip
         merge = merging.final("records", None)

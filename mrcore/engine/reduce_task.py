@@ -7,8 +7,8 @@ import os
 from mrcore import resources
 from mrcore.engine.merging import Limits, Merging, find_runs
 from mrcore.engine.spec import CountKeys, IndexKeys, NumberOnly, PartWrite, RunSource, TaskResult
+from mrcore.formats.text_encoder import TextPart
 from mrcore.storage.documents import read_documents
-from mrcore.storage.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         else:
             assert isinstance(target, PartWrite)
             # The disk budget counts intermediate files, not the result of the job.
-            with PartWriter(env.output, sync=spec.sync, disk=None if target.is_result else env.disk) as part:
+            with TextPart(env.output, target.text, sync=spec.sync, disk=None if target.is_result else env.disk) as part:
                 for chunk in chunks:
                     part.write(chunk)
                     env.progress(0)

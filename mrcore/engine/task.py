@@ -7,7 +7,7 @@ import msgspec
 from mrcore.engine.map_task import run_map
 from mrcore.engine.reduce_task import run_reduce
 from mrcore.engine.skipped_rows import SkipLog
-from mrcore.engine.spec import FindSessions, GroupRows, RunSource
+from mrcore.engine.spec import CopyText, FindSessions, GroupRows, RunSource
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
 
@@ -45,6 +45,10 @@ def _run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         from mrcore.engine.group_tasks import run_group_map, run_group_reduce
 
         return run_group_reduce(spec, env) if is_reduce else run_group_map(spec, env)
+    if isinstance(spec.operator, CopyText):
+        from mrcore.engine.copy_task import run_copy
+
+        return run_copy(spec, env)
     if spec.code is None:
         return run_reduce(spec, env) if is_reduce else run_map(spec, env)
     # These are imported only when they are needed, because native jobs have to start quickly.

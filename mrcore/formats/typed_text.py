@@ -26,11 +26,12 @@ PICKLE_MARK = rb"\!"
 _NAMES = {b"t": b"\t", b"n": b"\n"}
 
 
-def read_typed(path: bytes, types: tuple[str | None, ...]) -> Iterator[Any]:
+def read_typed(path: bytes, types: tuple[str | None, ...], copy: bytes = b"") -> Iterator[Any]:
     """Yields the elements of a part file: ``(key, value)`` pairs, or the values if there is only one column.
 
     Args:
         types: the types of the columns, as the manifest lists them.
+        copy: a file with the text, if that at ``path`` is compressed.
 
     Raises:
         CorruptionError: no job wrote such a line with these types.
@@ -38,8 +39,8 @@ def read_typed(path: bytes, types: tuple[str | None, ...]) -> Iterator[Any]:
         InputError: the file cannot be read, or has a pickle in it although it is another user's or others may write it.
     """
     at = 0
-    with reading(path), open(path, "rb") as file:
-        why = _why_not_trusted(path, file.fileno())
+    with reading(path), open(path, "rb") as original, open(copy, "rb") if copy else original as file:
+        why = _why_not_trusted(path, original.fileno())
         for line in file:
             if why and any(text.startswith(PICKLE_MARK) for text in line.split(b"\t")):
                 raise InputError(f"a pickle, which runs when it is read: {shown(path)}, byte {at}: {why}")

@@ -232,7 +232,13 @@ class Lines(msgspec.Struct, frozen=True):
     @property
     def ending(self) -> str:
         """What the names of part files end with."""
-        return f".{self.format}" if self.table is not None or self.folders else ""
+        compression = "" if self.text is None else self.text.compression
+        ending = ".tsv" if self.format == "tabs" else f".{self.format}"
+        if not compression:
+            return ending if self.table is not None or self.folders else ""
+        from mrcore.formats.compression import ENDINGS
+
+        return ("" if self.format in ("tsv", "text") else ending) + ENDINGS[compression]
 
     @property
     def head(self) -> bytes:
@@ -320,6 +326,26 @@ class Stage(msgspec.Struct, frozen=True):
         """How the stage writes text; None: it writes none."""
         emit = self.emit.then if isinstance(self.emit, Top) else self.emit
         return emit if isinstance(emit, Lines) else None
+
+    @property
+    def table(self) -> TableForm | None:
+        """What its tasks write with pyarrow. The parts of one file are Arrow, which is the quickest to read again."""
+        table = self.emit.table if isinstance(self.emit, Lines) else None
+        return msgspec.structs.replace(table, form="arrow") if table is not None and self.ordered else table
+
+    @property
+    def part_options(self) -> TextOptions | None:
+        """What its tasks do with the text of their part files. For one file, the driver sees to it."""
+        return self.emit.text if isinstance(self.emit, Lines) and not self.ordered else None
+
+    @property
+    def writer_bytes(self) -> int:
+        """The memory that it takes to compress its result."""
+        if self.lines is None or self.lines.text is None:
+            return 0
+        from mrcore.formats.compression import MEMORY
+
+        return MEMORY[self.lines.text.compression]
 
     @property
     def limit(self) -> int | None:

@@ -31,8 +31,19 @@ def code_of_ends(ends: Sequence[Node]) -> StreamCode:
     """
     count = sum(map(is_passing, ends))
     if count in (0, len(ends)):
-        return _code_of_same(ends)
-    return beside(_code_of_same(ends[:-count]), (ends[0], ends[-1]), _code_of_same(ends[-count:]))
+        return _code_with_text(ends)
+    return beside(_code_with_text(ends[:-count]), (ends[0], ends[-1]), _code_with_text(ends[-count:]))
+
+
+def _code_with_text(ends: Sequence[Node]) -> StreamCode:
+    """Returns the same as :func:`_code_of_same`, with what each end does to the text of its files."""
+    code, replace = _code_of_same(ends), msgspec.structs.replace
+    texts = [end.text if isinstance(end, Write) else None for end in ends]
+    if not any(texts):
+        return code
+    output = code.program.output
+    others = [replace(other, text=text) for other, text in zip(output.others, texts[1:], strict=True)]
+    return code._replace(program=replace(code.program, output=replace(output, text=texts[0], others=tuple(others))))
 
 
 def _code_of_same(ends: Sequence[Node]) -> StreamCode:

@@ -7,6 +7,7 @@ import stat
 
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.storage.history_files import jobs_folder
+from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -32,6 +33,7 @@ class Allowed:
         """
         if "\0" in given:
             raise bad_request(f"no path: {given}: no file name holds a NUL")
+        refuse_url(given)
         path = os.path.realpath(os.path.join(self.roots[0], given))
         self._check(path, given)
         return path

@@ -19,8 +19,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 FORMAT = "mrcore-output"
-VERSIONS = (1, 2, 3, 4)
-PART = re.compile(r"(?:[^/\0=]+=[^/\0]*/)*part-[0-9]{5,}(?:\.[a-z]+)?")  # in folders, if columns name some
+VERSIONS = (1, 2, 3, 4, 5)
+PART = re.compile(r"(?:[^/\0=]+=[^/\0]*/)*part-[0-9]{5,}(?:\.[a-z][a-z0-9]*){0,2}")
+"""The name of a part: in folders, if columns name some, and with the endings of its format and its compression."""
 
 _BYTES_MAX = 64 << 20  # a manifest of as many parts as there may be takes a hundredth of this
 
@@ -33,6 +34,11 @@ class Part(NamedTuple):
     bytes: int
     xxh3: str
     types: tuple[str | None, ...]  # types of the columns, in the lines of a Python job
+
+
+def version_of(ending: str) -> int:
+    """Returns the version for a manifest whose parts have this ending: the oldest one that can describe them."""
+    return 5 if ending.endswith((".gz", ".zst", ".bz2", ".xz", ".lz4")) else 4
 
 
 def read_parts(path: bytes) -> list[Part] | None:

@@ -6,7 +6,9 @@ import msgspec
 
 from mrcore.engine.row_spec import BOUNDS, Grouping, Pieces, RowStep, Windows
 from mrcore.engine.spec import KeyExtraction, RowSource
+from mrcore.formats.compression import ENDINGS
 from mrcore.formats.row_form import Column, TableForm
+from mrcore.formats.text_options import TextOptions
 
 PANES = (Column("pane", "string"), Column("replaces", "json"))
 """Further columns of rows that may change: which kind of row it is, and of sessions whose place it takes."""
@@ -33,6 +35,7 @@ class Output(msgspec.Struct, frozen=True):
         beside: what the last ends get: rows that no window takes.
         added: the numbers of the ends that also get what each epoch has added to a key.
         has_rows: False: no end wants more than that, so nobody keeps totals.
+        text: what happens to the lines on their way into the files; None: nothing.
     """
 
     columns: tuple[Column, ...]
@@ -43,6 +46,7 @@ class Output(msgspec.Struct, frozen=True):
     beside: RowsProgram | None = None
     added: tuple[int, ...] = ()
     has_rows: bool = True
+    text: TextOptions | None = None
 
     @property
     def ends(self) -> tuple[Output, ...]:
@@ -53,7 +57,8 @@ class Output(msgspec.Struct, frozen=True):
     def ending(self) -> str:
         """What the names of the files end with."""
         form = self.form if self.table is None else self.table.form
-        return {"tabs": "tsv", "text": "txt"}.get(form, form)
+        compression = "" if self.text is None else self.text.compression
+        return {"tabs": "tsv", "text": "txt"}.get(form, form) + ENDINGS.get(compression, "")
 
 
 class NativeProgram(msgspec.Struct, frozen=True, tag="native"):

@@ -13,8 +13,8 @@ from typing import Protocol
 from mrcore.engine.csv_pieces import CsvPieces
 from mrcore.epochs.records import Output
 from mrcore.formats.csv_header import head_of
+from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.columns import LineWriter
-from mrcore.storage.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.formats.row_form import TableForm
+    from mrcore.formats.text_options import TextOptions
     from mrcore.kernels.columns import Columns
     from mrcore.streaming.program import Output as Files
 
@@ -47,7 +48,7 @@ class StageAhead:
         self.close()
         for path, end in _places(self._folders, name, self._output):
             if end.table is None:  # a file of another form takes longer to write
-                self._parts.append(_text_part(path))
+                self._parts.append(_text_part(path, end))
         self.name = name
 
     def take(self, name: str) -> list[_TextPart]:
@@ -125,23 +126,23 @@ class _Part(Protocol):
     ) -> None: ...
 
 
-def _text_part(path: bytes) -> _TextPart:
+def _text_part(path: bytes, output: Files) -> _TextPart:
     os.makedirs(os.path.dirname(path), exist_ok=True)
-    return _TextPart(path, sync=False)
+    return _TextPart(path, output.text, sync=False)
 
 
 def _part(path: bytes, output: Files) -> _Part:
     if output.table is None:
-        return _text_part(path)
+        return _text_part(path, output)
     os.makedirs(os.path.dirname(path), exist_ok=True)
     if output.table.form in ("jsonl", "tabs"):
-        return _LinesPart(path, output.table)
+        return _LinesPart(path, output.table, output.text)
     from mrcore.engine.parquet_part import ParquetPart
 
     return ParquetPart(path, output.table, sync=False, disk=None)
 
 
-class _TextPart(PartWriter):
+class _TextPart(TextPart):
     """The text as it is."""
 
     def finish(self) -> None:
@@ -151,8 +152,8 @@ class _TextPart(PartWriter):
 class _LinesPart(_TextPart):
     """JSON lines or TSV, which the rows of CSV become."""
 
-    def __init__(self, path: bytes, table: TableForm) -> None:
-        super().__init__(path, sync=False)
+    def __init__(self, path: bytes, table: TableForm, text: TextOptions | None) -> None:
+        super().__init__(path, text, sync=False)
         self._pieces = CsvPieces([column.type for column in table.columns])
         self._lines = LineWriter(table.form, [column.name for column in table.columns])
         self._head = head_of(table.form, table.columns)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from native_verbs import counts, run_verb
 
-from mrcore.errors import DiskFullError, OutputExistsError, UsageError
+from mrcore.errors import DiskFullError, OutputExistsError
 from mrcore.executors.job_events import AttemptEnded
 from mrcore.plan.options import Options
 from mrcore.runtime.job_control import JobControl
@@ -265,16 +265,3 @@ def test_what_cannot_take_a_result_is_said():
         listener.bind("socket")
         with pytest.raises(OutputExistsError, match=r"output is a socket: socket: name a file"):
             single_sink(b"socket", overwrite=True)
-
-
-# ---- names ----------------------------------------------------------------------------
-
-
-def test_a_directory_with_the_name_of_a_file_is_asked_for():
-    for name in (b"out.tsv", b"a/b.CSV", b"x.json", b".txt"):
-        with pytest.raises(UsageError, match=r"with the name of a file: .*: add --single for one file, or name it .*/"):
-            run(DirectorySink(name))
-    assert sorted(os.listdir()) == ["in", "tmp"]
-    run(DirectorySink(b"out.tsv/"))
-    run(DirectorySink(b"out.tsv", overwrite=True))
-    run(DirectorySink(b"v1.2"))

@@ -40,6 +40,7 @@ MAY_OPEN = {  # path::function, and why the file is not opened in storage/
 }
 
 MAY_ASK_ADDRESSES = {
+    "mrcore/engine/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
     "mrcore/plan/digests.py::_part": "nodes with one function are equal while they live; nothing is written by it",
     "mrcore/engine/canonical.py::_address": "finds in a table what was met before; nothing is written or sorted by it",
 }

@@ -10,6 +10,7 @@ from source_tree import Breach, Rule, Tree, breaches, imports, module_name, read
 
 LAYERS = {
     "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
+    "terminal": 0,
     "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1, "findings": 1,
     "epochs": 2,
     "storage": 3,
@@ -42,7 +43,8 @@ HISTORY = ("mrcore.storage.history", "mrcore.storage.stream_records")
 CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}
 THIRD_PARTY = {  # packages that name what they use; all others may use all of CORE
     **dict.fromkeys(
-        ("errors", "notes", "urls", "ids", "version", "config", "resources", "states", "kernels", "windowing"),
+        ("errors", "notes", "urls", "terminal", "ids", "version", "config", "resources", "states", "kernels",
+         "windowing"),
         frozenset(),
     ),
     "cluster": frozenset({"msgspec"}),  # states that are sent and kept

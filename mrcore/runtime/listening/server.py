@@ -264,4 +264,4 @@ class Server:
 
 
 def _log(text: str) -> None:
-    print(f"mrcore: log: {text}", file=sys.stderr, flush=True)
+    print(f"mrcore: log: {shown(text)}", file=sys.stderr, flush=True)

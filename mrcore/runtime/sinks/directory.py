@@ -23,7 +23,6 @@ from mrcore.formats.inputs import (
     OUTPUT_MARKER,
     OUTPUT_RECEIPT,
     OUTPUT_SKIPPED,
-    OUTPUT_VERSION,
     OUTPUT_WORK,
 )
 from mrcore.runtime.sinks.part_names import with_names
@@ -31,7 +30,7 @@ from mrcore.runtime.sinks.publication import Publication
 from mrcore.runtime.sinks.separation import regular_file, regular_files
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.files import writing
-from mrcore.storage.manifest import FORMAT, PART, Part, read_parts
+from mrcore.storage.manifest import FORMAT, PART, Part, read_parts, version_of
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.partfile import PartWriter, copy_part
 from mrcore.storage.work_files import DONE, MOVES, OLD, Remedies, check_work, foreign, open_to_others
@@ -43,12 +42,6 @@ if TYPE_CHECKING:
 
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
-
-FILE_ENDINGS = tuple(b"." + ending for ending in (
-    b"bz2", b"csv", b"gz", b"html", b"json", b"jsonl", b"log", b"md", b"ndjson", b"parquet", b"tab", b"text", b"tsv",
-    b"txt", b"xml", b"xz", b"zip", b"zst",
-))  # fmt: skip
-"""A new directory needs a slash behind such a name, because its user most probably means a file."""
 
 _OTHERS = stat.S_IWGRP | stat.S_IWOTH
 _BESIDE = (OUTPUT_MARKER, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT)  # the marker goes first
@@ -71,7 +64,6 @@ class DirectorySink:
     ) -> None:
         if overwrite and resume:
             raise UsageError("both to resume and to overwrite: choose one")
-        self._is_unsure = path.lower().endswith(FILE_ENDINGS)
         self.path = path.rstrip(b"/") or b"/"
         self.resumed = False
         self.spelling = spelling
@@ -172,11 +164,7 @@ class DirectorySink:
         )
 
     def _check_kind(self) -> None:
-        """Refuses the path of a file, or a new path with the ending of one, as the user may mean a single file."""
-        if self._is_unsure and not os.path.exists(self.path):
-            name = shown(self.path)
-            how = f"add {self.spelling.single} for one file, or name it {name}/"
-            raise UsageError(f"a directory of part files with the name of a file: {name}: {how}")
+        """Refuses the path of a file, as the user may mean a single file."""
         if os.path.exists(self.path) and not os.path.isdir(self.path):
             words = self.spelling
             more = f" {words.overwrite}" if os.path.isfile(self.path) else ""
@@ -329,7 +317,8 @@ class DirectorySink:
             | ({"types": part.types} if part.types else {})
             for name, part in named
         ]
-        manifest: dict[str, object] = {"format": FORMAT, "version": OUTPUT_VERSION, "job": job, "parts": listed}
+        version = version_of(self.ending)
+        manifest: dict[str, object] = {"format": FORMAT, "version": version, "job": job, "parts": listed}
         more = {} if identity is None else {OUTPUT_IDENTITY: identity}
         if skipped is not None and skipped.total:
             manifest["skipped"] = skipped.total

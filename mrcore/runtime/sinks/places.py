@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 
 from mrcore.errors import UsageError
 from mrcore.runtime.sinks.dataset import dataset_sink
@@ -10,10 +11,29 @@ from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.sinks.single import single_sink
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.remote_files import dataset_of
+from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
+
+_FOLDED_URL = rb"^(s3a?|gs|gcs|az|abfss?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
+
+
+def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
+    """Returns the path of an output as bytes.
+
+    Raises:
+        UsageError: it is no path, or a URL.
+    """
+    try:
+        target = os.fsencode(path)
+    except TypeError:
+        raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
+    if not target:
+        raise UsageError("output without a name: '': name a directory, or with single=True a file")
+    refuse_url(target if isinstance(path, str | bytes) else re.sub(_FOLDED_URL, rb"\1://", target), "output")
+    return target
 
 
 def sink_at(path: str | bytes | os.PathLike[str], *, single: bool, overwrite: bool, resume: bool) -> Sink:
@@ -22,16 +42,11 @@ def sink_at(path: str | bytes | os.PathLike[str], *, single: bool, overwrite: bo
     Raises:
         UsageError: ``path`` is no path, or ``resume`` is given with ``single`` or with ``overwrite``.
     """
-    try:
-        target = os.fsencode(path)
-    except TypeError:
-        raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
-    if not target:
-        raise UsageError("output without a name: '': name a directory, or with single=True a file")
+    target = output_path(path)
     if (dataset := dataset_of(target)) is not None:
         return dataset_sink(dataset, single=single, overwrite=overwrite, resume=resume, spelling=PYTHON)
     if not single:
         return DirectorySink(target, overwrite=overwrite, resume=resume, spelling=PYTHON)
     if resume:
-        raise UsageError("to resume a single file: only a directory of part files can be gone on with")
+        raise UsageError("to resume a single file: only a directory can be resumed: leave out resume=True")
     return single_sink(target, overwrite=overwrite, spelling=PYTHON)

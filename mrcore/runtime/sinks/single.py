@@ -19,8 +19,10 @@ from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.files import publish, sync_directory, write_error, writing
 from mrcore.storage.ownership import open_own_file
+from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.work_files import foreign
 from mrcore.storage.workdir import WorkDir, temporary
+from mrcore.terminal import ControlEscaper, escape_pieces, needs_escapes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -66,6 +68,7 @@ class FileSink(Unresumed):
     """One file, sorted as a whole, that appears when it is complete; a link to a file is followed."""
 
     ordered, durable = True, True
+    compression = ""  # of a result that is a number; for all others the plan says it
 
     def __init__(self, path: bytes, *, overwrite: bool = False, spelling: Spelling = COMMAND) -> None:
         self.path = os.path.realpath(path) if os.path.islink(path) else path
@@ -213,15 +216,20 @@ class FileSink(Unresumed):
 
 
 class DescriptorSink(Unresumed):
-    """Writes to an open descriptor, such as standard output, sorted as a whole."""
+    """Writes to an open descriptor, such as standard output, sorted as a whole.
+
+    Attributes:
+        is_raw: a terminal gets control codes unescaped.
+    """
 
     ordered, durable = True, False
     path: bytes | None = None
 
-    spelling = COMMAND
+    spelling, is_raw, compression = COMMAND, False, ""
 
     def __init__(self, fd: int, name: bytes = b"standard output") -> None:
         self.fd, self._name = fd, name
+        self._escaper = ControlEscaper()
         self.announce: Callable[[], None] = _nothing
         """Called before each write, to remove a progress line from the same terminal."""
 
@@ -241,15 +249,16 @@ class DescriptorSink(Unresumed):
         """
         self.announce()
         with self._writing():
-            copy_file(part.output, self.fd)
+            print_file(part.output, self.fd, is_raw=self.is_raw)
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
         """Writes the text, with the errors of :meth:`take`; returns its size in bytes."""
-        size = 0
+        size, escapes = 0, not self.is_raw and needs_escapes(self.fd)
         for block in blocks:
             self.announce()
             with self._writing():
-                size += write_all(self.fd, block)
+                write_all(self.fd, self._escaper.feed(block) if escapes else block)
+            size += len(block)
         return size
 
     @contextlib.contextmanager
@@ -364,6 +373,15 @@ def _is_at(fd: int, path: bytes) -> bool:
         return os.path.samestat(os.fstat(fd), os.lstat(path))
     except FileNotFoundError:
         return False
+
+
+def print_file(path: bytes, to: int, *, is_raw: bool = False) -> None:
+    """Appends a file to a descriptor. For a terminal its control codes are escaped, unless ``is_raw``."""
+    if is_raw or not needs_escapes(to):
+        copy_file(path, to)
+        return
+    for piece in escape_pieces(pieces_of_part(path)):
+        write_all(to, piece)
 
 
 def copy_file(path: bytes, to: int) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from mrcore.runtime.sinks.names import compression_of
 from mrcore.runtime.sinks.single import single_sink
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.skipped import Skipped
@@ -25,6 +26,7 @@ class SkippedFile:
     def __init__(self, options: Options) -> None:
         self._tmp = options.tmp
         path, spelling = options.skipped, COMMAND._replace(output="--skipped")
+        self._compression = "" if path is None else compression_of(path)
         self.sink = None if path is None else single_sink(path, overwrite=True, spelling=spelling)
 
     def __enter__(self) -> SkippedFile:
@@ -35,7 +37,9 @@ class SkippedFile:
     def write(self, rows: tuple[dict[str, Any], ...]) -> None:
         """Writes the list, which may be empty."""
         if self.sink is not None:
-            self.sink.write([Skipped(len(rows), rows).lines()], len(rows))
+            from mrcore.formats.compression import compressed
+
+            self.sink.write(compressed([Skipped(len(rows), rows).lines()], self._compression), len(rows))
             self.sink.commit({})
             self.sink.settle()
 

@@ -13,7 +13,11 @@ class Spelling(NamedTuple):
     overwrite: str
     resume: str
     tmp: str
+    compression: str  # with {} for its value
+    formulas: str
 
 
-COMMAND = Spelling("-o", "--single", "--overwrite", "--resume", "--tmp")
-PYTHON = Spelling("output=", "single=True", "overwrite=True", "resume=True", "tmp=")
+COMMAND = Spelling("-o", "--single", "--overwrite", "--resume", "--tmp", "--output-compression {}", "--escape-formulas")
+PYTHON = Spelling(
+    "output=", "single=True", "overwrite=True", "resume=True", "tmp=", "compression={!r}", "escape_formulas=True"
+)

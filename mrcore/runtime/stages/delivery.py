@@ -6,6 +6,7 @@ import heapq
 import itertools
 from typing import Any
 
+from mrcore.formats.text_encoder import TextEncoder
 from mrcore.plan.native_lines import read_lines, reader_of
 from mrcore.plan.stages import Elements, Lines, Number, Top
 from mrcore.runtime.stages.left_parts import remove_file
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskResult
     from mrcore.plan.stages import Stage
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.stages.single_file import SingleFile
     from mrcore.storage.budget import DiskBudget
 
 LINES_A_BLOCK = 10_000  # of text that this process makes itself
@@ -36,6 +38,7 @@ class Delivery:
         number: the result of a stage that computes one number.
         records, bytes: how much was delivered.
         types: column types of each part that the sink was given; empty for parts of a native stage.
+        file: stands before an ordered sink, if the parts cannot simply be appended.
     """
 
     def __init__(self, stage: Stage, sink: Sink | None, disk: DiskBudget) -> None:
@@ -46,6 +49,7 @@ class Delivery:
         self.number: int | None = None
         self.records = self.bytes = 0
         self.types: list[tuple[str | None, ...]] = []
+        self.file: SingleFile | None = None
         self._lines = stage.lines
         self._head = stage.lines.head if stage.lines is not None and sink is not None and sink.ordered else b""
         if sink is not None and stage.lines is not None:
@@ -83,6 +87,10 @@ class Delivery:
             return
         self.begin()
         self.records += part.records_out
+        if self.file is not None:
+            self.file.take(part)
+            self.types.append(part.types)
+            return
         self.bytes += part.bytes_out
         if self._parse is not None:
             with open(part.output, "rb") as file:
@@ -133,13 +141,25 @@ class Delivery:
         """Gives the sink text that this process makes."""
         assert self._sink is not None
         self.begin()
+        if self.file is not None:
+            self.file.write(blocks)
+            return
+        if self._lines is not None and self._lines.text is not None:  # the only part of a directory
+            blocks = TextEncoder(self._lines.text).encode(blocks)
         self.bytes += self._sink.write(blocks, records)
 
     def begin(self) -> None:
         """Gives an ordered sink what the text begins with, before anything else."""
-        if self._head and self._sink is not None:
+        if self._head:
             head, self._head = self._head, b""
-            self.bytes += self._sink.write(iter((head,)), 0)
+            self.write(iter((head,)), 0)
+
+    def finish(self) -> None:
+        """Completes the result, which may have had no part, after all stages have run."""
+        self.begin()
+        if self.file is not None:
+            self.file.finish()
+            self.bytes = self.file.size
 
     def _keep(self, lines: Any) -> None:
         assert self._parse is not None

@@ -149,15 +149,15 @@ class GroupStages:
         if isinstance(stage.emit, Lines):  # a result in one piece gets its head from the delivery
             head = b"" if stage.ordered else stage.emit.head
             is_result = not stage.ordered and index in self._graph.ends
-            target = PartWrite(stage.emit.format, is_result, head=head, table=stage.emit.table)
+            target = PartWrite(stage.emit.format, is_result, head=head, table=stage.table, text=stage.part_options)
         to: Target = target
         operators: tuple[Operator, ...] = (GroupRows(grouping),)
         if stage.lines is not None and stage.lines.grouped is not None:
             (reader,) = self._graph.readers[index]
             to = ShuffleWrite(*shuffle_of(self._graph.stages[reader], self._steps.sizing.partitions[reader]))
             operators = (*operators, FindSessions(_gap_of(stage)))
-        to, memory = to if is_wanted else NumberOnly(), self._steps.grant.memory  # without a target, tasks do nothing
-        source = RunSource(names=names)
+        to = to if is_wanted else NumberOnly()  # without a target, tasks do nothing
+        source, memory = RunSource(names=names), self._steps.grant.memory - stage.writer_bytes
         return [TaskSpec(task, source, operators, to, memory, target.is_result) for task in range(partitions)]
 
 

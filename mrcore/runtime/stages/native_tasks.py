@@ -106,12 +106,12 @@ class NativeTasks:
             operator = IndexKeys(aggregate.counts, self._write_documents())
         top = stage.emit.limit if isinstance(stage.emit, Top) else None
         form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
-        target = NumberOnly() if isinstance(stage.emit, Number) else PartWrite(form, self._files, top)
+        part = PartWrite(form, self._files, top, text=stage.part_options)
+        target = NumberOnly() if isinstance(stage.emit, Number) else part
         names = tuple(os.path.basename(run.path) for run in runs)
         source = RunSource(names=names, whole=runs[0].partitions if is_whole and runs else 0)
-        return [
-            TaskSpec(task, source, (operator,), target, self._grant.memory, self._files) for task in range(partitions)
-        ]
+        memory = self._grant.memory - stage.writer_bytes
+        return [TaskSpec(task, source, (operator,), target, memory, self._files) for task in range(partitions)]
 
     def _write_documents(self) -> bytes:
         """Writes the names of the input files, which an index needs, into a file; returns its name."""

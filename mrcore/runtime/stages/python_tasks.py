@@ -46,7 +46,6 @@ if TYPE_CHECKING:
     from mrcore.engine.program import Program
     from mrcore.engine.row_spec import RowStep
     from mrcore.engine.spec import Code, Operator, Target, TaskResult
-    from mrcore.formats.row_form import TableForm
     from mrcore.plan.map_joins import MapJoin
     from mrcore.plan.options import Options
     from mrcore.plan.sizing import Sizing
@@ -190,7 +189,8 @@ class PythonTasks:
         stage, grant = self._graph.stages[index], self._grant
         form = "lines" if isinstance(stage.emit, Lines) else "elements"
         target: Target = PartWrite(
-            form, self._writes_files(index), limit=limit, head=self._head(index), table=_table(stage)
+            form, self._writes_files(index), limit=limit, head=self._head(index), table=stage.table,
+            text=stage.part_options,
         )  # fmt: skip
         if stage.exchange is not None:
             target = ShuffleWrite(partitions, known=self._known(index))
@@ -199,7 +199,7 @@ class PythonTasks:
             for number, source in enumerate(stage.sources) for read in self._reads(index, number, source)
         ]  # fmt: skip
         return [
-            TaskSpec(task, read, (CallFunctions(code),), target, grant.memory, grant.survives)
+            TaskSpec(task, read, (CallFunctions(code),), target, grant.memory - stage.writer_bytes, grant.survives)
             for task, (code, read) in enumerate(reads)
         ]
 
@@ -219,13 +219,15 @@ class PythonTasks:
             form = "keyed lines" if stage.ordered and partitions > 1 else "lines"
         operators: tuple[Operator, ...] = (CallFunctions(self._codes[index, 0]),)
         target: Target = PartWrite(
-            form, files, limit=stage.limit, head=self._head(index), table=_table(stage), folders=_folders(stage)
+            form, files, limit=stage.limit, head=self._head(index), table=stage.table, folders=_folders(stage),
+            text=stage.part_options,
         )  # fmt: skip
         if stage.lines is not None and stage.lines.grouped is not None:
             (reader,) = self._graph.readers[index]
             operators = (*operators, stage.lines.grouped)
             target = ShuffleWrite(*shuffle_of(self._graph.stages[reader], self._sizing.partitions[reader]))
-        return [TaskSpec(task, source, operators, target, self._grant.memory, files) for task in range(partitions)]
+        memory = self._grant.memory - stage.writer_bytes
+        return [TaskSpec(task, source, operators, target, memory, files) for task in range(partitions)]
 
     def guess_reduces(self, index: int, partitions: int, maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
         """Returns the same from the first result with a key, because all keys are of one type; None: there is none yet.
@@ -307,10 +309,6 @@ class PythonTasks:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(path)
         return path
-
-
-def _table(stage: Stage) -> TableForm | None:
-    return stage.emit.table if isinstance(stage.emit, Lines) else None
 
 
 def _folders(stage: Stage) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ import contextlib
 from mrcore.engine.unpacking import needs_unpacker
 from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
+from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 from mrcore.runtime.stages.delivery import Delivery
 from mrcore.runtime.stages.first_parts import first_parts
 from mrcore.runtime.stages.left_parts import LeftPart, LeftParts, remove_file
@@ -53,6 +54,13 @@ class StageSteps:
         self.deliveries = {
             end: Delivery(graph.stages[end], sink, execution.disk) for end, sink in zip(graph.ends, sinks, strict=True)
         }
+        for end, sink in zip(graph.ends, sinks, strict=True):
+            lines = graph.stages[end].lines
+            is_plain = lines is None or (lines.table is None and lines.text is None)
+            if isinstance(sink, FileSink | DescriptorSink) and (sink.compression or not is_plain):
+                from mrcore.runtime.stages.single_file import single_file
+
+                self.deliveries[end].file = single_file(self, end, sink)
         survives, skips = execution.is_resumable and sizing.workers > 0, options.retries.skip_bad
         self.grant = Grant(sizing.share, survives, skips)
         self.read = set(range(len(graph.stages)))

@@ -24,9 +24,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from mrcore.errors import CorruptionError, shown
+from mrcore.formats.csv_header import head_of
 from mrcore.formats.epoch_folders import CURRENT, Current, epochs_name, epochs_of, read_current
 from mrcore.formats.inputs import OUTPUT_MERGED
 from mrcore.formats.merged_parts import merge_parts
+from mrcore.formats.text_encoder import TextEncoder
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.replaced import REPLACED
 from mrcore.storage.small_files import replace_file
@@ -206,7 +208,11 @@ class EpochMerger:
             folders = [os.path.join(self._output, name) for name in names]
             parts = [os.path.join(folder, part) for folder in folders for part in sorted(os.listdir(folder))]
         path = os.path.join(made, b"part-00000." + self._files.ending.encode())
-        is_whole = merge_parts(parts, path, self._files.head, self._files.table, self._is_over.is_set)
+        head, table, text = self._files.head, self._files.table, self._files.text
+        if text is not None:  # the files begin with the escaped names
+            head, table = head if table is None else head_of(table.form, table.columns), None
+            head = b"".join(TextEncoder(text).encode([head]))
+        is_whole = merge_parts(parts, path, head, table, self._is_over.is_set)
         if not is_whole:
             os.rmdir(made)
         return is_whole

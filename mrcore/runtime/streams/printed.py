@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from typing import NamedTuple
 
-from mrcore.runtime.sinks.single import copy_file
+from mrcore.runtime.sinks.single import print_file
 from mrcore.runtime.streams.noted_epoch import NotedSink
 from mrcore.runtime.streams.staged_folder import remove_epoch
 from mrcore.storage.files import write_error
@@ -29,13 +29,18 @@ class PrintedEnd(NamedTuple):
 
     name: str = "standard output"
     paths: tuple[str, ...] = ()
+    is_raw: bool = False  # a terminal gets control codes unescaped
 
     def open(self, place: SinkPlace) -> PrintedRows:
-        return PrintedRows(place)
+        rows = PrintedRows(place)
+        rows.is_raw = self.is_raw
+        return rows
 
 
 class PrintedRows(NotedSink):
     """Prints the rows of epochs."""
+
+    is_raw = False
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         """Prints the rows, unless that has happened before.
@@ -52,7 +57,7 @@ class PrintedRows(NotedSink):
 
     def _print(self, path: bytes) -> None:
         try:
-            copy_file(path, STDOUT)
+            print_file(path, STDOUT, is_raw=self.is_raw)
         except BrokenPipeError:
             raise
         except OSError as error:

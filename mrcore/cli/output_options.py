@@ -1,0 +1,33 @@
+"""The options that say in which format a verb writes its result, and what reaches a terminal."""
+
+from __future__ import annotations
+
+import argparse
+
+
+def add_output_format(group: argparse._ActionsContainer) -> None:
+    """Adds all of them."""
+    add_raw_control_chars(group)
+
+
+def add_output_compression(group: argparse._ActionsContainer) -> None:
+    """Adds the option that compresses files, or keeps their names from doing so."""
+    group.add_argument(
+        "--output-compression", choices=("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4"), default="auto",
+        help="of the file, or of the part files (default: what the name of a file says, such as .gz or .zst)",
+    )  # fmt: skip
+
+
+def add_escape_formulas(group: argparse._ActionsContainer) -> None:
+    """Adds the option for files that a spreadsheet will open."""
+    group.add_argument(
+        "--escape-formulas", action="store_true",
+        help="a spreadsheet runs text in CSV or TSV that begins with = + - @ as a formula: put ' before such text",
+    )  # fmt: skip
+
+
+def add_raw_control_chars(group: argparse._ActionsContainer) -> None:
+    """Adds the option that lets control codes through to a terminal."""
+    group.add_argument(
+        "--raw-control-chars", action="store_true", help="on a terminal, print control codes in values unescaped"
+    )  # fmt: skip

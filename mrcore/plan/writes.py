@@ -1,0 +1,39 @@
+"""Makes the end of a plan that writes files, for the command and for Python alike."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.plan.nodes import Node, Write
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.formats.row_form import Column
+    from mrcore.formats.text_options import TextOptions
+
+
+def write_of(
+    elements: Node, form: str, columns: tuple[Column, ...] = (), *, single: bool, reducers: int | None,
+    by: tuple[str, ...] = (), text: TextOptions | None = None, plain_types: bool = False,
+) -> Write:  # fmt: skip
+    """Returns the end.
+
+    Args:
+        form, columns, text: as of :class:`mrcore.plan.nodes.Write`.
+        by: names of the columns that become folders.
+        plain_types: Parquet and Arrow get the basic types, and not those of the input.
+
+    Raises:
+        UsageError: pyarrow is missing, or see :func:`mrcore.plan.folder_writes.write_in_folders`.
+    """
+    if form in ("parquet", "arrow"):
+        from mrcore.formats.arrow_library import import_pyarrow
+
+        import_pyarrow()
+        if plain_types:
+            columns = tuple([msgspec.structs.replace(column, arrow="plain") for column in columns])
+    if not by:
+        return Write(elements, form, single, reducers, columns, text=text)
+    from mrcore.plan.folder_writes import write_in_folders
+
+    return msgspec.structs.replace(write_in_folders(elements, form, reducers, columns, by), text=text)

@@ -1,0 +1,158 @@
+"""What the name of an output says: one file or a directory, its compression, and the format of its rows.
+
+Options win over the name, and the name of a directory says nothing. ``docs/writing.md`` has the rules.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from typing import NamedTuple
+
+from mrcore.errors import UsageError, did_you_mean, shown
+from mrcore.formats.text_options import TextOptions
+from mrcore.notes import note
+from mrcore.storage.remote_files import dataset_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.runtime.sinks.spelling import Spelling
+
+FILE_ENDINGS = tuple(b"." + ending for ending in (
+    b"bz2", b"csv", b"gz", b"html", b"json", b"jsonl", b"log", b"md", b"ndjson", b"parquet", b"tab", b"text", b"tsv",
+    b"txt", b"xml", b"xz", b"zip", b"zst",
+))  # fmt: skip
+"""Such a name means one file, unless it is that of a directory or ends in a slash. The list cannot grow, because
+programs rely on other names being directories."""
+
+FORMATS = {
+    b".csv": "csv", b".tsv": "tabs", b".tab": "tabs", b".jsonl": "jsonl", b".ndjson": "jsonl", b".json": "jsonl",
+    b".parquet": "parquet", b".pq": "parquet", b".arrow": "arrow", b".feather": "arrow", b".ipc": "arrow",
+}  # fmt: skip
+TABLES = ("parquet", "arrow")
+COMPRESSIONS = ("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4")
+
+_COMPRESSED = {
+    b".gz": "gzip", b".gzip": "gzip", b".bgz": "gzip", b".zst": "zstd", b".zstd": "zstd", b".bz2": "bzip2",
+    b".xz": "xz", b".lz4": "lz4",
+}  # fmt: skip
+_UNWRITABLE = (
+    b".7z", b".br", b".deflate", b".lz", b".lzma", b".lzo", b".rar", b".snappy", b".sz", b".tar", b".tbz2", b".tgz",
+    b".txz", b".tzst", b".z", b".zip",
+)  # fmt: skip
+
+
+class Target(NamedTuple):
+    """Where a result goes, as its name and the options say together.
+
+    Attributes:
+        path: empty for standard output.
+        single: it is one file, and no directory.
+        resume: an interrupted job is to be continued there.
+        compression: of the file, or of the parts; empty: none.
+        format: that the name of the file asks for, as :class:`mrcore.plan.nodes.Write` has it; empty: it does not say.
+    """
+
+    path: bytes
+    single: bool
+    resume: bool
+    compression: str
+    format: str
+    spelling: Spelling
+
+    def text_options(self, form: str, *, escape_formulas: bool = False) -> TextOptions | None:
+        """Returns what happens to the lines of a format.
+
+        Raises:
+            UsageError: the format cannot be compressed, or has no cells to escape.
+        """
+        if escape_formulas and form not in ("csv", "tabs", "tsv"):
+            raise UsageError(f"{self.spelling.formulas} with {form}: it is for CSV and TSV: leave it out")
+        if self.compression and form in TABLES:
+            remedy = f"name it *.{form}, or write it as it is with {self.spelling.compression.format('none')}"
+            raise UsageError(f"{form.capitalize()} inside {self.compression}, which its readers cannot open: {remedy}")
+        if not escape_formulas and not self.compression:
+            return None
+        return TextOptions(form if escape_formulas else "", self.compression)
+
+    def check_pairs(self, remedy: str, *, may_refuse: bool = True) -> None:
+        """Says so if the name asks for a format of rows, and the file gets lines ``key TAB value``.
+
+        Raises:
+            UsageError: it asks for Parquet or Arrow.
+        """
+        if self.format in TABLES and may_refuse:
+            what = f"{self.format.capitalize()} of pairs, which have no columns"
+            raise UsageError(f"{what}: {shown(self.path)}: {remedy}")
+        if self.format not in ("", "tabs"):
+            note(f"{shown(self.path)} gets lines of key TAB value, whatever its name says: {remedy}")
+
+
+def target_of(
+    path: bytes, spelling: Spelling, *, single: bool = False, resume: bool = False, compression: str = "auto",
+    is_partitioned: bool = False, is_stream: bool = False,
+) -> Target:  # fmt: skip
+    """Returns what a path and the options mean. It makes nothing.
+
+    Args:
+        path: empty for standard output.
+        is_partitioned: the rows are divided among folders.
+        is_stream: the rows never end; they go into a directory, whatever its name is.
+
+    Raises:
+        UsageError: the options contradict the name, or the compression cannot be written.
+    """
+    if compression not in COMPRESSIONS:
+        known = f"{did_you_mean(str(compression), COMPRESSIONS)}: there are {', '.join(COMPRESSIONS)}"
+        raise UsageError(f"no compression {compression!r}{known}")
+    is_named = not single and not is_stream and dataset_of(path) is None
+    if is_named and names_a_file(path):
+        if is_partitioned:
+            raise UsageError(f"folders by column in one file: {shown(path)}: name a directory, such as {shown(path)}/")
+        if resume:
+            note(f"{shown(path)} is one file, which cannot be resumed: for a directory, name it {shown(path)}/")
+        single, resume = True, False
+    name = os.path.basename(path).lower()
+    stem, ending = os.path.splitext(name)
+    if not single and is_named and ending in (*FORMATS, *_COMPRESSED, *_UNWRITABLE) and not os.path.lexists(path):
+        note(f"{shown(path)} is a directory of part files: add {spelling.single} for one file")
+    if compression == "auto":
+        compression = compression_of(path, spelling) if single else ""
+    elif compression == "none":
+        compression = ""
+    if compression:
+        from mrcore.formats.compression import Compressor
+
+        Compressor(compression)  # a missing library is found before the job
+    if ending in _COMPRESSED or ending in _UNWRITABLE:
+        ending = os.path.splitext(stem)[1]
+    return Target(path, single, resume, compression, FORMATS.get(ending, "") if single else "", spelling)
+
+
+def names_a_file(path: bytes) -> bool:
+    """Whether a path means one file although no option says so."""
+    if not path.lower().endswith(FILE_ENDINGS):
+        return False
+    try:
+        return not stat.S_ISDIR(os.stat(path).st_mode)
+    except (OSError, ValueError):
+        return True
+
+
+def compression_of(path: bytes, spelling: Spelling | None = None) -> str:
+    """Returns the compression that the name of a file asks for; empty: none.
+
+    Args:
+        spelling: of the option that overrides the name; None: there is none.
+
+    Raises:
+        UsageError: mrcore cannot write it.
+    """
+    stem, ending = os.path.splitext(os.path.basename(path).lower())
+    if ending in _COMPRESSED and stem.endswith(b".tar"):
+        ending = b".tar"
+    if ending in _UNWRITABLE:
+        plain = "" if spelling is None else f", or write plain bytes with {spelling.compression.format('none')}"
+        remedy = f"end the name in .gz, .zst, .bz2, .xz or .lz4{plain}"
+        raise UsageError(f"cannot write {ending.decode()} files: {shown(path)}: {remedy}")
+    return _COMPRESSED.get(ending, "")
