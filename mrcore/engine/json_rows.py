@@ -141,8 +141,14 @@ class JsonRows:
 def _value_in(text: bytes) -> bytes:
     """Returns the key or value that begins at the second byte of a text, or at the first if that is its quote."""
     text = (text if text.startswith(b'"') else text[1:]).partition(LF)[0]
-    found = re.match(_STRING + rb'|[^\s,\]}"\[{]+', text)
-    return found[0] if found else text.strip()
+    if found := re.match(_STRING + rb'|[^\s,\]}"\[{]+', text):
+        return found[0]
+    level = 0
+    for mark in re.finditer(_STRING + rb"|[\[\]{}]", text):
+        level += (mark[0] in b"[{") - (mark[0] in b"]}")
+        if not level:
+            return text[: mark.end()]
+    return text.strip()
 
 
 def remedy_for(column: Column, fault: str, value: bytes) -> str:

@@ -90,7 +90,8 @@ def _join(node: Join) -> Node:
     if not any(mixed):
         return node
     types = {column.name: column.type for column in fields_of(node.left) or ()}
-    left, right = list[str](), dict[str, Expression]()
+    left = list[str]()
+    right: dict[str, Expression] = {}
     for a, b in zip(node.left_on, node.right_on, strict=True):
         if a in mixed[0] or (b in mixed[1] and node.how in ("right", "outer")):
             left.append(a)
