@@ -23,13 +23,11 @@ if TYPE_CHECKING:
 
 def text_of(arguments: argparse.Namespace) -> Scan:
     """Returns the plan node that reads the lines of the verb's input."""
-    if arguments.field is not None:
-        from mrcore.cli.row_options import column_of
+    from mrcore.cli.row_options import column_of, csv_options_in
 
+    if arguments.field is not None:
         return column_of(arguments)
-    said = (arguments.format, arguments.delimiter, arguments.quote, arguments.header, arguments.encoding)
-    more = (arguments.skip_lines, arguments.fill, arguments.duplicates)
-    if (*said, *more) != (None, None, '"', None, "utf-8", 0, False, "error"):
+    if arguments.format or csv_options_in(arguments) or arguments.duplicates != "error":
         raise UsageError("how files hold rows, but no column: name the one that holds the text with --field")
     return Scan(tuple(arguments.paths), raw=arguments.compression == "none")
 
