@@ -512,7 +512,7 @@ def not_a_number(expression: Call, text: str) -> str:
     other = "float" if kind == "int" and _to_float(text.strip()) is not None else "string"
     return (
         f"not a number of type {kind}: column {name}: {text!r}: if it stands for a missing value, write --null "
-        f"{text!r}, or null={text!r}; else write --type {name}={other}, or types={{{name!r}: {other!r}}}"
+        f"{text!r}, or nulls=[{text!r}]; else write --type {name}={other}, or types={{{name!r}: {other!r}}}"
     )
 
 

@@ -76,6 +76,8 @@ _name(_c.MR_TO_INT, "to_int", "bool", "float", "string", *DECIMALS)
 _name(_c.MR_READ_FLOAT, "to_float", "string")
 _name(_c.MR_ROUND, "round", "int")
 _name(_c.MR_IS_IN, "is_in")
+_name(_c.MR_REPEAT + 1, "parse_int", "string", "json")
+_name(_c.MR_REPEAT + 1, "parse_float", "string", "json")
 numbered["repeat"] = _c.MR_REPEAT
 numbered["keep"], numbered["take"], numbered["number"] = _c.MR_KEEP, _c.MR_TAKE, _c.MR_NUMBER
 OPERATIONS = dict(numbered)
@@ -223,12 +225,14 @@ cdef class Computer:
         """Returns the results for a batch. They are valid until the next one.
 
         Raises:
-            OverflowError: an int left its range. The argument is the number of the step.
+            OverflowError: an int left its range. The argument is the number of the step. If it is a text that
+                is no number, that is a second argument.
         """
         cdef mr_column *column = self.computer.column
         cdef const _c.mr_step *steps = <_c.mr_step *><uint8_t *>self.steps
         cdef size_t index, failed = 0
         cdef _c.mr_status status = _c.MR_NEED_ROOM
+        cdef mr_string text
         if columns.count != self.read:
             raise ValueError(f"{columns.count} columns, not {self.read}")
         for index in range(self.read):
@@ -242,6 +246,11 @@ cdef class Computer:
             self.computer.rows, self.computer.text.used = columns.rows, 0
             with nogil:
                 status = _c.mr_compute(&self.computer, steps, self.count, &failed)
+        if status == _c.MR_CORRUPT:
+            text = column[steps[failed].a].strings[self.computer.rows]
+            found = (<const char *>text.at)[:text.size].decode(errors="replace")
+            is_quoted = column[steps[failed].a].type == _c.MR_TYPE_JSON and found.startswith('"')
+            raise OverflowError(failed, found[1:-1] if is_quoted else found)
         if status:
             raise OverflowError(failed)
         for index in range(<size_t>len(self.wanted)):
