@@ -91,7 +91,7 @@ class JsonRows:
         place = f"{self._line(fd, span, base + reader.next)}, byte {at}" + f", column {column.name}" * bool(column.path)
         if fault in ("other type", "too large", "inexact"):
             found = _value_in(read_at(fd, 4 * SHOWN_BYTES + 1, at - 1))
-            remedy = f"{remedy_for(column, fault, found)}; or {_SKIP}"
+            remedy = f"{_remedy(column, fault, found)}; or {_SKIP}"
         elif fault == "duplicate":
             found = _value_in(read_at(fd, 4 * SHOWN_BYTES + 1, at - 1))
             remedy = f"take the last value with --duplicates last (duplicates='last'), mend the line, or {_SKIP}"
@@ -151,7 +151,7 @@ def _value_in(text: bytes) -> bytes:
     return text.strip()
 
 
-def remedy_for(column: Column, fault: str, value: bytes) -> str:
+def _remedy(column: Column, fault: str, value: bytes) -> str:
     """Returns the options with which a column takes a value that it does not take as it is."""
 
     def state(kind: str) -> str:

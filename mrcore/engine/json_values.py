@@ -49,41 +49,6 @@ def value_of_key(key: str) -> Any:
     return key[1:] if key[0] == "s" else json.loads(key.partition(" ")[2])
 
 
-def text_of(value: Any) -> str:
-    """Returns a string as it is, and any other value as JSON."""
-    return value if type(value) is str else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-
-
-def int_of(value: Any, about: str) -> int | None:
-    """Returns an int, or None for a marker.
-
-    Args:
-        about: a list in JSON: the name of the column, and its markers.
-
-    Raises:
-        ValueError: the value is something else.
-    """
-    if type(value) is int and -(1 << 63) <= value < 1 << 63:
-        return value
-    return _check_marker(value, "int", about)
-
-
-def float_of(value: Any, about: str) -> float | None:
-    """Does the same for floats."""
-    return float(value) if type(value) in (int, float) else _check_marker(value, "float", about)
-
-
-def _check_marker(value: Any, kind: str, about: str) -> None:
-    name, *markers = json.loads(about)
-    if value not in markers:
-        from mrcore.engine.json_rows import SHOWN_BYTES, remedy_for
-        from mrcore.formats.row_form import Column
-
-        found = json.dumps(value, ensure_ascii=False)
-        remedy = remedy_for(Column(name, kind, numbers=kind), "other type", found.encode())
-        raise ValueError(f"a value that is not of type {kind}: column {name}: {found[:SHOWN_BYTES]}: {remedy}")
-
-
 def _if_of(kind: type) -> Callable[[Any], Any]:
     """Returns a function that gives the equal value of a type, or None if there is none."""
 
@@ -98,9 +63,6 @@ def _if_of(kind: type) -> Callable[[Any], Any]:
 OPERATIONS: dict[str, tuple[tuple[str, ...], str, Callable[..., Any]]] = {
     "json_key": (("any",), "string", key_of),
     "json_of_key": (("string",), "json", value_of_key),
-    "json_text": (("any",), "string", text_of),
-    "json_int": (("any", "string"), "int", int_of),
-    "json_float": (("any", "string"), "float", float_of),
     **{
         f"json_if_{name}": (("any",), name, _if_of(kind))
         for name, kind in (("int", int), ("float", float), ("string", str), ("bool", bool))

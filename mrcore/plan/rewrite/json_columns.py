@@ -1,4 +1,4 @@
-"""Lets columns of type ``json``, whose values may each have another type, be keys and numbers.
+"""Lets columns of type ``json``, whose values may each have another type, be keys.
 
 Groups and joins know only plain types. So such a key is a string while they work, and becomes its value again behind
 them (:mod:`mrcore.engine.json_values`).
@@ -6,11 +6,9 @@ them (:mod:`mrcore.engine.json_values`).
 
 from __future__ import annotations
 
-import json
-
 import msgspec
 
-from mrcore.engine.expressions import Call, Col, Lit
+from mrcore.engine.expressions import Call, Col
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
 from mrcore.plan.nodes import GroupBy, Join, Node, Select, rebuild
 from mrcore.plan.part_nodes import Best
@@ -22,16 +20,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from mrcore.engine.expressions import Expression
-    from mrcore.formats.row_form import Column
 
 OF_ANY_VALUES = ("distinct", "approx_distinct", "first", "last")
 """The aggregates that take values of type ``json``, beside ``count``."""
-
-
-def number_of(column: Column) -> Expression:
-    """Returns the numbers in a column of type ``json``. Its markers are null, and other values are an error."""
-    about = Lit(json.dumps([column.name, *column.markers]))
-    return Call(f"json_{column.numbers or 'float'}", (Col(column.name), about))
 
 
 def key_json_values(plan: Node) -> Node:
