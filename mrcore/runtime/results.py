@@ -19,8 +19,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.formats.row_form import Column, TableForm
+    from mrcore.formats.text_options import TextOptions
     from mrcore.plan.sizing import Sizing
-    from mrcore.plan.stages import Stage
+    from mrcore.plan.stages import Lines, Stage
 
     Reader = Callable[[str], Iterator[Any]]
 
@@ -109,6 +110,8 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     if stage.lines is not None and stage.lines.folders:
         plain = msgspec.structs.replace(stage, emit=msgspec.structs.replace(stage.lines, folders=()))
         return tuple(functools.partial(_read_folder, one, stage.lines.folders) for one in readers_of(plain, types))
+    if stage.lines is not None and stage.lines.text is not None:
+        return _readers_of_encoded(stage, stage.lines, stage.lines.text, list(types))
     if stage.lines is not None and stage.lines.format == "jsonl":
         return tuple(functools.partial(_read_native, stage) for _ in types)
     if stage.lines is not None and stage.lines.table is not None:
@@ -119,6 +122,32 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     if stage.is_native:
         return tuple(functools.partial(_read_native, stage) for _ in types)
     return tuple(functools.partial(_read_typed, each) for each in types)
+
+
+def _readers_of_encoded(
+    stage: Stage, lines: Lines, text: TextOptions, types: list[tuple[str | None, ...]]
+) -> tuple[Reader, ...]:
+    """Returns readers for files that are compressed, or whose formulas are escaped, also those in the header."""
+    from mrcore.formats.formulas import escape_name
+
+    replace, columns = msgspec.structs.replace, lines.columns
+    if text.formulas:
+        columns = tuple([replace(column, name=escape_name(column.name)) for column in columns])
+    readers = readers_of(replace(stage, emit=replace(lines, columns=columns, text=None)), types)
+    if not text.compression:
+        return readers
+    return tuple(functools.partial(_read_compressed, read, text.compression) for read in readers)
+
+
+def _read_compressed(read: Reader, compression: str, path: str) -> Iterator[Any]:
+    from mrcore.formats.text_encoder import plain_copy
+    from mrcore.formats.typed_text import read_typed
+
+    with plain_copy(os.fsencode(path), compression) as copy:
+        if isinstance(read, functools.partial) and read.func is _read_typed:  # pickles are trusted by the original
+            yield from read_typed(os.fsencode(path), read.args[0], copy)
+        else:
+            yield from read(os.fsdecode(copy))
 
 
 def _read_folder(read: Reader, folders: tuple[Column, ...], path: str) -> Iterator[Any]:
