@@ -123,6 +123,7 @@ class StreamNotes(msgspec.Struct, frozen=True):
         since: no reader needs the epochs up to this one.
         cuts: the epochs behind which a generation begins, ascending.
         cut_time, watermark: when the last cut was taken, and how far event time had come.
+        build: the versions of mrcore and Python that computed ``steps``; empty: mrcore 0.9.0.
     """
 
     id: str
@@ -137,6 +138,7 @@ class StreamNotes(msgspec.Struct, frozen=True):
     cuts: tuple[int, ...] = ()
     cut_time: int = 0
     watermark: int = -(1 << 63)
+    build: str = ""
 
 
 def now_us() -> int:

@@ -15,6 +15,7 @@ import msgspec
 
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.plan.view_forms import added_form, newest_form, refusal_of, steps_of
+from mrcore.runtime.cluster.builds import own_build
 from mrcore.runtime.streams.view_records import pairs_of_epoch, records_of_pairs, records_of_rows
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.folder_lock import lock_folder, taking_turn
@@ -59,6 +60,7 @@ def open_live_part(end: ServedEnd, place: SinkPlace, own: bytes, cut: int | None
         if place.files.form == "tsv" and place.added is None:
             return None
         _begin(own, _notes_of(end, place, 0, cut))
+    _renew_digest(own, end)
     return LivePart(own, place, None, cut)
 
 
@@ -81,6 +83,7 @@ def _open_in_view(end: ServedEnd, place: SinkPlace, mark: bytes) -> LivePart:
         if lock is None:
             raise OutputExistsError(f"a view is written twice in one folder: {where}: give each a folder of its own")
         opened.callback(os.close, lock)
+        _renew_digest(folder, end)
         part = LivePart(folder, place, lock, None)
         if current is None:  # nothing is better than a view that is behind
             part.take_over()
@@ -92,7 +95,17 @@ def _notes_of(end: ServedEnd, place: SinkPlace, rank: int, since: int) -> Stream
     added = None if place.added is None else added_form(place.added, end.rows.key)
     form, refusal = added or newest_form(end.plan, end.rows.key), "" if added else refusal_of(end.plan, end.rows.key)
     state, view = os.fsdecode(place.state), os.fsdecode(end.at)
-    return StreamNotes(place.stream, state, end.rows.view, form, steps_of(end.plan), refusal, rank, view, since)
+    steps = steps_of(end.plan)
+    return StreamNotes(place.stream, state, end.rows.view, form, steps, refusal, rank, view, since, build=own_build())
+
+
+def _renew_digest(folder: bytes, end: ServedEnd) -> None:
+    """Computes the digest of the steps again after an upgrade, because batch jobs compare it with their own."""
+    path = os.path.join(folder, STREAM)
+    with taking_turn(folder):
+        notes = read_document(path, StreamNotes)
+        if notes is not None and notes.build != own_build():
+            write_document(path, msgspec.structs.replace(notes, steps=steps_of(end.plan), build=own_build()))
 
 
 def _begin(folder: bytes, notes: StreamNotes) -> None:
