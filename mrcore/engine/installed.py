@@ -15,6 +15,9 @@ from typing import Any
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages"}
 _PYTHON_FOLDER = os.path.dirname(os.__file__) + os.sep
 _OUR_FOLDER = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
+_OUR_VERSION = "0.9.0"
+"""Stands for every release of mrcore, so that stored fingerprints stay valid after an upgrade. Whether a release
+computes other results is told by the revisions in :mod:`mrcore.runtime.identity`."""
 _HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE: made at run time, as by a class statement
 
 
@@ -60,9 +63,11 @@ def is_installed(path: str | None) -> bool:
 
 def _version(module: str) -> str | None:
     top = module.partition(".")[0]
+    if top == "mrcore":
+        return _OUR_VERSION
     file = getattr(sys.modules.get(module), "__file__", None)
     is_library = is_installed(file) if isinstance(file, str) else top in sys.stdlib_module_names
-    if not is_library and top != "mrcore":
+    if not is_library:
         return None
     version = getattr(sys.modules.get(top), "__version__", "")
     return version if isinstance(version, str) else ""

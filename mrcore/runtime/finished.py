@@ -60,16 +60,21 @@ def _find(sink: Sink, identity: Callable[[], Identity]) -> Finished | None:
     parts = sink.find_finished()
     if sink.path is None or parts is None:
         return None
-    from mrcore.runtime.identity import changed_code, difference, read_identity
+    from mrcore.runtime.identity import changed_code, difference, kept_stages, read_identity, upgraded_from
 
     known = read_identity(os.path.join(sink.path, OUTPUT_IDENTITY), own=False)
     if known is None:
         raise cannot_resume(
             sink.path, "it is complete, and does not say what it was made from", sink.spelling.overwrite
         )
-    now = identity()
-    changed = difference(_undivided(known), _undivided(now)) or changed_code(known, now)
-    if changed is not None:
+    known, now = _undivided(known), _undivided(identity())
+    changed = difference(known, now)
+    if changed is None and (older := upgraded_from(known, now)) and len(kept_stages(known, now)) < len(now.stages):
+        raise OutputExistsError(
+            f"cannot resume: {shown(sink.path)}: it is complete, but was made with {older}, and the upgrade may change "
+            f"the result: keep it as it is, or make it again with {sink.spelling.overwrite}"
+        )
+    if (changed := changed or changed_code(known, now)) is not None:
         raise cannot_resume(sink.path, changed, sink.spelling.overwrite)
     return Finished(sink.path, parts, known.counters)
 

@@ -5,10 +5,14 @@ the identity anew, from the present code and inputs, and is refused if there is 
 each stage has a digest of its functions and of the stages that it reads, and the run reuses what stages with equal
 digests left (:func:`kept_stages`). Inputs are compared by path, size, time of the last change and inode; their bytes
 are not read.
+
+After an upgrade of mrcore the same digests decide. They do not cover its version, but a revision, which a release
+raises if its tasks leave other bytes than those of the release before.
 """
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Mapping
 from typing import Any
@@ -18,7 +22,7 @@ from xxhash import xxh3_128_hexdigest
 
 from mrcore.errors import CorruptionError, plain_text, shown
 from mrcore.plan.describe import describe
-from mrcore.plan.stages import Earlier, LeftRows, Rows, Stored, Text
+from mrcore.plan.stages import Earlier, LeftRows, Lines, Rows, Stored, Text
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
 from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
@@ -26,14 +30,24 @@ from mrcore.version import __version__
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from mrcore.formats.inputs import Input
     from mrcore.plan.options import Options
-    from mrcore.plan.stages import StageGraph
+    from mrcore.plan.stages import Stage, StageGraph
 
 STREAM = -1
 VALUE_CHARS = 60  # longest value of an option in a message
+
+TEXT_REVISION = 0
+"""Of what tasks make of uncompressed text and of Python objects. It is 0 since mrcore 0.9.0.
+
+Raise it if a release cuts such input into other tasks or partitions, or corrects a result: then no stage is reused.
+"""
+ROWS_REVISION = 1
+"""The same of all other stages: those with rows, and those of jobs with compressed or recoded input. 0.9.0 had 0."""
+_FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
+_FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # how many fields a struct had in 0.9.0, if it has got more
 
 
 class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -75,15 +89,24 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input]) ->
     about |= {"reducers": parts if len(parts) > 1 else parts[0], "split": options.split}
     if any(files.form is not None for files in graph.inputs) or not all(stage.is_native for stage in graph.stages):
         about["skip_bad"] = options.retries.skip_bad
+    digests = stage_digests(graph, is_plain=not any(source.packing for source in inputs))
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return Identity(__version__, python, _plain(about), stage_digests(graph), input_states(inputs))
+    return Identity(__version__, python, _plain(about), digests, input_states(inputs))
 
 
-def stage_digests(graph: StageGraph) -> tuple[str, ...]:
-    """Returns the digest of each stage: XXH3-128 of what it does and of the digests of the stages that it reads."""
+def stage_digests(graph: StageGraph, *, is_plain: bool = True) -> tuple[str, ...]:
+    """Returns the digest of each stage: XXH3-128 of what it does and of the digests of the stages that it reads.
+
+    Args:
+        is_plain: no input of the job is compressed or recoded.
+    """
     made: list[str] = []
     for index, stage in enumerate(graph.stages):
-        parts = [repr((stage.exchange and (stage.exchange.by, stage.exchange.partitions), stage.emit, stage.ordered))]
+        exchange = stage.exchange and (stage.exchange.by, stage.exchange.partitions)
+        parts = [f"({exchange!r}, {_text_of(stage.emit)}, {stage.ordered!r})"]
+        revisions = TEXT_REVISION, 0 if is_plain and not _has_rows(stage) else ROWS_REVISION
+        if any(revisions):
+            parts.append(f"revisions {revisions}")
         for source in stage.sources:
             read = source.read
             if isinstance(read, Text):
@@ -112,6 +135,34 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
     return tuple(made)
 
 
+def _has_rows(stage: Stage) -> bool:
+    """Whether a stage reads, computes or writes rows. Text, pairs and other objects of Python are no rows."""
+    for read in [source.read for source in stage.sources]:
+        if isinstance(read, Rows | LeftRows) or (isinstance(read, Text) and read.form is not None):
+            return True
+    if stage.lines is not None and stage.lines.format not in ("tsv", "text"):
+        return True
+    if stage.is_native:
+        return stage.grouping is not None
+    from mrcore.plan import functions
+
+    chains = (*[source.chain for source in stage.sources], stage.after)
+    codes = [*[call.code for chain in chains for call in chain.calls], stage.fold and stage.fold.aggregate]
+    modules = [str(getattr(code, "__module__", "")) for code in codes]
+    return any(module.startswith("mrcore.plan.") and module != functions.__name__ for module in modules)
+
+
+def _text_of(value: object) -> str:
+    """Returns the repr of a value, without fields of structs that are newer than 0.9.0 and have their defaults."""
+    if not isinstance(value, msgspec.Struct):
+        return repr(value)
+    names = value.__struct_fields__
+    defaults = dict(zip(reversed(names), reversed(value.__struct_defaults__), strict=False))
+    newer = names[_FIELDS_SHOWN.get(type(value), len(names)) :]
+    fields = [name for name in names if name not in newer or getattr(value, name) != defaults[name]]
+    return f"{type(value).__name__}({', '.join([f'{name}={_text_of(getattr(value, name))}' for name in fields])})"
+
+
 def input_states(inputs: Sequence[Input]) -> tuple[InputState, ...]:
     """Returns the state in which each input was found, without looking at the files again.
 
@@ -128,19 +179,48 @@ def input_states(inputs: Sequence[Input]) -> tuple[InputState, ...]:
 def difference(old: Identity, new: Identity) -> str | None:
     """Returns the first difference except in code, as one line without a full stop; None: it is the same job.
 
-    The order is: mrcore and Python, the job and its options, its inputs. A stream among the inputs is a difference,
-    too, because what was read of it cannot be read again.
+    The order is: the job and its options, its inputs. A stream among the inputs is a difference, too, because what was
+    read of it cannot be read again. Another release may describe the same job in other terms and find other files in a
+    folder, so after an upgrade only the options and inputs that both know are compared.
     """
-    if old.version != new.version:
-        return f"mrcore is {shown(new.version)}, was {shown(old.version)}"
-    if old.python != new.python:
-        return f"Python is {shown(new.python)}, was {shown(old.python)}"
+    if upgraded_from(old, new):
+        options = [name for name in new.job if name in old.job and name not in ("verb", "name")]
+        both = {state.path for state in old.inputs} & {state.path for state in new.inputs}
+        old, new = [
+            msgspec.structs.replace(
+                one, job={name: one.job[name] for name in options},
+                inputs=tuple([state for state in one.inputs if state.path in both or state.size == STREAM]),
+            )
+            for one in (old, new)
+        ]  # fmt: skip
     return _changed_job(old.job, new.job) or _changed_inputs(old.inputs, new.inputs)
+
+
+def upgraded_from(old: Identity, new: Identity) -> str:
+    """Returns what wrote the old identity, such as ``mrcore 0.9.0``; empty if mrcore and Python are still the same."""
+    if old.version != new.version:
+        return f"mrcore {shown(old.version)}"
+    return f"Python {shown(old.python)}" if old.python != new.python else ""
 
 
 def kept_stages(old: Identity, new: Identity) -> set[int]:
     """Returns the stages that do the same as before, and read the same."""
+    if upgraded_from(old, new):
+        release = tuple([int(number) for number in re.findall(r"\d{1,9}", old.version)])
+        if release < _FIRST_REUSED or (old.python, old.job, old.inputs) != (new.python, new.job, new.inputs):
+            return set()
     return {index for index, pair in enumerate(zip(old.stages, new.stages, strict=False)) if pair[0] == pair[1]}
+
+
+def upgrade_note(old: Identity, new: Identity, kept: Collection[int]) -> str:
+    """Returns what the user is told about a job that is resumed after an upgrade."""
+    begun, why = f"the job was begun with {upgraded_from(old, new)}", "because the upgrade may change the result"
+    if len(kept) == len(new.stages):
+        return f"{begun}: its finished tasks are reused"
+    if kept:
+        some = f"{len(kept)} of {len(new.stages)} stages"
+        return f"{begun}: finished tasks are reused in {some}, and the rest runs again, {why}"
+    return f"{begun}: all of it runs again, {why}"
 
 
 def changed_code(old: Identity, new: Identity) -> str | None:

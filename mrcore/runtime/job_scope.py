@@ -15,6 +15,7 @@ from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import InputError, JobCancelledError, MrcoreError, UsageError, shown
 from mrcore.executors.process_clock import process_clock
 from mrcore.formats.inputs import OUTPUT_WORK, check_unchanged
+from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.finished import cannot_resume
@@ -156,7 +157,7 @@ class JobScope:
 
     def _resume(self, overwrite: str) -> int:
         """Resumes what an earlier run left, if that was the same job; returns the bytes of its intermediate files."""
-        from mrcore.runtime.identity import difference, kept_stages, read_identity
+        from mrcore.runtime.identity import difference, kept_stages, read_identity, upgrade_note, upgraded_from
 
         assert self._identity is not None
         known = read_identity(self.work.file(_IDENTITY))
@@ -168,6 +169,8 @@ class JobScope:
         if changed is not None:
             raise cannot_resume(os.path.dirname(self.work.path), changed, overwrite)
         self._kept = kept_stages(known, self._identity)  # takes the number of a step for that of its stage
+        if upgraded_from(known, self._identity):
+            note(f"{shown(os.path.dirname(self.work.path))}: {upgrade_note(known, self._identity, self._kept)}")
         self.work.keep_steps(self._kept)
         return self.work.size()
 

@@ -13,7 +13,6 @@ import numpy
 import pytest
 from each import each
 
-import mrcore
 from mrcore.engine.installed import LibraryModules
 from mrcore.engine.list_aggregates import TopK
 
@@ -31,7 +30,7 @@ def poses_as_dumps(value):
 @pytest.mark.parametrize(("module", "version"), [
     ("json", json.__version__), ("json.decoder", json.__version__), ("builtins", ""), ("sys", ""), ("os.path", ""),
     ("numpy", numpy.__version__), ("numpy.linalg", numpy.__version__), ("msgspec.json", msgspec.__version__),
-    ("mrcore.engine.installed", mrcore.__version__), (__name__, None), ("__main__", None), ("not.there", None),
+    ("mrcore.engine.installed", "0.9.0"), (__name__, None), ("__main__", None), ("not.there", None),
     (None, None), (5, None),
 ])  # fmt: skip
 def test_versions_of_modules(module, version, monkeypatch):

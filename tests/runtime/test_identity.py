@@ -24,6 +24,7 @@ from mrcore.runtime.identity import (
     input_states,
     kept_stages,
     read_identity,
+    upgraded_from,
     write_identity,
 )  # fmt: skip
 from mrcore.storage.sealed import read_sealed, write_sealed
@@ -92,7 +93,7 @@ def test_a_sealed_file_of_something_else_is_damage_and_one_of_another_version_sa
         with pytest.raises(CorruptionError, match=r"corrupt file: .*identity, byte 24: what is sealed in it"):
             read_identity(path)
     write_sealed(path, msgspec.msgpack.encode({"version": "0.0.9", "inputs": "who knows"}))
-    assert difference(read_identity(path), NOTHING) == f"mrcore is {mrcore.__version__}, was 0.0.9"
+    assert upgraded_from(read_identity(path), NOTHING) == "mrcore 0.0.9"
 
 
 def test_damage_is_named_by_file_and_byte(path):
@@ -256,12 +257,25 @@ def test_the_digest_of_a_stage_holds_all_that_it_reads():
 
 def test_what_is_first_is_said():
     old = Identity("0.2", "3.11", {"verb": "wordcount", "reducers": 1}, STAGES, (A,))
-    changes = {"version": "0.3", "python": "3.12", "job": {"verb": "index", "reducers": 2}, "inputs": ()}
+    changes = {"job": {"verb": "index", "reducers": 2}, "inputs": ()}
     said = []
     while changes:
         said.append(difference(old, msgspec.structs.replace(old, **changes)))
         del changes[next(iter(changes))]
-    assert said == [
-        "mrcore is 0.3, was 0.2", "Python is 3.12, was 3.11", "the job is 'index', was 'wordcount'",
-        "input is gone: dir/a.txt",
-    ]  # fmt: skip
+    assert said == ["the job is 'index', was 'wordcount'", "input is gone: dir/a.txt"]
+
+
+@pytest.mark.parametrize(("change", "refusal", "kept"), [
+    ({}, None, {0}),
+    ({"version": "0.8.0"}, None, set()),
+    ({"version": "0.11.0rc1"}, None, {0}),
+    ({"python": "3.12"}, None, set()),
+    ({"job": {"verb": "run", "reducers": 1, "skip_bad": 0}}, None, set()),
+    ({"job": {"verb": "wordcount", "reducers": 2}}, "--reducers is 1, was 2", set()),
+    ({"inputs": (InputState(b"dir/README", 1, 1, 1), A)}, None, set()),
+    ({"inputs": (msgspec.structs.replace(A, mtime_ns=1),)}, "input changed: dir/a.txt: it was written to", set()),
+])  # fmt: skip
+def test_after_an_upgrade_changes_of_the_user_are_refused_and_those_of_the_release_run_again(change, refusal, kept):
+    new = Identity("0.10.0", "3.11", {"verb": "wordcount", "reducers": 1}, STAGES[:1], (A,))
+    old = msgspec.structs.replace(new, **{"version": "0.9.0"} | change)
+    assert (difference(old, new), kept_stages(old, new)) == (refusal, kept)
