@@ -1,0 +1,69 @@
+"""A cluster of the installed mrcore in one folder: the coordinators of a log, and a worker."""
+
+import contextlib
+import os
+import socket
+import subprocess
+import sys
+
+COORDINATORS = {"file": 1, "raft": 3, "pbft": 4}
+DETACHED = {
+    "done": "wordcount cluster:texts -R 2 --split file --executor cluster",
+    "waiting": "wordcount text -R 2 --split file --executor cluster",
+}
+"""Jobs that the release leaves to its cluster, by their outputs. The worker is gone when the second one comes."""
+
+
+class Cluster:
+    """Starts the processes on free ports, with what the folder has of an earlier cluster; a context manager."""
+
+    def __init__(self, folder, log, variables=()):
+        self._folder, self._log, self._processes = folder, log, []
+        with contextlib.ExitStack() as held:
+            sockets = [held.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(COORDINATORS[log])]
+            self._addresses = [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
+        self._variables = os.environ | dict(variables) | {
+            "MRCORE_COORDINATOR": ",".join(self._addresses), "XDG_STATE_HOME": str(folder / "state"),
+            "MRCORE_TOKEN_FILE": "keys/driver.keys" if log == "pbft" else "token",
+        }  # fmt: skip
+
+    def __enter__(self):
+        with contextlib.ExitStack() as undo:
+            undo.push(self)
+            self._start()
+            undo.pop_all()
+        return self
+
+    def _start(self):
+        peers = ",".join(self._addresses)
+        if self._log == "pbft":  # the keys name the addresses
+            self.run(f"coordinator keys --peers {peers} --out keys" + " --replace" * (self._folder / "keys").exists())
+        elif not (self._folder / "token").exists():
+            self.run("token new")
+        for number, address in enumerate(self._addresses, 1):
+            options = {
+                "file": f"--listen {address}", "raft": f"--peers {peers} --id {number}",
+                "pbft": f"--token-file keys/coordinator-{number}.keys",
+            }  # fmt: skip
+            self._spawn(f"coordinator --log {self._log} --state coordinator-{number} {options[self._log]}")
+        self._spawn("worker --dir worker --host one -j 1" + " --token-file keys/worker.keys" * (self._log == "pbft"))
+
+    def _spawn(self, words):
+        words = [sys.executable, "-P", "-m", "mrcore", *words.split()]
+        self._processes.append(subprocess.Popen(words, cwd=self._folder, env=self._variables, stdin=subprocess.DEVNULL))
+
+    def run(self, words, check=True):
+        """Runs the command as a driver."""
+        words = [sys.executable, "-P", "-m", "mrcore", *words.split()]
+        done = subprocess.run(words, cwd=self._folder, env=self._variables, capture_output=True, text=True, check=False)
+        assert not (check and done.returncode), done
+        return done
+
+    def kill_worker(self):
+        self._processes[-1].kill()
+
+    def __exit__(self, *error):
+        for process in reversed(self._processes):
+            process.kill()
+        for process in self._processes:
+            process.wait()

@@ -1,0 +1,264 @@
+"""Streams with each operator, source and end, and their input in three parts.
+
+A release reads the first part and is stopped, which leaves a snapshot. It reads the second and is killed, which leaves
+epochs to replay. Today's code then has to read the third, and come to the rows that the release itself came to.
+Windows, sessions, keys and repeated events reach across the parts, so the rows are only right if the state was read.
+
+Fixtures hold these programs as text: add cases, and change none.
+"""
+
+import csv
+import datetime
+import decimal
+import io
+import json
+import socket
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+import mrcore as mr
+from mrcore import col
+
+SECONDS = ([1, 3, 2, 8, 11, 14, 13, 22], [24, 19, 27, 31, 4, 33, 36], [35, 38, 29, 41, 12, 47, 64, 66])
+USERS = ("ann", "bob", "cy", "ann", "dee")
+COLUMNS = ("ts", "id", "user", "n", "price", "page")
+SCHEMA = "ts timestamp, id int, user string, n int, price float, page string"
+
+
+def events(part):
+    first = sum(map(len, SECONDS[:part]))
+    return [
+        (
+            f"2026-03-02T10:{second // 60:02}:{second % 60:02}", number - 3 * (number % 4 == 0), USERS[number % 5],
+            number * 7 % 11, number / 4 + 0.125, f"/p/{number % 3}",
+        )
+        for number, second in enumerate(SECONDS[part], first)
+    ]  # fmt: skip
+
+
+def lines(part, delimiter=",", header=True):
+    rows = [COLUMNS] * header + events(part)
+    return "".join(delimiter.join(map(str, row)) + "\n" for row in rows)
+
+
+def append_part(part):
+    """Appends a part of the events to each input in the current folder."""
+    Path("days").mkdir(exist_ok=True)
+    texts = {
+        "in.csv": lines(part, header=not part), "other.csv": lines(part, header=not part),
+        "in.ssv": lines(part, ";", header=False), "in.tsv": lines(part, "\t", header=not part),
+        "in.log": lines(part, " ", header=False), f"days/{part}.csv": lines(part),
+        "in.jsonl": "".join(json.dumps(dict(zip(COLUMNS, row, strict=True))) + "\n" for row in events(part)),
+    }  # fmt: skip
+    for name, text in texts.items():
+        with open(name, "a") as file:
+            file.write(text)
+
+
+def send_part(part):
+    """Sends all events up to the end of a part that the stream says it lacks."""
+    wanted = "".join(lines(each, header=False) for each in range(part + 1)).splitlines(keepends=True)
+    with socket.socket(socket.AF_UNIX) as sender:
+        while sender.connect_ex("in.sock"):
+            time.sleep(0.01)
+        with sender.makefile("rw") as text:
+            print("mrcore-resume till-7", file=text, flush=True)
+            known = int(text.readline())
+            assert known == len(wanted) - len(SECONDS[part])
+            print(*wanted[known:], sep="", end="", file=text, flush=True)
+            while int(text.readline()) < len(wanted):
+                pass
+
+
+def rows(name="in.csv", **options):
+    return mr.read_csv(name, follow=True, **options)
+
+
+def text(**options):
+    return mr.read_text("in.log", follow=True, **options)
+
+
+def same(row):
+    return row
+
+
+def is_busy(row):
+    return row["rows"] > 1
+
+
+def user_and_n(line):
+    return line.split()[2], int(line.split()[3])
+
+
+def note_epoch(epoch, elements):
+    Path("out/epoch-0").mkdir(parents=True, exist_ok=True)
+    written = "".join(json.dumps([word.decode(), count]) + "\n" for word, count in elements)
+    Path(f"out/epoch-0/part-{epoch:05}.jsonl").write_text(written)
+
+
+def totals(groups):
+    return groups.agg(
+        rows=mr.count(), n=mr.sum("n"), price=mr.sum("price"), mean=mr.mean("price"), least=mr.min("page"),
+        most=mr.max("n"), var=mr.var("price"), corr=mr.corr("n", "price"), first=mr.first("page"), last=mr.last("n"),
+        top=mr.top_k("n", 2),
+    )  # fmt: skip
+
+
+def series(groups):
+    return groups.agg(
+        median=mr.median("n"), about=mr.quantile("price", 0.9, approx=True), pages=mr.distinct("page"),
+        ids=mr.distinct("id", approx=True), all=mr.collect("n"),
+    )  # fmt: skip
+
+
+def by_user(source, windows=None, **options):
+    return source.with_time("ts").window(windows or mr.Tumbling("20s"), **options).group_by("user")
+
+
+def sums(timed, size, aggregate):
+    return timed.window(mr.Tumbling(size)).agg(n=aggregate)
+
+
+def once(source):
+    return source.with_time("ts", disorder="10s").distinct("id", within="1m")
+
+
+def expressions(source):
+    page, n, ts = col("page"), col("n"), col("ts").timestamp()
+    kept = source.where(n.is_in(range(40)) & ~col("user").is_in(["eve", "o'hara"]) & (n.between(1, 9) | page.is_null()))
+    return kept.with_columns(half=n / 2, rest=(n * 3 - 1) % 4, whole=-n // 2).select(
+        "id", "half", "rest", "whole", size=mr.when(n > 5).then("large").when(n > 2).then("fair").otherwise(None),
+        name=col("user").upper().lower().strip().replace("n", "m").substr(1, 2), length=page.length(),
+        number=page.split_part("/", 3).cast(int), text=n.cast(str),
+        found=page.like("/p%") & page.contains("p") & page.starts_with("/") & ~page.ends_with("2"),
+        price=mr.coalesce(col("price").round(1).abs(), mr.lit(0.5)), day=ts.date(), again=ts.cast(str).timestamp(),
+        clock=ts.year() + ts.month() + ts.day() + ts.hour() + ts.minute() + ts.second(),
+        is_late=ts >= datetime.datetime(2026, 3, 2, 10, 0, 30), next=ts.date() + 1,
+        is_new=ts.date() != datetime.date(2026, 1, 1), cents=mr.lit(decimal.Decimal("1.50")),
+    )  # fmt: skip
+
+
+def out(dataset, form="csv", path="out"):
+    return [getattr(dataset, f"write_{form}")(path, run=False)]
+
+
+def windows_and_late_rows():
+    windows = rows().with_time("ts", disorder="2s").window(mr.Tumbling("10s"))
+    return out(totals(windows.group_by("user"))) + out(windows.late(), "jsonl", "out-late")
+
+
+def listened(**where):
+    return out(totals(by_user(mr.listen("unix:in.sock", format="csv", schema=SCHEMA, **where))))
+
+
+class Case(NamedTuple):
+    """A stream. Of its rows with the same first ``key`` values, the last one counts; 0: all count."""
+
+    ends: object
+    key: int = 0
+    workers: int = 1  # for the first two parts
+    is_sent: bool = False
+
+
+LOG = r"(?P<ts>\S+) \S+ (?P<user>\w+) (?P<n>\d+)"
+GIVEN = {"delimiter": ";", "quote": "'", "header": COLUMNS, "nulls": ["/p/1"], "types": {"n": float, "ts": "string"}}
+CASES = {
+    "tumbling": Case(lambda: out(totals(by_user(rows())))),
+    "tumbling-series": Case(lambda: out(series(by_user(rows())), "jsonl")),
+    "tumbling-days": Case(lambda: out(totals(by_user(rows(), mr.Tumbling("1d", zone="UTC"))))),
+    "sliding": Case(lambda: out(totals(by_user(rows(), mr.Sliding("30s", every="10s"))), "parquet")),
+    "grace": Case(lambda: out(totals(by_user(rows(), grace="1m", early="1h"))), 3),
+    "never-late": Case(lambda: out(sums(rows().with_time("ts", disorder=None), "20s", mr.sum("n")))),
+    "numbers-as-times": Case(
+        lambda: out(sums(rows().with_time("id", unit="s", future="1m", idle="1h"), "9s", mr.count()))
+    ),
+    "sessions": Case(lambda: out(totals(by_user(rows(), mr.Sessions("16s"))), "ipc")),
+    "sessions-series": Case(lambda: out(series(by_user(rows(), mr.Sessions("16s"))), "jsonl")),
+    "sessions-grace": Case(lambda: out(by_user(rows(), mr.Sessions("1m"), grace="1m").agg(n=mr.sum("n")), "jsonl"), 3),
+    "sessions-late": Case(lambda: out(by_user(rows(), mr.Sessions("2s")).late())),
+    "late-rows": Case(windows_and_late_rows),
+    "function-behind": Case(lambda: out(totals(by_user(rows())).filter(is_busy), "jsonl")),
+    "python-windows": Case(lambda: out(totals(by_user(rows().map(same))), "jsonl")),
+    "python-sliding": Case(lambda: out(series(by_user(rows().map(same), mr.Sliding("30s", every="10s"))), "jsonl")),
+    "python-sessions": Case(lambda: out(totals(by_user(rows().map(same), mr.Sessions("16s"))), "jsonl")),
+    "python-dedup": Case(lambda: out(totals(once(rows().map(same)).window(mr.Tumbling("20s"))), "jsonl")),
+    "extracted": Case(lambda: out(by_user(text(encoding="utf-8").extract(LOG, {"n": int})).agg(n=mr.sum("n")))),
+    "counts": Case(lambda: out(text().words(tokenizer="ascii", lower=True).count(min_count=2).changes(), "tsv"), 1),
+    "ngrams": Case(lambda: out(text().ngrams(2, tokenizer="unicode").count().changes(every="1s"), "tsv"), 1),
+    "groups": Case(lambda: out(totals(rows().group_by("user")).changes()), 1),
+    "groups-series": Case(lambda: out(series(rows().group_by("user")).changes(), "jsonl"), 1),
+    "groups-dedup": Case(lambda: out(totals(once(rows()).group_by("user")).changes()), 1),
+    "python-groups": Case(lambda: out(series(once(rows()).group_by("user")).changes(), "jsonl"), 1),
+    "pairs": Case(lambda: out(text().map(user_and_n).reduce_by_key(mr.Sum()).changes(), "tsv"), 1),
+    "pairs-mean": Case(lambda: out(text().map(user_and_n).reduce_by_key(mr.Mean()).changes(), "tsv"), 1),
+    "distinct": Case(lambda: out(rows().field("user").distinct().changes(), "jsonl")),
+    "passing-rows": Case(lambda: out(expressions(rows()))),
+    "python-passing": Case(
+        lambda: out(expressions(rows().map(same)).with_columns(end=col("name").extract("(.)$")), "jsonl")
+    ),
+    "dedup": Case(lambda: out(once(rows()), "tsv")),
+    "windows-dedup": Case(lambda: out(totals(once(rows()).window(mr.Tumbling("20s"))))),
+    "jsonl": Case(lambda: out(totals(by_user(mr.read_jsonl("in.jsonl", follow=True))))),
+    "tsv": Case(lambda: out(totals(by_user(rows("in.tsv"))))),
+    "given-dialect": Case(lambda: out(totals(by_user(rows("in.ssv", **GIVEN))))),
+    "folder": Case(lambda: out(totals(rows("days").group_by("user")).changes()), 1),
+    "two-workers": Case(lambda: out(totals(by_user(rows(["in.csv", "other.csv"])))), workers=2),
+    "for-each-epoch": Case(
+        lambda: [text().words().count().changes().submit(mr.ForEachEpoch(note_epoch), run=False)], 1
+    ),
+    "spool": Case(lambda: listened(spool="spool"), is_sent=True),
+    "kept-spool": Case(lambda: listened(keep="kept"), is_sent=True),
+}  # fmt: skip
+
+VIEWS = {
+    "counts": lambda: text().words(tokenizer="ascii").count().changes(),
+    "groups": lambda: rows().group_by("user").agg(n=mr.sum("n"), mean=mr.mean("price")).changes(),
+    "windows": lambda: by_user(rows()).agg(n=mr.sum("n"), median=mr.median("price")),
+    "pairs": lambda: text().map(user_and_n).reduce_by_key(mr.Sum()).changes(),
+}
+"""A dataset for each form of view."""
+
+
+def start(case, part):
+    """Returns the running stream of a case in the current folder, when it has got a part of the events."""
+    append_part(part)
+    executor = mr.Local(workers=case.workers if part < 2 else 1)
+    stream = mr.submit(case.ends(), state="state", snapshot="1h", executor=executor)
+    stream.begun_state()
+    if case.is_sent:
+        send_part(part)
+    return stream
+
+
+def view_case(name, at):
+    """Returns the case of a stream with a view: ``at`` a folder, or in memory and in its state."""
+    view = mr.View(name, at=at, keep="1d" if name == "windows" and not at else None)
+    return Case(lambda: [VIEWS[name]().submit(view, run=False)])
+
+
+def written_rows(key):
+    """Returns the rows in each output folder, sorted and as text, without the help of mrcore."""
+    found = {}
+    for folder in sorted(Path().glob("out*")):
+        written = [row for path in sorted(folder.glob("epoch-*/part-*")) for row in _rows_in(path)]
+        counted = {tuple(row[:key]): row for row in written}.values() if key else written
+        found[folder.name] = sorted("|".join(row) for row in counted)
+    return found
+
+
+def _rows_in(path):
+    if path.suffix in (".parquet", ".arrow"):
+        import pyarrow.ipc
+        import pyarrow.parquet
+
+        with open(path, "rb") as file:
+            is_parquet = path.suffix == ".parquet"
+            table = pyarrow.parquet.read_table(file) if is_parquet else pyarrow.ipc.open_file(file).read_all()
+        return [[str(value) for value in row.values()] for row in table.to_pylist()]
+    if path.suffix == ".jsonl":
+        values = [json.loads(line) for line in path.read_text().splitlines()]
+        values = [one.values() if isinstance(one, dict) else one if isinstance(one, list) else [one] for one in values]
+        return [[str(value) for value in row] for row in values]
+    found = list(csv.reader(io.StringIO(path.read_text()), delimiter="," if path.suffix == ".csv" else "\t"))
+    return [row for row in found if row[0] not in ("ts", "id", "user", "window_start")]  # without the header

@@ -1,0 +1,66 @@
+"""The service and clusters start on the state that a release has left, and go on with it."""
+
+import contextlib
+import json
+import re
+from collections import Counter
+
+import pytest
+
+from tests.compatibility.archives import cases_in, releases_with, unpack
+from tests.compatibility.batch_cases import TEXTS
+from tests.compatibility.cluster_case import DETACHED, Cluster
+from tests.service.running_service import COUNTS, RunningService, wait_for
+
+COUNTED = sorted(f"{word}\t{count}" for word, count in Counter(" ".join(TEXTS.values()).split()).items())
+KEYS_DO_NOT_EXPIRE = "import mrcore.service.upkeep; mrcore.service.upkeep.KEYS_S = 36500 * 86400"
+
+
+def lines_in(folder):
+    return sorted(line for path in folder.glob("part-*") for line in path.read_text().splitlines())
+
+
+@pytest.mark.parametrize("release", releases_with("service"))
+def test_the_service_has_its_jobs_tokens_keys_and_bundles_and_runs_what_waited(release, tmp_path):
+    known = json.loads((unpack(release, "service", tmp_path) / "known.json").read_text())
+    with contextlib.closing(RunningService(tmp_path, "--keep-for", "36500d", code=KEYS_DO_NOT_EXPIRE)) as service:
+        assert service.get("me", token=known["token"])["name"] == "ann"
+        first = service.get(f"jobs/{known['succeeded']}")
+        assert (first["state"], first["owner"]) == ("succeeded", "ann")
+        assert service.ask("GET", f"jobs/{first['id']}/output/part-00000").body == COUNTS
+        submission = {"verb": "wordcount", "inputs": ["text"], "output": "counts"}
+        again = service.ask("POST", "jobs", submission, token=known["token"], headers={"Idempotency-Key": "first"})
+        assert again.json["id"] == first["id"]
+        assert known["queued"] in service.ask("GET", "audit").body.decode()
+
+        assert service.ended(known["queued"])["state"] == "succeeded"  # with the code of its bundle
+        assert lines_in(service.data / "letters") == ["2\tor", "3\tnot", "4\tbe"]
+
+        assert service.ended(known["crashed"])["state"] == "crashed"
+        service.release("held")
+        resumed = service.ask("POST", f"jobs/{known['crashed']}/resume").json["id"]
+        assert service.ended(resumed)["state"] == "succeeded"
+        assert lines_in(service.data / "held-counts") == ["be\t1", "hold\t1", "to\t1"]
+        assert service.get("jobs")["total"] == 4
+
+
+@pytest.mark.parametrize(("release", "log"), cases_in("clusters"))
+def test_a_cluster_has_its_datasets_and_finishes_the_jobs_that_were_left_to_it(release, log, tmp_path):
+    folder = unpack(release, "clusters", tmp_path, log)
+    with Cluster(folder, log) as cluster:
+        listed = wait_for(lambda: cluster.run("cluster ls", check=False).stdout)
+        assert re.findall(r"^(?:cluster:)?(texts|counts|removed)\b", listed, re.MULTILINE) == ["counts", "texts"]
+        for name, words in DETACHED.items():
+            assert f"begun with mrcore {release}" in cluster.run(f"{words} -o {name} --resume").stderr
+            assert lines_in(folder / name) == lines_in(folder / "counts") == COUNTED
+        cluster.run("cluster get counts fetched")
+        assert lines_in(folder / "fetched") == COUNTED
+
+
+@pytest.mark.parametrize("release", releases_with("clusters"))
+def test_a_receipt_holds_for_its_output_and_for_no_other(release, shell):
+    unpack(release, "clusters", shell.folder, "pbft")
+    assert shell.run("verify", "pbft/counts/_receipt.json", "pbft/counts").status == 0
+    part = shell.folder / "pbft/counts/part-00000"
+    part.write_bytes(part.read_bytes().upper())
+    assert b"part-00000" in shell.run("verify", "pbft/counts/_receipt.json", "pbft/counts").err

@@ -1,0 +1,225 @@
+"""Writes the fixtures of a release, with an interpreter in which that release is installed::
+
+    RELEASE/bin/python -P tests/compatibility/write_fixtures.py [KIND ...]
+
+They go to ``tests/compatibility/fixtures/VERSION/``. The installation needs the extras ``test``, ``service`` and
+``pbft``. Keys and tokens in the fixtures are made here, and protect nothing.
+"""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+from unittest import mock
+
+import mrcore as mr
+
+ROOT = str(Path(__file__).resolve().parents[2])
+sys.path.append(ROOT)  # last, so that the installed mrcore comes first
+
+from tests.compatibility import archives, batch_cases  # noqa: E402
+
+IS_FIRST_RELEASE = mr.__version__ == "0.1.0"  # which had no rows, streams, service or cluster
+KILLER = """
+import os, re, signal, sys, time
+
+driver = int(os.environ.setdefault("DRIVER_PID", str(os.getpid())))
+
+def kill_at_file(event, arguments):
+    paths = arguments[:1] if event == "open" else arguments[1:2] if event == "os.rename" else ()
+    names = [os.path.basename(os.fsdecode(path)) for path in paths if isinstance(path, (str, bytes))]
+    if any(re.fullmatch(os.environ["KILL_AT"], name) for name in names):
+        time.sleep(0.7)  # journal and history get all that came before
+        os.kill(driver, signal.SIGKILL)
+        os.kill(os.getpid(), signal.SIGKILL)
+
+sys.addaudithook(kill_at_file)
+"""
+"""The ``sitecustomize`` of the command and its workers."""
+NEUTRAL_FOLDER = f"import os; os.getcwd = lambda: {archives.HERE!r}; os.getcwdb = os.getcwd().encode"
+"""That of a cluster's processes, because drivers send their current folder with each job."""
+SAME_EVERYWHERE = f"""
+import sys
+sys.path.append({ROOT!r})
+from tests.compatibility.archives import same_everywhere
+(entered := same_everywhere(".")).__enter__()
+"""
+"""That of a stream's workers."""
+
+
+def command(folder, words, kill_at="(?!)"):
+    """Runs the command, with its history in the folder. Returns the exit status."""
+    with tempfile.TemporaryDirectory() as site:
+        Path(site, "sitecustomize.py").write_text(KILLER)
+        variables = os.environ | {"XDG_STATE_HOME": str(folder / "state"), "PYTHONPATH": site, "KILL_AT": kill_at}
+        words = [sys.executable, "-P", "-m", "mrcore", *words.split()]
+        return subprocess.run(words, cwd=folder, env=variables, check=False).returncode
+
+
+def outputs(folder):
+    batch_cases.write_inputs(folder)
+    for name, words in (batch_cases.OUTPUTS | ({} if IS_FIRST_RELEASE else batch_cases.ROW_OUTPUTS)).items():
+        assert command(folder, f"{words} -o {name} -q") == 0, name
+    with contextlib.chdir(folder):
+        mr.read_text("text", encoding="utf-8").map(str.upper).write_text("lines", executor=mr.Inline())
+    shutil.rmtree(folder / "state", ignore_errors=True)
+
+
+def history(folder):
+    """Three records: of a job that succeeded, one that failed, and one that was killed."""
+    batch_cases.write_inputs(folder)
+    archives.write_input(folder / "fails.py", "import mrcore as mr\ndef job(text): return mr.read_text(text).map(int)")
+    assert command(folder, f"run jobs.py:Typed text -o typed {batch_cases.SMALL_TASKS}") == 0
+    assert command(folder, f"run fails.py:job text -o failed --max-attempts 1 {batch_cases.SMALL_TASKS}") > 0
+    assert command(folder, f"wordcount text -o killed {batch_cases.SMALL_TASKS}", r"p0\.0\.3\.\d+") == -signal.SIGKILL
+    for name in ("typed", "killed"):
+        shutil.rmtree(folder / name)
+
+
+def interrupted(folder):
+    batch_cases.write_inputs(folder)
+    cases = batch_cases.INTERRUPTED | ({} if IS_FIRST_RELEASE else batch_cases.INTERRUPTED_ROWS)
+    for name, (words, kill_at) in cases.items():
+        assert command(folder, f"{words} -o {name} {batch_cases.SMALL_TASKS}", kill_at) == -signal.SIGKILL, name
+    shutil.rmtree(folder / "state")
+
+
+def streams(folder):
+    from tests.compatibility import stream_cases
+
+    for name, case in stream_cases.CASES.items():
+        with _killed_stream(folder / name, case) as expected:
+            stream_cases.start(case, 2).drain()
+            expected |= stream_cases.written_rows(case.key)
+
+
+def views(folder):
+    """Views of a stream: in its state, and in a folder where a batch job has replaced the first part of the events."""
+    from tests.compatibility import stream_cases
+
+    for name, dataset in stream_cases.VIEWS.items():
+
+        def write_batch_part(stream, dataset=dataset):
+            cut = stream.cut()
+            Path("cut").write_bytes(cut.encode())
+            dataset().upto(cut).write_view("view", executor=mr.Inline())
+
+        for place, at, then in (("folder", "view", write_batch_part), ("state", None, lambda stream: stream.cut())):
+            case = stream_cases.view_case(name, at)
+            with _killed_stream(folder / f"{name}-in-{place}", case, then) as expected:
+                if at:
+                    expected["killed"] = repr(mr.serve(at).scan())
+                stream = stream_cases.start(case, 2)
+                stream.drain()
+                expected["drained"] = repr(stream.view.scan())
+
+
+@contextlib.contextmanager
+def _killed_stream(folder, case, after_first_part=lambda stream: None):
+    """Leaves a folder as a kill in the second part does. Yields a dict for what comes of it, in a copy."""
+    from tests.compatibility import stream_cases
+
+    expected = {}
+    with tempfile.TemporaryDirectory() as scratch:
+        running, copy = Path(scratch, "running"), Path(scratch, "copy")
+        running.mkdir()
+        Path(scratch, "sitecustomize.py").write_text(SAME_EVERYWHERE)
+        with archives.same_everywhere(running), mock.patch.dict(os.environ, PYTHONPATH=scratch):
+            stream = stream_cases.start(case, 0)
+            _catch_up(stream)
+            after_first_part(stream)
+            stream.stop()
+            stream = stream_cases.start(case, 1)
+            _catch_up(stream)
+            if not case.is_sent:
+                stream.cut()  # the journal has an epoch even if no row came out
+            time.sleep(0.3)
+            shutil.copytree(running, folder, ignore=shutil.ignore_patterns("socket", "*.sock"))
+            stream.stop()
+        shutil.copytree(folder, copy)
+        with archives.same_everywhere(copy):
+            yield expected
+    (folder / "expected.json").write_text(json.dumps(expected, indent=1))
+
+
+def _catch_up(stream):
+    time.sleep(1.2)  # a file of a folder is complete after a second
+    while stream.describe().lag_bytes:
+        time.sleep(0.1)
+
+
+def service(folder):
+    """A job that has succeeded, one that has crashed, one that waits, a stream, a bundle, a token and an audit log."""
+    from tests.service.running_service import RunningService, wait_for
+
+    running = RunningService(folder, "--running", "1")
+    with contextlib.closing(running):
+        known = {"token": running.new_token("ann", "submitter")}
+        known["bundle"] = running.ask("POST", "blobs", batch_cases.JOBS.encode()).json["blob"]
+        submission = {"verb": "wordcount", "inputs": ["text"], "output": "counts"}
+        answer = running.ask("POST", "jobs", submission, token=known["token"], headers={"Idempotency-Key": "first"})
+        known["succeeded"] = running.ended(answer.json["id"])["id"]
+        source = b"import mrcore as mr\ndef job(text): return mr.read_text(text, follow=True).count().changes()"
+        bundle = running.ask("POST", "blobs", source).json["blob"]
+        stream = {"file": "live.py:job", "bundle": bundle, "inputs": ["text"], "output": "live", "state": "live-state"}
+        answer = running.ask("POST", "streams", stream)
+        known["stream"] = answer.json["id"]
+        wait_for(lambda: list(running.data.glob("live/epoch-*")))
+        assert running.ask("POST", f"streams/{known['stream']}/stop").status < 300
+        wait_for(lambda: running.get(f"streams/{known['stream']}")["state"] == "stopped")
+        known["crashed"] = running.hold("held", ("to be", "hold"), output="held-counts")
+        job = {"verb": "run", "file": "jobs.py:two_stages", "bundle": known["bundle"], "output": "letters"}
+        known["queued"] = running.submit(known["token"], **job)
+        time.sleep(1)
+    for name in ("live", "live-state"):  # the fixture `streams` has these
+        shutil.rmtree(running.data / name)
+    (folder / "service.log").unlink()
+    (folder / "known.json").write_text(json.dumps(known, indent=1))
+
+
+def clusters(folder):
+    """For each log: a dataset that was put, one that a job wrote, one that was removed, and jobs without a driver."""
+    from tests.compatibility import cluster_case
+
+    for log in cluster_case.COORDINATORS:
+        for name, text in batch_cases.TEXTS.items():
+            archives.write_input(folder / log / name, text)
+        site = folder.parent / "site"
+        archives.write_input(site / "sitecustomize.py", NEUTRAL_FOLDER)
+        with cluster_case.Cluster(folder / log, log, {"PYTHONPATH": str(site)}) as cluster:
+            for words in (
+                "cluster put texts text", "cluster put removed text", "cluster rm removed",
+                "wordcount cluster:texts -o cluster:counts --executor cluster",
+                "wordcount cluster:texts -o counts -R 2 --executor cluster",
+                f"{cluster_case.DETACHED['done']} -o done --detach",
+            ):  # fmt: skip
+                cluster.run(words)
+            time.sleep(2)
+            cluster.kill_worker()
+            cluster.run(f"{cluster_case.DETACHED['waiting']} -o waiting --detach")
+        shutil.rmtree(folder / log / "state")
+    for path in folder.rglob("tls.pem"):  # they are made again
+        path.unlink()
+
+
+def main():
+    kinds = [outputs, history, interrupted] + ([] if IS_FIRST_RELEASE else [streams, views, service, clusters])
+    os.umask(0o022)
+    for kind in kinds:
+        if kind.__name__ in sys.argv[1:] or not sys.argv[1:]:
+            with tempfile.TemporaryDirectory() as scratch:
+                os.environ["XDG_STATE_HOME"] = os.path.join(scratch, "state")
+                folder = Path(scratch, "fixture").resolve()
+                folder.mkdir()
+                kind(folder)
+                archives.pack(folder, archives.FIXTURES / mr.__version__ / f"{kind.__name__}.tar.xz")
+
+
+if __name__ == "__main__":
+    main()
