@@ -45,6 +45,7 @@ typedef struct {
     uint8_t *null;   /* for each row, whether it is null; valid only if there are nulls */
     uint64_t *numbers;
     mr_string *strings;
+    const char *format; /* in which a reader finds dates or timestamps, see mr_time_parse(); 0: the common spellings */
 } mr_column;
 
 #endif

@@ -29,9 +29,11 @@ static int64_t converted(mr_type to, mr_type from, int64_t value)
 }
 
 /* Reads a time, of which a date takes only the day. Returns whether the text is one. */
-static int read_time(mr_type type, mr_string text, int64_t *value)
+static int read_time(mr_type type, mr_string text, const char *format, int64_t *value)
 {
     *value = 0;
+    if (format)
+        return !mr_time_parse(text.at, text.size, format, type == MR_TYPE_DATE ? MR_TIME_DAY : MR_TIME_TIMESTAMP, value);
     if (mr_value_parse(MR_TYPE_TIMESTAMP, text, value) != MR_OK)
         return 0;
     *value = converted(type, MR_TYPE_TIMESTAMP, *value);
@@ -40,13 +42,17 @@ static int read_time(mr_type type, mr_string text, int64_t *value)
 
 void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a, const mr_column *b, size_t rows)
 {
+    char format[MR_FORMAT_BYTES + 1] = "";
+    int has_format = operation == MR_TO_TIME && b != a && rows; /* which is a constant */
+    if (has_format && b->strings[0].size && b->strings[0].size <= MR_FORMAT_BYTES)
+        memcpy(format, b->strings[0].at, b->strings[0].size);
     mr_nulls_join(out, a, operation == MR_SECONDS ? b : a, rows);
     for (size_t i = 0; i < rows; i++) {
         int64_t value;
         if (mr_is_null(out, i))
             continue;
         if (mr_type_is_text(a->type)) {
-            if (!read_time(out->type, a->strings[i], &value))
+            if (!read_time(out->type, a->strings[i], has_format ? format : 0, &value))
                 mr_nulls_add(out, i, rows);
         } else if (operation == MR_SECONDS) {
             double seconds = (double)((int64_t)a->numbers[i] - (int64_t)b->numbers[i]) / 1e6;

@@ -7,20 +7,19 @@
 /* Both functions count in eras of 400 years, whose days are always 146,097, and let a year begin in March, so that the
  * leap day is its last one (Hinnant, "chrono-Compatible Low-Level Date Algorithms", 2021, days_from_civil). */
 #define ERA_DAYS 146097
-#define EPOCH 719468 /* days from 0000-03-01 to 1970-01-01 */
 
 int64_t mr_date_days(mr_date date)
 {
     int64_t year = date.year - (date.month <= 2), era = year / 400 - (year % 400 < 0), of_era = year - era * 400;
     unsigned month = date.month > 2 ? date.month - 3 : date.month + 9;
     unsigned of_year = (153 * month + 2) / 5 + date.day - 1;
-    return era * ERA_DAYS + of_era * 365 + of_era / 4 - of_era / 100 + of_year - EPOCH;
+    return era * ERA_DAYS + of_era * 365 + of_era / 4 - of_era / 100 + of_year - MR_DATE_EPOCH;
 }
 
 mr_date mr_date_of(int64_t days)
 {
-    int64_t era = days / ERA_DAYS, of_era = days % ERA_DAYS + EPOCH % ERA_DAYS;
-    era += EPOCH / ERA_DAYS;
+    int64_t era = days / ERA_DAYS, of_era = days % ERA_DAYS + MR_DATE_EPOCH % ERA_DAYS;
+    era += MR_DATE_EPOCH / ERA_DAYS;
     era += of_era / ERA_DAYS - (of_era < 0);
     of_era = of_era % ERA_DAYS + (of_era < 0 ? ERA_DAYS : 0);
     int64_t year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
@@ -46,17 +45,14 @@ static int digits(const uint8_t *at, size_t count)
     return value;
 }
 
+static inline int read_date(const uint8_t *at, int64_t *days)
+{
+    return at[4] == '-' && at[7] == '-' && mr_date_checked(digits(at, 4), digits(at + 5, 2), digits(at + 8, 2), days);
+}
+
 mr_status mr_date_parse(const uint8_t *at, size_t len, int64_t *days)
 {
-    static const uint8_t most[] = {0, 31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    if (len != 10 || at[4] != '-' || at[7] != '-')
-        return MR_CORRUPT;
-    int year = digits(at, 4), month = digits(at + 5, 2), day = digits(at + 8, 2);
-    int is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    if (year < 1 || month < 1 || month > 12 || day < 1 || day > most[month] || (month == 2 && day == 29 && !is_leap))
-        return MR_CORRUPT;
-    *days = mr_date_days((mr_date){year, (unsigned)month, (unsigned)day});
-    return MR_OK;
+    return len == 10 && read_date(at, days) ? MR_OK : mr_time_parse_spelled(at, len, 0, MR_TIME_DATE, days);
 }
 
 /* Reads a zone, and sets *minutes to what it is ahead of UTC. */
@@ -72,11 +68,11 @@ static int read_zone(const uint8_t *at, size_t len, int *minutes)
     return hour >= 0 && hour < 24 && minute >= 0 && minute < 60;
 }
 
-mr_status mr_timestamp_parse(const uint8_t *at, size_t len, int64_t *us)
+static inline mr_status read_usual(const uint8_t *at, size_t len, int64_t *us)
 {
     int64_t days, fraction = 0;
     int zone;
-    if (len < 10 || mr_date_parse(at, 10, &days) != MR_OK)
+    if (len < 10 || !read_date(at, &days))
         return MR_CORRUPT;
     *us = days * MR_DAY_US;
     if (len == 10)
@@ -88,7 +84,7 @@ mr_status mr_timestamp_parse(const uint8_t *at, size_t len, int64_t *us)
     if (next < len && at[next] == ':') {
         second = len < 19 ? -1 : digits(at + 17, 2);
         next = 19;
-        if (next + 1 < len && at[next] == '.' && (unsigned)at[next + 1] - '0' <= 9) {
+        if (next + 1 < len && (at[next] == '.' || at[next] == ',') && (unsigned)at[next + 1] - '0' <= 9) {
             int64_t unit = 100000;
             for (next++; next < len && (unsigned)at[next] - '0' <= 9; next++, unit /= 10)
                 fraction += (at[next] - '0') * unit;
@@ -99,6 +95,11 @@ mr_status mr_timestamp_parse(const uint8_t *at, size_t len, int64_t *us)
         return MR_CORRUPT;
     *us += ((int64_t)(hour * 60 + minute - zone) * 60 + second) * 1000000 + fraction;
     return *us < MR_DATE_MIN * MR_DAY_US || *us >= (MR_DATE_MAX + 1) * MR_DAY_US ? MR_CORRUPT : MR_OK;
+}
+
+mr_status mr_timestamp_parse(const uint8_t *at, size_t len, int64_t *us)
+{
+    return read_usual(at, len, us) == MR_OK ? MR_OK : mr_time_parse_spelled(at, len, 0, MR_TIME_TIMESTAMP, us);
 }
 
 /* ---- to text ------------------------------------------------------------------------------- */

@@ -23,6 +23,15 @@ static inline uint64_t mr_decimal_unit(mr_type type)
  * none. MR_OVERFLOW: it is too large. */
 mr_status mr_value_parse(mr_type type, mr_string text, int64_t *value);
 
+/* The same for a column, which may have a format. */
+static inline mr_status mr_value_read(const mr_column *column, mr_string text, int64_t *value)
+{
+    if (!column->format)
+        return mr_value_parse(column->type, text, value);
+    mr_time_kind kind = column->type == MR_TYPE_DATE ? MR_TIME_DATE : MR_TIME_TIMESTAMP;
+    return mr_time_parse(text.at, text.size, column->format, kind, value);
+}
+
 /* Writes a value of such a type, and returns the length of its text. */
 #define MR_VALUE_CHARS MR_TIMESTAMP_CHARS
 size_t mr_value_format(mr_type type, int64_t value, uint8_t *out);
