@@ -9,7 +9,7 @@ import msgspec
 from mrcore.engine.expressions import Call, Col
 from mrcore.engine.row_spec import HIDDEN, TIMES
 from mrcore.errors import UsageError
-from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, rebuild
+from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, on_top_of, rebuild
 from mrcore.plan.part_nodes import RowBatches, Sample
 from mrcore.plan.properties import columns_of
 from mrcore.plan.time_nodes import Clocked, EventTime
@@ -38,6 +38,16 @@ def clocked(plan: Node) -> Node:
     Raises:
         UsageError: they have no times, or do not come in the order of files.
     """
+    steps = list[Node]()
+    while isinstance(plan, Where | Select):
+        if isinstance(plan, Select) and not plan.keeps:
+            plan = Select(plan.input, (*plan.columns, *[(name, Col(name)) for name in TIMES]))
+        steps.append(plan)
+        plan = plan.input
+    return on_top_of(_with_clock(plan), steps)
+
+
+def _with_clock(plan: Node) -> Node:
     if isinstance(plan, EventTime):
         if plan.clock.is_ordered and not _is_in_order(plan.input):
             raise UsageError(
@@ -48,11 +58,6 @@ def clocked(plan: Node) -> Node:
             parsed = Select(plan.input, ((_PARSED, Call("to_timestamp", (Col(plan.clock.time),))),), keeps=True)
             return Clocked(parsed, msgspec.structs.replace(plan.clock, time=_PARSED))
         return Clocked(plan.input, plan.clock)
-    if isinstance(plan, Where):
-        return plan.reading((clocked(plan.input),))
-    if isinstance(plan, Select):
-        hidden = () if plan.keeps else tuple([(name, Col(name)) for name in TIMES])
-        return Select(clocked(plan.input), (*plan.columns, *hidden), plan.keeps)
     if _has_time(plan):
         raise UsageError(
             "window(): only where(), select() and with_columns() of expressions may stand between with_time() and it: "

@@ -9,7 +9,7 @@ from typing import Any
 
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.function_columns import FunctionColumns
-from mrcore.plan.nodes import Apply, Join, Node, Select, Table, Union
+from mrcore.plan.nodes import Apply, Join, Node, Select, Table, Union, cached_in_nodes
 from mrcore.plan.other_keys import KeysOfText
 from mrcore.plan.properties import maker_of
 from mrcore.plan.row_makers import RowMaker
@@ -47,6 +47,7 @@ def without_others(rows: Node, columns: tuple[Column, ...]) -> Node:
     return Apply(rows, "map_record", KnownColumns(columns)) if may_have_more(rows) else rows
 
 
+@cached_in_nodes()
 def may_have_more(rows: Node) -> bool:
     """Whether rows may have keys of JSON that no column has."""
     maker = maker_of(rows)
