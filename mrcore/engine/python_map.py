@@ -140,6 +140,7 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with PythonOutput(
         env.output, columns=task.program.columns if not keyed else 0, keyed=keyed, sync=spec.sync,
         disk=None if target.is_result else env.disk, limit=target.limit, head=target.head, table=target.table,
+        text=target.text,
     ) as output:  # fmt: skip
         sink = output.sink
         if isinstance(task.program.rows, RowWriting) and (rows := task.native_rows()):

@@ -232,8 +232,8 @@ class _Driver:
             self.parts.append(self._runner(stage, native, groups, python).run(index))
             self.steps.left.let_go(index)
             self.steps.clock.lap("reduce")
-        for delivery in self.steps.deliveries.values():  # of which some may have had no part
-            delivery.begin()
+        for delivery in self.steps.deliveries.values():
+            delivery.finish()
 
     @staticmethod
     def _runner(
