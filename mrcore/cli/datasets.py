@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.cli.input_options import add_all_files
 from mrcore.cli.output import write_note, write_out
 from mrcore.errors import InputError, UsageError, shown
 
@@ -26,6 +27,7 @@ def add_actions(actions: argparse._SubParsersAction[argparse.ArgumentParser]) ->
     put.add_argument("name", metavar="NAME", help="of the new dataset")
     put.add_argument("paths", nargs="+", metavar="FILE", help="a file, a folder or a pattern")
     put.add_argument("--replicas", type=int, default=1, metavar="N", help="hosts that have each file (default: 1)")
+    add_all_files(put)
 
     what = "Lists the datasets, or the parts of one and the hosts that have them."
     listing = actions.add_parser("ls", help="list datasets", description=what, allow_abbrev=False)
@@ -70,21 +72,22 @@ def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Writes a dataset."""
     from mrcore.runtime.datasets.dataset_writer import DatasetWriter
 
-    name, parts = _name(arguments.name), _parts(arguments.paths)
+    name, parts = _name(arguments.name), _parts(arguments.paths, all_files=arguments.all_files)
     with DatasetWriter(_cluster(arguments), name, arguments.replicas, write_note) as writer:
         size = writer.write(parts)
     write_out(f"cluster:{name}: {_count(len(parts))}, {size:,} bytes")
     return 0
 
 
-def _parts(paths: Sequence[str]) -> list[PartSource]:
+def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
     """Returns the files that paths stand for. In a folder, they keep the names that they have there."""
-    from mrcore.formats.inputs import find_inputs
+    from mrcore.formats.inputs import find_inputs, without_extras
+    from mrcore.formats.paths import copied_paths
     from mrcore.runtime.datasets.dataset_writer import PartSource
 
     found: dict[str, PartSource] = {}
-    for given in paths:
-        for one in find_inputs([given], look=True):
+    for given in paths if all_files else map(os.fsdecode, without_extras([*map(os.fsencode, paths)])):
+        for one in find_inputs(copied_paths([given], all_files=all_files), look=True):
             if one.is_stream:
                 raise InputError(f"a stream cannot be a part of a dataset: {given}: save it as a file first")
             inside = os.path.isdir(given)

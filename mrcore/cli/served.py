@@ -55,23 +55,28 @@ class ServedJob:
             if (cwd := self._order.submission.cwd) is not None:
                 with reading(os.fsencode(cwd)):
                     os.chdir(cwd)
-            self._check_inputs(arguments.paths)
+            self._check_inputs(arguments)
             return perform(arguments, closed)
         except BaseException as error:
             self._error = error
             raise
 
-    def _check_inputs(self, paths: list[str]) -> None:
+    def _check_inputs(self, arguments: argparse.Namespace) -> None:
         """Refuses files that a link in a folder or a pattern has brought in from outside the roots."""
+        from mrcore.cli.input_options import input_paths
         from mrcore.errors import InputError
         from mrcore.formats.inputs import find_inputs
+        from mrcore.formats.paths import like
         from mrcore.service.allowed import Allowed
         from mrcore.service.refusal import Refusal
         from mrcore.storage.remote_files import dataset_of
 
         allowed = Allowed(self._order.roots)
-        local = [path for path in paths if path != "-" and dataset_of(os.fsencode(path)) is None]
-        for found in find_inputs(local, raw=True):
+        local = [path for path in arguments.paths if path != "-" and dataset_of(os.fsencode(path)) is None]
+        # A user's program chooses its readers itself, so all files count. Verbs for text have the option --field.
+        is_table = getattr(arguments, "field", "") is not None
+        read = local if "job" in arguments else like(input_paths(arguments, is_table=is_table), local)
+        for found in find_inputs(read, raw=True):
             try:
                 allowed.resolve(os.fsdecode(found.path))
             except Refusal as refusal:

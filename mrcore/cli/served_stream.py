@@ -47,25 +47,28 @@ class ServedStream:
 
         arguments.is_distrusted = self._order.submission.bundle is None  # as for a job
         try:
-            self._confine(arguments.paths)
+            self._confine(arguments.paths, all_files=getattr(arguments, "all_files", False))
             return perform(arguments, closed)
         except BaseException as error:
             self._error = error
             raise
 
-    def _confine(self, paths: list[str]) -> None:
+    def _confine(self, paths: list[str], *, all_files: bool) -> None:
         """Refuses links out of the roots: later ones, and those of now, because planning reads the first rows."""
         from mrcore.errors import InputError
+        from mrcore.formats.paths import followed_paths, text_paths
+        from mrcore.formats.skipping import Skipping
         from mrcore.storage.history_files import jobs_folder
         from mrcore.streaming.sources.confinement import confine_links
         from mrcore.streaming.sources.listing import list_files
         from mrcore.streaming.sources.open_file import open_file
 
         confine_links(self._order.roots, os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder()))))
+        skipping = Skipping(followed_paths(text_paths((), all_files=all_files), ()))  # tables skip more
         for path in [os.fsencode(one) for one in paths if os.path.isdir(one) or glob.has_magic(one)]:
             found = []
             with contextlib.suppress(InputError):  # the stream says that, if it lasts
-                found = [one for one, _ in list_files(path, is_bounded=False)]
+                found = [one for one, _ in list_files(path, skipping, is_bounded=False)]
             for one in found:
                 if os.path.realpath(one) != one and (file := open_file(one)) is not None:
                     file.close()

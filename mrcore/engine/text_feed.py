@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import os
 
+from mrcore.config import MIB, show_size
 from mrcore.engine.combiner import TokenTooLong
 from mrcore.errors import BudgetError, shown
-from mrcore.formats.compressed import HEAD_BYTES, check_head, packing_of
-from mrcore.formats.decompression import Decompressor
+from mrcore.formats.compressed import HEAD_BYTES, check_head, large_window, packing_of
+from mrcore.formats.content import content_of, not_text
+from mrcore.formats.decompression import WINDOW_FREE, Decompressor, memory_of, window_error
 from mrcore.kernels.fault import TruncatedError
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import changed, open_bytes, open_input
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
 
 STREAM_BUFFER = 1 << 20  # bytes per read of a stream; fits the L2 cache
 ALIGN_BYTES = 64 << 10  # read of a remote file at a time, to find where a token ends
+TASK_BYTES = 512 * MIB  # more than the tables and buffers of a task grow to, however much memory it has
 
 
 def feed_span(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
@@ -133,8 +136,11 @@ def _feed_stream(
         if look:
             if held < HEAD_BYTES and not last:
                 continue
-            packing = packing_of(path, bytes(buffer[: min(held, HEAD_BYTES)]))
-            if packing:
+            head = bytes(buffer[: min(held, HEAD_BYTES)])
+            if content := content_of(path, head, is_text=True):
+                raise not_text(path, content)
+            if packing := packing_of(path, head):
+                check_window(path, packing, feed)
                 return _feed_packed(feed, path, _behind(bytes(buffer[:held]), read), packing, progress)
             look = False
         feed.locate(base + total - held)
@@ -155,6 +161,17 @@ def _feed_packed(
 ) -> int:  # fmt: skip
     text = Decompressor(read, packing, path)
     return _feed_stream(feed, path, lambda view, _: text.readinto(view), progress)
+
+
+def check_window(path: bytes, packing: str, feed: KeyFeed) -> None:
+    """Checks that a task has memory to spare for the window of input at which the planner has not looked.
+
+    Raises:
+        BudgetError: it has not.
+    """
+    needed = memory_of(packing) + TASK_BYTES
+    if large_window(packing) > WINDOW_FREE and needed > feed.sink.memory:
+        raise window_error(path, packing, f"give the job -j 1 and --memory {show_size(needed + 64 * MIB)} or more")
 
 
 def _behind(first: bytes, read: Callable[[memoryview, int], int]) -> Reading:

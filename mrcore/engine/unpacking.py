@@ -18,10 +18,10 @@ import msgspec
 
 from mrcore.engine.combiner import TokenTooLong
 from mrcore.engine.spec import RowSource, TextSource
-from mrcore.engine.text_feed import feed_span, too_long
+from mrcore.engine.text_feed import check_window, feed_span, too_long
 from mrcore.errors import InputError
 from mrcore.formats.compressed import CompressedError
-from mrcore.formats.decompression import MEMORY, Decompressor, reader_of, text_reader
+from mrcore.formats.decompression import Decompressor, memory_of, reader_of, text_reader
 from mrcore.formats.inputs import STREAM
 from mrcore.storage.files import is_file_locked, open_apart, reading, writing
 from mrcore.storage.mapped import open_input
@@ -95,6 +95,7 @@ def feed_text(feed: KeyFeed, span: Span, source: TextSource, env: TaskEnv, *, co
     except CompressedError as found:  # a small file, at which nobody has looked yet
         if span.packing or span.stop - span.start < span.size:
             raise
+        check_window(span.path, found.packing, feed)
         packed = msgspec.structs.replace(span, packing=found.packing)
     return feed_text(feed, packed, source, env, copied=copied)
 
@@ -135,7 +136,7 @@ def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:
 
 def held(packing: str) -> int:
     """Returns the bytes of memory that it takes to decompress input of a format; 0 if that is none."""
-    return MEMORY.get("zstd" if packing == STREAM else packing, 0) + _BUFFERS if packing else 0
+    return memory_of("zstd" if packing == STREAM else packing) + _BUFFERS if packing else 0
 
 
 def needs_unpacker(span: Span) -> bool:
@@ -185,12 +186,13 @@ def _read(path: bytes) -> bytes:
 def _text_of(
     packed: int, span: Span, rows: RowSource | None, *, may_be_cut: bool
 ) -> tuple[Reading, Decompressor | None]:  # fmt: skip
-    """Returns what reads the text of a file, and what unpacks it, unless the text is only in another encoding."""
+    """Returns what reads the text of a file, and what unpacks it, unless the user states its encoding."""
     encoding = "" if rows is None else rows.form.encoding
-    if span.packing not in MEMORY:
-        return text_reader(reader_of(packed), "", span.path, encoding), None
-    unpacker = Decompressor(reader_of(packed), span.packing, span.path, may_grow=may_be_cut)
-    return text_reader(unpacker.readinto, "", span.path, encoding), unpacker
+    if encoding or not memory_of(span.packing):
+        return text_reader(reader_of(packed), span.packing, span.path, encoding), None
+    is_start = span.entry is None or not span.entry[0]
+    unpacker = Decompressor(reader_of(packed), span.packing, span.path, may_grow=may_be_cut, looks=is_start)
+    return unpacker.readinto, unpacker
 
 
 @contextlib.contextmanager

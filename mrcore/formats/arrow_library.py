@@ -30,7 +30,7 @@ class NumPy:
     is_missing = False  # pyarrow was loaded without it
 
 
-def import_pyarrow() -> Any:
+def import_pyarrow(needed_by: str = "Parquet") -> Any:
     """Returns pyarrow.
 
     Raises:
@@ -43,7 +43,7 @@ def import_pyarrow() -> Any:
             import pyarrow.parquet
     except ImportError as error:
         raise UsageError(
-            f"Parquet needs pyarrow, which is not installed: pip install 'mrcore[arrow]' ({error})"
+            f"{needed_by} needs pyarrow, which is not installed: pip install 'mrcore[arrow]' ({error})"
         ) from error
     NumPy.is_missing |= is_plain
     return pyarrow

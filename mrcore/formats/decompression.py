@@ -3,6 +3,7 @@
 gzip comes from ``isal`` if that is installed (the extra ``fast``), which is faster than the standard
 library. zstd needs ``backports.zstd`` (the same extra) before Python 3.14. All formats may have several members or
 frames, one after the other, as ``cat a.gz b.gz`` makes them. Nothing that follows the last one is left out silently.
+Text that begins with a byte order mark of UTF-16 or UTF-32 comes out as UTF-8, whether it was compressed or not.
 """
 
 from __future__ import annotations
@@ -11,10 +12,22 @@ import codecs
 import contextlib
 import io
 import os
+import re
 from typing import Any, NamedTuple, Protocol
 
-from mrcore.errors import BadRecordError, InputError, shown
-from mrcore.formats.compressed import HEAD_BYTES, packing_of
+from mrcore.config import show_size
+from mrcore.errors import BadRecordError, BudgetError, InputError, MrcoreError, shown
+from mrcore.formats.compressed import (
+    AS_BYTES,
+    HEAD_BYTES,
+    READABLE,
+    UNICODE,
+    kind_of,
+    large_window,
+    unicode_of,
+    window_of,
+)
+from mrcore.formats.content import TABLES, content_of, packing_of_rows
 from mrcore.storage import streams
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import STDIN, open_input, shown_name
@@ -26,12 +39,23 @@ if TYPE_CHECKING:
 
     from mrcore.formats.inputs import Input
 
-MEMORY = {"gzip": 1 << 20, "bzip2": 8 << 20, "xz": 72 << 20, "lzma": 72 << 20, "zstd": 16 << 20, "lz4": 9 << 20}
+MEMORY = {
+    "gzip": 1 << 20, "bzip2": 8 << 20, "xz": 72 << 20, "lzma": 72 << 20, "zstd": 16 << 20, "lz4": 9 << 20,
+    "deflate": 1 << 20, "hadoop-lz4": 32 << 20, "hadoop-snappy": 96 << 20, "utf-16": 1 << 20, "utf-32": 1 << 20,
+}  # fmt: skip
 """By format, the bytes of memory that its library takes for what common tools write with any of their levels."""
 
-WINDOW_LOG_MAX = 27  # of zstd: 128 MiB, as its own tool allows without an option
+WINDOW_FREE = 128 << 20
+"""Bytes of a window that is allowed where no plan has made room for it, as zstd's own tool does without an option."""
+
+_ZSTD_WINDOW_MAX = 1 << 31  # of the library
+_BESIDE_WINDOW = 8 << 20  # bytes of memory
+_BGZF = rb"\x1f\x8b\x08\x04.{6}\x06\0BC\x02\0(..)"  # the header of a block, with the offset of its last byte
+_BGZF_MAX = 1 << 16  # bytes of a block
 _PIECE = 128 << 10  # compressed bytes read at a time
-_CHECKS = {"gzip": "gzip -t", "bzip2": "bzip2 -t", "zstd": "zstd -t", "lz4": "lz4 -t"}
+_CHECKS = {"gzip": "gzip -t", "bzip2": "bzip2 -t", "zstd": "zstd -t", "lz4": "lz4 -t", "xz": "xz -t", "lzma": "xz -t"}
+DOCUMENTS = "json"
+"""In the place of an encoding: the text has arrays of JSON or objects over several lines, which become lines."""
 
 
 _Errors = tuple[Any, ...]  # classes of errors; one library types its own as an object
@@ -39,6 +63,26 @@ _Errors = tuple[Any, ...]  # classes of errors; one library types its own as an 
 
 class _OtherBytesError(Exception):
     """What follows a frame is no other one."""
+
+
+class _NoEndBlockError(EOFError):
+    """BGZF data lacks the empty block that marks its end (SAM/BAM Format Specification, section 4.1.2)."""
+
+
+def memory_of(packing: str) -> int:
+    """Returns the bytes of memory that it takes to read input of a packing; 0 if it is none."""
+    window = large_window(packing)
+    return window + _BESIDE_WINDOW if window else MEMORY.get(packing, 0)
+
+
+def window_error(path: bytes, packing: str, remedy: str) -> BudgetError:
+    """Returns the error for sound data whose window does not fit into the memory."""
+    window = show_size(large_window(packing))
+    return BudgetError(f"{kind_of(packing)} data with a window of {window}: {_name_of(path)}: {remedy}")
+
+
+def _name_of(path: bytes) -> str:
+    return "standard input" if shown_name(path) == STDIN else shown(path)
 
 
 class Reading(Protocol):
@@ -52,9 +96,11 @@ class Decompressor:
 
     Args:
         read: reads the compressed bytes.
-        packing: their format, one of :data:`mrcore.formats.compressed.READABLE`.
+        packing: see :mod:`mrcore.formats.compressed`.
         path: of the file, for errors.
         may_grow: somebody may still write. Then data that ends too early is no error, and reading goes on behind it.
+        looks: the first bytes of the text decide whether it is recoded or refused. False in the middle of a file, and
+            where the user states the encoding.
 
     Attributes:
         is_cut: whether the data that is there ends too early.
@@ -63,55 +109,123 @@ class Decompressor:
         InputError: a library for the format is missing.
     """
 
-    def __init__(self, read: Reading, packing: str, path: bytes, *, may_grow: bool = False) -> None:
-        self._packing, self._path, self._may_grow, self.is_cut = packing, path, may_grow, False
+    def __init__(self, read: Reading, packing: str, path: bytes, *, may_grow: bool = False, looks: bool = True) -> None:
+        self._kind, self._path, self._may_grow, self.is_cut = kind_of(packing), path, may_grow, False
+        self._window = max(WINDOW_FREE, large_window(packing))
         self._source = _Source(read)
         self._text: Any
         self._errors: _Errors
-        if packing == "gzip" and not may_grow:
+        if packing in UNICODE:
+            self._text, self._errors = self._source, ()
+        elif packing == "gzip" and not may_grow:
             self._text, self._errors = _open_gzip(self._source)
+        elif packing.startswith("hadoop-"):
+            from mrcore.formats.hadoop_blocks import HadoopBlocks
+
+            self._text, self._errors = HadoopBlocks(self._source.read, packing.partition("-")[2]), (ValueError, OSError)
         else:
-            make, self._errors = _frame_of(packing)
+            make, self._errors = _frame_of(self._kind, self._window)
             self._text = _Frames(self._source, make, b"\x1f\x8b" if packing == "gzip" else b"")
+        self._head = b""  # first bytes of the text that were looked at and not yet read
+        self._recoder: _Recoder | None = None
+        self._looks = looks
 
     def readinto(self, view: memoryview) -> int:
         """Fills a part of the buffer; returns how many bytes, 0 at the end.
 
         Raises:
             InputError: the data is damaged, or ends too early.
+            BudgetError: a frame has a larger window than the packing allows.
         """
+        if self._looks:
+            self._look()
+        if self._recoder is None:
+            return 0 if self._looks else self._read(view)
+        count = self._recoder.readinto(view)
+        self.is_cut |= not count and self._recoder.is_cut
+        return count
+
+    def _look(self) -> None:
+        """Reads the first bytes of the text, and decides what they are as soon as that can be told."""
+        view = memoryview(bytearray(HEAD_BYTES))
+        while len(self._head) < HEAD_BYTES and (count := self._unpack(view[len(self._head) :])):
+            self._head += view[len(self._head) : len(self._head) + count]
+        if self._may_grow and len(self._head) < len(codecs.BOM_UTF32) and (self.is_cut or not self._head):
+            self._looks = b"\n" not in self._head
+            return
+        self._looks = False
+        if encoding := self._kind if self._kind in UNICODE else unicode_of(self._head):
+            self._recoder = _Recoder(self._read, encoding, self._path, may_grow=self._may_grow, is_marked=True)
+        elif (inner := content_of(b"", self._head)) in TABLES or self._head.startswith(b"\x1f\x8b\x08"):
+            what = f"{inner or 'gzip'} data inside {self._kind} data"
+            raise InputError(f"{what}: {_name_of(self._path)}: unpack it first")
+
+    def _read(self, view: memoryview) -> int:
+        if not self._head:
+            return self._unpack(view)
+        count = min(len(view), len(self._head))
+        view[:count], self._head = self._head[:count], self._head[count:]
+        return count
+
+    def _unpack(self, view: memoryview) -> int:
         try:
             count: int = self._text.readinto(view)
+            if not count and len(view) and self._source.lacks_end_block():
+                raise _NoEndBlockError
             self.is_cut = False
             return count
         except (EOFError, _OtherBytesError, *self._errors) as error:
-            if isinstance(error, OSError) and error.errno is not None:  # the file could not be read
-                raise
+            if isinstance(error, MrcoreError) or (isinstance(error, OSError) and error.errno is not None):
+                raise  # the file could not be read
             self.is_cut = isinstance(error, EOFError)
             if self.is_cut and self._may_grow:
                 return 0
+            self._check_window()
             raise self.damaged(error) from error
+
+    def _check_window(self) -> None:
+        """Raises the right error if the library has refused a sound frame for its window."""
+        window = window_of(self._kind, self._text.head) if isinstance(self._text, _Frames) else 0
+        if self._window < window <= _ZSTD_WINDOW_MAX:
+            program = "zstd -dc --long=31" if self._kind == "zstd" else "xz -dc"
+            remedy = f"the memory was planned for the window of the first frame: unpack it with {program}"
+            raise window_error(self._path, f"{self._kind}:{-(-window >> 20)}", remedy)
 
     def damaged(self, error: Exception) -> InputError:
         """Returns what to say of an error of the library; an EOFError: the data ends too early."""
-        name = shown_name(self._path)
-        place = f"{'standard input' if name == STDIN else shown(name)}, in the {self._source.total:,} bytes read so far"
+        place = f"{_name_of(self._path)}, in the {self._source.total:,} bytes read so far"
+        if isinstance(error, EOFError) and self._source.lacks_end_block():
+            remedy = "copy the file again; if it is known to be complete, put zcat before mrcore"
+            return InputError(f"BGZF data that ends too early, without its end-of-file block: {place}: {remedy}")
         if isinstance(error, EOFError):
             remedy = "copy the file again, or remove what is behind its end"  # one library does not tell which
-            return InputError(f"{self._packing} data that ends too early: {place}: {remedy}")
+            return InputError(f"{self._kind} data that ends too early: {place}: {remedy}")
         if isinstance(error, _OtherBytesError):
-            return InputError(f"other bytes behind the end of {self._packing} data: {place}: remove them")
-        check = _CHECKS.get(self._packing, "xz -t")
-        return InputError(f"damaged {self._packing} data: {place}: {error}: copy the file again; {check} checks it")
+            return InputError(f"other bytes behind the end of {self._kind} data: {place}: remove them")
+        check = _CHECKS.get(self._kind, "hadoop fs -text")
+        return InputError(f"damaged {self._kind} data: {place}: {error}: copy the file again; {check} checks it")
 
 
 class _Recoder:
-    """Reads text of another encoding as UTF-8."""
+    """Reads text of another encoding as UTF-8.
 
-    def __init__(self, read: Reading, encoding: str, path: bytes) -> None:
+    Args:
+        may_grow: the end of the bytes may be inside a character.
+        is_marked: a byte order mark has told the encoding, and not the user.
+    """
+
+    def __init__(
+        self, read: Reading, encoding: str, path: bytes, *, may_grow: bool = False, is_marked: bool = False
+    ) -> None:
         self._read, self._encoding, self._path = read, encoding, path
+        self._may_grow, self._is_marked = may_grow, is_marked
         self._decoder = codecs.getincrementaldecoder(encoding)()
-        self._buffer, self._left, self._at = bytearray(_PIECE), b"", 0
+        self._buffer, self._left, self._at = bytearray(_PIECE), memoryview(b""), 0
+
+    @property
+    def is_cut(self) -> bool:
+        """Whether the bytes that were read end inside a character."""
+        return bool(self._decoder.getstate()[0])
 
     def readinto(self, view: memoryview) -> int:
         """Fills a part of the buffer; returns how many bytes, 0 at the end.
@@ -123,12 +237,11 @@ class _Recoder:
             count = self._read(memoryview(self._buffer))
             held = len(self._decoder.getstate()[0])  # bytes of a character that the end of the last piece cut
             try:
-                self._left = self._decoder.decode(self._buffer[:count], final=not count).encode()
+                text = self._decoder.decode(self._buffer[:count], final=not count and not self._may_grow)
+                self._left = memoryview(text.encode())
             except UnicodeError as error:
                 start = error.start if isinstance(error, UnicodeDecodeError) else 0  # else there is no mark
-                place = f"{shown(shown_name(self._path))}, byte {self._at - held + start}"
-                other = f"{self._encoding}-le" if self._encoding in ("utf-16", "utf-32") else "another encoding"
-                raise BadRecordError(f"not {self._encoding}: {place}: name {other}") from error
+                raise self._error(self._at - held + start, has_mark=isinstance(error, UnicodeDecodeError)) from error
             self._at += count
             if not count:
                 break
@@ -136,15 +249,30 @@ class _Recoder:
         view[:count], self._left = self._left[:count], self._left[count:]
         return count
 
+    def _error(self, at: int, *, has_mark: bool) -> BadRecordError:
+        if self._is_marked:
+            remedy = f"its byte order mark says so: copy the file again; or take its bytes as they are: {AS_BYTES}"
+        elif self._encoding in UNICODE and not (has_mark and at):
+            remedy = f"name {self._encoding}-le"
+        else:
+            remedy = "name another encoding"
+        return BadRecordError(f"not {self._encoding}: {shown(shown_name(self._path))}, byte {at}: {remedy}")
+
 
 def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "") -> Reading:
     """Returns what reads the text of bytes that may be compressed, and in another encoding than UTF-8.
 
     Args:
-        packing: one of :data:`mrcore.formats.compressed.READABLE`; others mean that the bytes are not compressed.
+        packing: see :mod:`mrcore.formats.compressed`; other strings mean that the bytes are plain.
+        encoding: what the user states, which wins over a byte order mark; or :data:`DOCUMENTS`.
     """
-    if packing in MEMORY:
-        read = Decompressor(read, packing, path).readinto
+    is_stated = encoding not in ("", DOCUMENTS)
+    if kind_of(packing) in READABLE or (packing in UNICODE and not is_stated):
+        read = Decompressor(read, packing, path, looks=not is_stated).readinto
+    if encoding == DOCUMENTS:
+        from mrcore.formats.json_documents import LinesOfDocuments
+
+        return LinesOfDocuments(read, path).readinto
     return _Recoder(read, encoding, path).readinto if encoding else read
 
 
@@ -153,11 +281,23 @@ class _Source:
 
     def __init__(self, read: Reading) -> None:
         self._read, self.total = read, 0
+        self._tail: bytes | None = b""  # the last bytes, as long as the data may be BGZF
 
     def readinto(self, view: memoryview) -> int:
         count = self._read(view)
+        if self._tail is not None:
+            self._tail = self._tail[-_BGZF_MAX:] + view[max(0, count - _BGZF_MAX) : count]
+            if self.total < 4 and not b"\x1f\x8b\x08\x04".startswith((self._tail[: self.total] + view[:count])[:4]):
+                self._tail = None
         self.total += count
         return count
+
+    def lacks_end_block(self) -> bool:
+        """Whether the bytes so far end with a block of BGZF that has text."""
+        if not self._tail or self._tail.endswith(bytes(4)):
+            return False
+        ends = [at.start() + int.from_bytes(at[1], "little") + 1 for at in re.finditer(_BGZF, self._tail, re.DOTALL)]
+        return len(self._tail) in ends
 
     def read(self, size: int = -1) -> bytes:
         data = bytearray(size if 0 < size < _PIECE else _PIECE)
@@ -181,7 +321,7 @@ class _Frames:
     def __init__(self, source: _Source, make: Callable[[], Any], mark: bytes) -> None:
         self._source, self._make, self._mark = source, make, mark
         self._frame: Any = None
-        self._data = b""
+        self._data = self.head = b""  # the latter: the first bytes of the present frame
 
     def readinto(self, view: memoryview) -> int:
         while True:
@@ -191,7 +331,7 @@ class _Frames:
                     return 0
                 if not self._mark.startswith(self._data[: len(self._mark)]):
                     raise _OtherBytesError
-                self._frame = self._make()
+                self._frame, self.head = self._make(), self._data[:HEAD_BYTES]
             elif self._frame.needs_input:
                 self._data = self._source.read()
                 if not self._data:
@@ -227,11 +367,15 @@ def _open_gzip(source: _Source) -> tuple[Any, _Errors]:
         return made, (OSError, zlib.error)
 
 
-def _frame_of(packing: str) -> tuple[Callable[[], Any], _Errors]:
+def _frame_of(kind: str, window: int) -> tuple[Callable[[], Any], _Errors]:
     """Returns what makes an object that decompresses one frame, and the errors that this object has."""
-    match packing:
+    match kind:
         case "gzip":
             return _gzip_member()
+        case "deflate":
+            import zlib
+
+            return lambda: _GzipMember(zlib.MAX_WBITS), (zlib.error,)
         case "bzip2":
             from bz2 import BZ2Decompressor
 
@@ -239,12 +383,12 @@ def _frame_of(packing: str) -> tuple[Callable[[], Any], _Errors]:
         case "xz" | "lzma":
             from lzma import LZMADecompressor, LZMAError
 
-            return lambda: LZMADecompressor(memlimit=MEMORY[packing]), (LZMAError,)
+            return lambda: LZMADecompressor(memlimit=window + _BESIDE_WINDOW), (LZMAError,)
         case "lz4":
             from lz4.frame import LZ4FrameDecompressor
 
             return LZ4FrameDecompressor, (RuntimeError,)
-    return _zstd_frame()
+    return _zstd_frame(window)
 
 
 def _gzip_member() -> tuple[Callable[[], Any], _Errors]:
@@ -259,12 +403,16 @@ def _gzip_member() -> tuple[Callable[[], Any], _Errors]:
 
 
 class _GzipMember:
-    """Decompresses a member of gzip data by the interface that the standard library has for all other formats."""
+    """Decompresses a member of gzip data by the interface that the standard library has for all other formats.
 
-    def __init__(self) -> None:
+    Args:
+        bits: as zlib takes them: by default 15 bits of window, and the header of gzip.
+    """
+
+    def __init__(self, bits: int = 31) -> None:
         import zlib
 
-        self._reader = zlib.decompressobj(31)  # 15 bits of window, and the head of gzip
+        self._reader = zlib.decompressobj(bits)
         self._left, self.needs_input = b"", True
 
     @property
@@ -282,7 +430,7 @@ class _GzipMember:
         return text
 
 
-def _zstd_frame() -> tuple[Callable[[], Any], _Errors]:
+def _zstd_frame(window: int) -> tuple[Callable[[], Any], _Errors]:
     import sys
 
     try:
@@ -292,7 +440,7 @@ def _zstd_frame() -> tuple[Callable[[], Any], _Errors]:
             from backports import zstd
     except ImportError:
         raise InputError("zstd data needs a library: install it with pip install 'mrcore[fast]'") from None
-    options = {int(zstd.DecompressionParameter.window_log_max): WINDOW_LOG_MAX}
+    options = {int(zstd.DecompressionParameter.window_log_max): (min(window, _ZSTD_WINDOW_MAX) - 1).bit_length()}
     return lambda: zstd.ZstdDecompressor(options=options), (zstd.ZstdError,)
 
 
@@ -358,11 +506,11 @@ def open_head(source: Input, least: int, encoding: str = "") -> Iterator[Head]:
 
 
 @contextlib.contextmanager
-def _open_stream_head(source: Input, least: int, encoding: str) -> Iterator[Reading]:
+def _open_stream_head(source: Input, least: int, encoding: str, *, line: bool = True) -> Iterator[Reading]:
     """Yields what reads the text of a stream as far as its first bytes go, which stay there for the job."""
-    stream = streams.look(source.path, least)
+    stream = streams.look(source.path, max(least, HEAD_BYTES), line=line)
     read = io.BytesIO(stream.head).readinto
-    packing = "" if source.raw else packing_of(source.path, stream.head[:HEAD_BYTES])
+    packing = "" if source.raw else packing_of_rows(source.path, stream.head[:HEAD_BYTES])
     if not packing and not encoding:
         yield read
         return
@@ -377,6 +525,22 @@ def _open_stream_head(source: Input, least: int, encoding: str) -> Iterator[Read
             return 0  # the rest is still in the stream
 
     yield read_some
+
+
+@contextlib.contextmanager
+def open_start(source: Input, most: int) -> Iterator[Reading]:
+    """Yields what reads the text from its beginning, and just ends where compressed data ends too early.
+
+    Args:
+        most: about how many bytes of a stream are read and kept for the job, whether a line ends there or not.
+    """
+    if source.is_stream:
+        with _open_stream_head(source, most, "", line=False) as read:
+            yield read
+        return
+    with open_packed(source) as fd:
+        read, is_packed = reader_of(fd), memory_of(source.packing) > 0
+        yield Decompressor(read, source.packing, source.path, may_grow=True).readinto if is_packed else read
 
 
 def reader_of(fd: int) -> Reading:

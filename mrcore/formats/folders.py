@@ -55,8 +55,16 @@ def columns_in(folders: Iterable[bytes]) -> dict[str, str | None]:
     for folder in folders:
         name, sign, text = folder.decode("utf-8", "surrogateescape").partition("=")
         if sign and name:
-            found[urllib.parse.unquote(name)] = None if text == NULL else urllib.parse.unquote(text)
+            found[_unescaped(name)] = None if text == NULL else _unescaped(text)
     return found
+
+
+def _unescaped(text: str) -> str:
+    """Undoes percent escapes. A text whose escapes are not those of UTF-8 stays as it is, so that no two are merged."""
+    try:
+        return urllib.parse.unquote(text, errors="strict")
+    except UnicodeDecodeError:
+        return text
 
 
 def value_of(text: str | None, kind: str) -> Any:

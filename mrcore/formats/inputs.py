@@ -8,7 +8,8 @@ their paths. A folder is read with its subfolders. A link to a folder is followe
 if it is found in a folder or by a wildcard. Links to files are followed. A file to which several ways lead is read
 once, at the place of the first; a hard link is a file of its own. The files that another mrcore job wrote beside its
 part files (``_SUCCESS``, ``_manifest.json``, ``_identity``, ``_skipped.jsonl``, ``_work``) are not input. Of a stream's
-output, each epoch counts once (:mod:`mrcore.formats.epoch_folders`).
+output, each epoch counts once (:mod:`mrcore.formats.epoch_folders`). What else is skipped or refused depends on the
+reader, of which the paths tell (:mod:`mrcore.formats.paths`).
 """
 
 from __future__ import annotations
@@ -21,22 +22,30 @@ import zlib
 from typing import NamedTuple
 
 from mrcore.errors import InputError, shown
-from mrcore.formats.compressed import HEAD_BYTES, has_packed_name, packing_of
+from mrcore.formats.compressed import HEAD_BYTES, UNICODE, has_packed_name, packing_of
+from mrcore.formats.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
 from mrcore.formats.epoch_folders import CURRENT, without_replaced
+from mrcore.formats.paths import options_of
 from mrcore.formats.patterns import find_matches
+from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_of
 from mrcore.storage import standard_input
 from mrcore.storage.files import read_error, reading
 from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, state_of
-from mrcore.storage.remote_files import check_remote, check_whole, find_remote, host_and_place, look_there
+from mrcore.storage.remote_files import check_remote, check_whole, find_remote, host_and_place, look_there, read_at
 from mrcore.storage.replaced import REPLACED, where_it_is
 from mrcore.storage.small_files import NEW
+from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
+    from mrcore.formats.paths import Paths
+
 _SIZE_UNSURE = 4096  # the system knows the size of larger files
 LOOK_BYTES = 256 << 10  # files of fewer bytes are looked at by the task that reads them, because there may be very many
+LOOK_FILES = 16  # so many small files of a folder are looked at all the same, to see whether it holds text
+LOOK_REMOTE_FILES = 2  # each of these costs a connection
 EXPANSION = 4  # bytes of text for each compressed byte, about
 RECODED = "text"
 """The packing of a plain file in another encoding than UTF-8, which tasks have to read as UTF-8."""
@@ -45,7 +54,7 @@ STREAM = "stream"
 
 OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_WORK = b"_SUCCESS", b"_manifest.json", b"_identity", b"_work"
 OUTPUT_SKIPPED, OUTPUT_RECEIPT = b"_skipped.jsonl", b"_receipt.json"
-OUTPUT_VERSION = 4  # the version in the manifest of an output folder: docs/formats/output.md
+OUTPUT_VERSION = 5  # the version in the manifest of an output folder: docs/formats/output.md
 OUTPUT_STREAM, OUTPUT_STAGED, OUTPUT_MERGED = b"_stream", b"_staged", b"_merged"  # of a stream, which may still run
 OUTPUT_EXTRAS = (
     OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT, OUTPUT_WORK, OUTPUT_STREAM,
@@ -62,12 +71,13 @@ class Input(NamedTuple):
     size: int | None  # bytes of the whole file; None: a stream, whose size nobody knows before its end
     raw: bool = False  # whether its bytes are taken as they are, even if they look compressed
     state: FileState | None = None  # when it was found; None: a stream
-    packing: str = ""  # the format in which it is compressed, if that is known, or STREAM
+    packing: str = ""  # as :mod:`mrcore.formats.compressed` has it, if that is known; or STREAM, or RECODED
+    content: str = ""  # what it is instead of text, if that is known: see :mod:`mrcore.formats.content`
 
     @property
     def bytes(self) -> int:
         """Bytes of its text: about, if it is compressed; 0 for a stream of unknown size."""
-        return (self.size or 0) * (1 if self.packing in ("", STREAM, RECODED) else EXPANSION)
+        return (self.size or 0) * (1 if self.packing in ("", STREAM, RECODED, *UNICODE) else EXPANSION)
 
     @property
     def is_stream(self) -> bool:
@@ -89,7 +99,7 @@ class Found(NamedTuple):
                 check_unchanged(self.inputs)
                 return True
             now = find_inputs(self.paths, raw=self.raw)
-            return [one._replace(packing="") for one in now] == [one._replace(packing="") for one in self.inputs]
+            return [(one.path, one.state) for one in now] == [(one.path, one.state) for one in self.inputs]
         except InputError:
             return False
 
@@ -102,28 +112,34 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
         look: look at the first bytes of small files, too, to find out whether they are compressed.
 
     Raises:
-        InputError: an input does not exist or cannot be read, or is compressed in a format that mrcore cannot read.
+        InputError: an input does not exist or cannot be read, is compressed in a format that mrcore cannot read, or
+            is not what the reader takes.
+        UsageError: it is a URL.
     """
-    found = _Found(raw, 1 if look else LOOK_BYTES)
-    for given in paths:
-        path = os.fsencode(given)
+    options = options_of(paths)
+    found = _Found(options, raw, look or options.reader == "table")
+    given = [os.fsencode(path) for path in paths]
+    for path in given if options.all_files else without_extras(given):
         if b"\0" in path:
             raise InputError(f"cannot read: {shown(path)}: no file name holds a NUL")
+        refuse_url(path, "input")
         if path == STDIN or standard_input.is_named(path):
             found.add_standard_input()
         elif (remote := host_and_place(path)) is not None:
             found.add_remote(*remote)
         elif os.path.isdir(path):
-            found.add_all(without_replaced(functools.partial(_walk, path)))
+            found.add_all(without_replaced(functools.partial(walk_folder, path, found.skipping)))
         elif os.path.lexists(path) or not glob.has_magic(path):
             check_whole(path)
             found.add(path)
         else:
-            matches = without_replaced(functools.partial(_expand, path))
+            before = len(found.skipping.skipped)
+            matches = without_replaced(functools.partial(expand_pattern, path, found.skipping))
             if not matches:
-                raise InputError(f"no input: {shown(path)}: no file matches")
+                but = f" but what is skipped as not data: add {INCLUDE}" * (len(found.skipping.skipped) > before)
+                raise InputError(f"no input: {shown(path)}: no file matches{but}")
             found.add_all(matches)
-    return found.inputs
+    return found.checked()
 
 
 def check_unchanged(inputs: Iterable[Input]) -> None:
@@ -155,18 +171,29 @@ class _Found:
     happen to share their bytes, so each of them is read.
     """
 
-    def __init__(self, raw: bool, look_from: int) -> None:
+    def __init__(self, paths: Paths, raw: bool, looks_at_all: bool) -> None:
         self.inputs: list[Input] = []
-        self._raw, self._look_from = raw, look_from
+        self.skipping = Skipping(paths)
+        self._paths, self._raw, self._looks_at_all = paths, raw, looks_at_all
+        self._named: list[Input] = []  # the files that the user has named themselves
         self._seen: dict[tuple[int, int], list[bytes]] = {}  # paths by device and inode
 
     def add_all(self, paths: Iterable[bytes]) -> None:
-        """Adds files in the order of the bytes of their paths."""
-        for path in sorted(paths):
-            self.add(path)
+        """Adds the files of a folder or a pattern, in the order of the bytes of their paths."""
+        start, look = len(self.inputs), False
+        is_text = self._paths.reader == "text"
+        for number, path in enumerate(sorted(paths)):
+            if source := self._add(path, look=look or (is_text and (number < LOOK_FILES or has_binary_name(path)))):
+                look |= source.content in TABLES  # the names of Hive's and Hadoop's files do not tell
+        self._check_listed(self.inputs[start:])
 
     def add(self, path: bytes) -> None:
-        """Adds a file or a stream.
+        """Adds a file or a stream that the user has named."""
+        if source := self._add(path, look=self._paths.reader == "text"):
+            self._named.append(source)
+
+    def _add(self, path: bytes, *, look: bool) -> Input | None:
+        """Adds a file or a stream, and returns it if it is new.
 
         Raises:
             InputError: it cannot be read.
@@ -174,21 +201,68 @@ class _Found:
         try:
             status = where_it_is(path, os.stat)
             if not self._is_new(path, status):
-                return
+                return None
             size = _size_of(path, status)
-            packing = "" if self._raw or not size else self._packing_of(path, size)
+            source = Input(path, size, self._raw, None if size is None else state_of(status))
+            if size and not self._raw and (look or self._looks_at_all or size >= LOOK_BYTES or has_packed_name(path)):
+                source = self._looked_at(source)
         except OSError as error:
             raise read_error(path, error) from error
-        self.inputs.append(Input(path, size, self._raw, None if size is None else state_of(status), packing))
+        self.inputs.append(source)
+        return source
+
+    def _looked_at(self, source: Input) -> Input:
+        """Returns a file with what its first bytes say."""
+        with open_input(source.path) as fd:
+            head = read_at(fd, HEAD_BYTES, 0)
+        reader = self._paths.reader
+        content = "" if reader == "copy" else content_of(source.path, head, is_text=reader == "text")
+        if content:
+            return source._replace(content=content, raw=reader == "text")
+        return source._replace(packing=packing_of(source.path, head))
 
     def add_remote(self, host: str, place: bytes) -> None:
         """Adds files on the disk of a worker, in the order that they have there."""
+        start, given = len(self.inputs), b"%s:%s" % (host.encode(), place)
         for path, (file, inode, packing) in look_there(host, place, is_raw=self._raw):
             device = -1 - zlib.crc32(host.encode())  # no device of this machine
-            if (device, inode) not in self._seen:
-                self._seen[device, inode] = [path]
-                state = FileState(device, inode, file.size, file.mtime_ns)
-                self.inputs.append(Input(path, file.size, self._raw, state, packing))
+            if (device, inode) in self._seen or self.skipping.skips_match(path, given.split(b"/"), is_folder=False):
+                continue
+            self._seen[device, inode] = [path]
+            source = Input(path, file.size, self._raw, FileState(device, inode, file.size, file.mtime_ns), packing)
+            is_first = len(self.inputs) < start + LOOK_REMOTE_FILES
+            if self._paths.reader != "copy" and file.size and not (self._raw or packing):
+                is_doubtful = is_first or has_binary_name(path) or has_packed_name(path)
+                source = self._looked_at(source) if is_doubtful else source
+            self.inputs.append(source)
+            self._named += [source] if path == given else []
+        self._check_listed(self.inputs[start:])
+
+    def _check_listed(self, inputs: Sequence[Input]) -> None:
+        """Checks the files that a folder or a pattern stands for."""
+        reader = self._paths.reader
+        if reader == "table" and not self._paths.all_files:
+            check_unversioned(_tables_here(inputs), self._paths, are_named=False)
+        for source in inputs:
+            if source.content:
+                check_content(source.path, source.content, reader, is_named=False)
+        if reader == "text":
+            check_mostly_text(inputs, self._paths)
+
+    def checked(self) -> list[Input]:
+        """Returns the inputs, when it has checked those that were named, and has told what the user should know."""
+        paths = self._paths
+        for source in self._named:
+            check_content(source.path, source.content, paths.reader, is_named=True)
+        self.skipping.tell()
+        if paths.reader == "copy":
+            return self.inputs
+        if paths.reader == "table" and not paths.all_files:
+            check_unversioned(_tables_here(self._named), paths, are_named=True)
+        plain = [one.path for one in self.inputs if one.size and not (one.packing or one.content or one.raw)]
+        if misnamed := list(filter(has_packed_name, plain)):
+            paths.tell(f"not compressed, despite the name, and read as it is: {some_of(misnamed)}")
+        return self.inputs
 
     def add_standard_input(self) -> None:
         """Adds this process's standard input."""
@@ -205,12 +279,6 @@ class _Found:
             elif self._is_new(STDIN, status):
                 self.inputs.append(Input(STDIN, None, self._raw))
 
-    def _packing_of(self, path: bytes, size: int) -> str:
-        if size < self._look_from and not has_packed_name(path):
-            return ""
-        with open_input(path) as fd:
-            return packing_of(path, os.pread(fd, HEAD_BYTES, 0))
-
     def _is_new(self, path: bytes, status: os.stat_result) -> bool:
         others = self._seen.setdefault((status.st_dev, status.st_ino), [])
         if others and not stat.S_ISREG(status.st_mode):
@@ -221,17 +289,32 @@ class _Found:
         return True
 
 
-def _expand(pattern: bytes) -> set[bytes]:
+def without_extras(paths: list[bytes]) -> list[bytes]:
+    """Returns paths without the bookkeeping of an output whose marker is among them, as ``out/*`` is in a shell."""
+    if len(paths) < 2 or not (signs := [path for path in paths if path.rpartition(b"/")[2] in OUTPUT_SIGNS]):
+        return paths
+    extras = {os.path.join(os.path.dirname(sign), name) for sign in signs for name in OUTPUT_EXTRAS}
+    return [path for path in paths if path not in extras]
+
+
+def _tables_here(inputs: Iterable[Input]) -> list[bytes]:
+    return [source.path for source in inputs if source.content in TABLES and find_remote(source.path) is None]
+
+
+def expand_pattern(pattern: bytes, skipping: Skipping) -> set[bytes]:
     """Returns the files that match, and those inside folders that match, each once."""
     files: set[bytes] = set()
     asked = pattern.split(b"/")
     for match in find_matches(pattern):
         if _is_extra(match, asked):
             continue
-        if not _is_folder(match):
+        is_folder = _is_folder(match)
+        if skipping.skips_match(match, asked, is_folder=is_folder):
+            continue
+        if not is_folder:
             files.add(match)
         elif not os.path.islink(match):
-            files.update(_walk(match.rstrip(b"/") or b"/"))
+            files.update(walk_folder(match.rstrip(b"/") or b"/", skipping))
     return files
 
 
@@ -275,7 +358,8 @@ def _size_lies(path: bytes, size: int) -> bool:
         return len(os.pread(fd, size + 1, 0)) != size
 
 
-def _walk(folder: bytes) -> Iterator[bytes]:
+def walk_folder(folder: bytes, skipping: Skipping) -> Iterator[bytes]:
+    """Yields the files of a folder and its subfolders, in no particular order."""
     folders = [folder]  # without recursion, because paths can be 2,000 folders deep
     while folders:
         folder = folders.pop()
@@ -289,7 +373,10 @@ def _walk(folder: bytes) -> Iterator[bytes]:
                 inside, wanted = child.is_dir(follow_symlinks=False), child.is_file()
             except OSError as error:
                 raise read_error(child.path, error) from error
+            path = os.path.join(folder, child.name)
+            if not (inside or wanted) or skipping.skips(path, is_folder=inside):
+                continue
             if inside:
-                folders.append(os.path.join(folder, child.name))
-            elif wanted:
-                yield os.path.join(folder, child.name)
+                folders.append(path)
+            else:
+                yield path

@@ -8,11 +8,14 @@ compare them with what they find.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import struct
 from typing import NamedTuple
 
-from mrcore.formats.decompression import open_packed
+from mrcore.errors import InputError
+from mrcore.formats.compressed import HEAD_BYTES, kind_of, unicode_of
+from mrcore.formats.decompression import Decompressor, open_packed, reader_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,7 +40,7 @@ def find_entries(source: Input) -> list[Entry]:
 
     Cost: it reads a few bytes of each block, a millisecond for some 50 MB.
     """
-    hops = {"gzip": _next_member, "zstd": _next_frame}.get(source.packing)
+    hops = {"gzip": _next_member, "zstd": _next_frame}.get(kind_of(source.packing))
     if hops is None or source.size is None:
         return []
     found, packed, text, blocks = [Entry(0, 0)], 0, 0, 0
@@ -50,9 +53,19 @@ def find_entries(source: Input) -> list[Entry]:
             blocks += hop.text > 0
             if text >= found[-1].text + APART:
                 found.append(Entry(packed, text))
-    if packed != source.size or blocks < 2:
-        return []
+        if packed != source.size or blocks < 2 or _is_recoded(fd, source):
+            return []
     return [*found, Entry(packed, text)] if found[-1].text < text else found
+
+
+def _is_recoded(fd: int, source: Input) -> bool:
+    """Whether the text is in UTF-16 or UTF-32, so that the sizes of blocks are not those of what tasks read."""
+    text, head = Decompressor(reader_of(fd), source.packing, source.path, looks=False), bytearray(HEAD_BYTES)
+    size = 0
+    with contextlib.suppress(InputError):  # the task that reads it says so
+        while size < len(head) and (count := text.readinto(memoryview(head)[size:])):
+            size += count
+    return bool(unicode_of(bytes(head[:size])))
 
 
 def _next_member(fd: int, at: int, size: int) -> Entry | None:

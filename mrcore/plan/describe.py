@@ -21,6 +21,15 @@ def describe(graph: StageGraph) -> dict[str, object]:
     return _describe_native(graph.stages[0])
 
 
+def describe_folders(stage: Stage) -> dict[str, object]:
+    """Returns, for the manifest, the columns by which a stage divides its rows among folders; empty if it has none."""
+    listed = [
+        {"name": column.name, "type": column.type} | ({"arrow": column.arrow} if column.arrow else {})
+        for column in (() if stage.lines is None else stage.lines.folders)
+    ]
+    return {"partition_by": listed} if listed else {}
+
+
 def _describe_native(stage: Stage) -> dict[str, object]:
     (source,) = stage.sources
     if (grouping := stage.grouping) is not None:

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import glob
+import itertools
+import math
 import os
+import re
 
 import msgspec
 
@@ -12,7 +16,11 @@ from mrcore.formats.column_ranges import Range
 from mrcore.formats.csv_header import encode_row
 from mrcore.formats.csv_schema import Sample
 from mrcore.formats.folders import columns_in, value_of
-from mrcore.formats.row_form import Csv
+from mrcore.formats.inputs import OUTPUT_MANIFEST
+from mrcore.formats.paths import options_of
+from mrcore.formats.patterns import find_matches
+from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, Column, Csv
+from mrcore.storage.mapped import sample
 from mrcore.storage.remote_files import host_and_place
 
 TYPE_CHECKING = False
@@ -21,15 +29,19 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expressions import Expression
     from mrcore.formats.inputs import Input
-    from mrcore.formats.row_form import Column
+    from mrcore.formats.paths import Paths
+
+_OFF = "--hive-partitioning off, in Python hive_partitioning=False"
+_MANIFEST_BYTES = 64 << 20
 
 
 def find_folder_columns(
     paths: Iterable[str | bytes], inputs: Sequence[Input], types: Mapping[str, str]
 ) -> tuple[Column, ...]:
-    """Returns a column for each folder ``name=value`` below those that a user names.
+    """Returns a column for each folder ``name=value`` below a folder that the user names, or in a pattern.
 
-    A column has a type by the same rules as one of CSV.
+    A column has the type with which mrcore wrote it; else one by the rules of CSV, unless that loses digits. It is
+    ``guessed`` if it gives way to a column of the same name in the files: see :func:`beside_folders`.
 
     Args:
         types: by column, those that the user states.
@@ -38,30 +50,155 @@ def find_folder_columns(
         InputError: a file is in other such folders than the first one.
         UsageError: a type is ``binary``, because names of folders are text.
     """
-    given = [os.fsencode(path) for path in paths]
-    roots = tuple([os.path.join(path, b"") for path in given if os.path.isdir(path) or host_and_place(path)])
-    found = [columns_in(_folders_of(source.path, roots)) for source in inputs]
-    names = tuple(found[0]) if found else ()
-    for source, columns in zip(inputs, found, strict=True):
-        if tuple(columns) != names:
-            where = f"{shown(source.path)}, unlike {shown(inputs[0].path)}"
-            raise InputError(f"files in folders of other columns: {where}: read them apart")
-    if not names:
+    options, given = options_of(paths), [os.fsencode(path) for path in paths]
+    folders = dict.fromkeys([source.path[: source.path.rfind(b"/") + 1] for source in inputs])
+    if options.hive_partitioning is False or not any(b"=" in folder for folder in folders):
         return ()
+    roots = [b""] if options.hive_partitioning else [os.path.join(path, b"") for path in given if _is_folder(path)]
+    sure = _columns_below(folders, roots)
+    if (odd := _odd_one(sure)) is not None:
+        raise InputError(f"files in folders of other columns: {odd}: read them apart, or add {_OFF}")
+    found = _columns_below(folders, [*roots, *_roots_of_patterns(given, options)])
+    if (odd := _odd_one(found)) is not None:
+        options.tell(f"folders name=value are no columns here, because they differ in their names: {odd}")
+        found = sure
+    names = tuple(next(iter(found.values())))
     for name in names:
         if types.get(name) == "binary":
             raise UsageError(f"a folder as binary: {name!r}: names of folders are text: state its type as string")
-    sample = Sample(names, Csv(), {name: kind for name, kind in types.items() if name in names})
-    text = b"".join(dict.fromkeys(encode_row(columns.values()) for columns in found))
-    sample.read(text, names, 0, is_whole=True)
-    return tuple([
-        msgspec.structs.replace(column, guessed=False, unseen=False, in_path=True) for column in sample.columns()
-    ])
+    written, firm = _written_columns(folders), {*next(iter(sure.values())), *types}
+    columns = []
+    for name in names:
+        texts = list(dict.fromkeys([values[name] for values in found.values()]))
+        if name in types:
+            column = _inferred(name, texts, {name: types[name]})
+        elif name in written and _fit(texts, written[name].type):
+            column = written[name]
+        else:
+            column = _lossless(_inferred(name, texts, {}), texts, options)
+        columns.append(msgspec.structs.replace(column, guessed=name not in firm, unseen=False, in_path=True))
+    return tuple(columns)
 
 
-def _folders_of(path: bytes, roots: tuple[bytes, ...]) -> list[bytes]:
-    root = next((root for root in roots if path.startswith(root)), None)
-    return [] if root is None else path[len(root) :].split(b"/")[:-1]
+def beside_folders(folders: Mapping[str, Column], columns: Sequence[Column]) -> tuple[Column, ...]:
+    """Returns the columns of files, and behind them those that folders stand for.
+
+    If both have a column, that of the folders counts, unless it only comes from a pattern and has no stated type.
+    """
+    own = {column.name for column in columns}
+    kept = [column for column in folders.values() if not (column.guessed and column.name in own)]
+    added = {column.name: msgspec.structs.replace(column, guessed=False) for column in kept}
+    return (*[column for column in columns if column.name not in added], *added.values())
+
+
+def may_have_folder_columns(paths: Iterable[str | bytes]) -> bool:
+    """Whether it is worth a listing to look for such columns. The paths need not exist yet."""
+    for path in map(os.fsencode, paths):
+        if os.path.isdir(path) and any(b"=" in name for name in os.listdir(path)):
+            return True
+        if host_and_place(path) or (b"=" in path and os.path.lexists(path)):
+            return True
+        if glob.has_magic(path) and next(find_matches(path), None) is not None:
+            return True
+    return False
+
+
+def _is_folder(path: bytes) -> bool:
+    return os.path.isdir(path) or host_and_place(path) is not None
+
+
+def _roots_of_patterns(given: Sequence[bytes], options: Paths) -> list[bytes]:
+    """Returns where the columns of patterns begin: at the first wildcard, or at the folders name=value before it."""
+    patterns = [path for path in given if glob.has_magic(path) and not os.path.lexists(path)]
+    heads = [list(itertools.takewhile(lambda name: not glob.has_magic(name), one.split(b"/"))) for one in patterns]
+    if options.is_from_shell and len(given) > 1:
+        levels = zip(*[path.rstrip(b"/").split(b"/")[:-1] for path in given], strict=False)
+        heads.append([names[0] for names in itertools.takewhile(lambda names: len(set(names)) == 1, levels)])
+    for names in heads:
+        while names and b"=" in names[-1]:
+            names.pop()
+    return [b"".join([name + b"/" for name in names]) for names in heads]
+
+
+def _columns_below(folders: Iterable[bytes], roots: Sequence[bytes]) -> dict[bytes, dict[str, str | None]]:
+    """Returns for each folder the columns below the outermost root that it is in."""
+    known, found = set(roots), {}
+    for folder in folders:
+        names = folder.split(b"/")[:-1]
+        inside = itertools.accumulate(names, lambda path, name: path + name + b"/", initial=b"")
+        found[folder] = columns_in(names[next((at for at, path in enumerate(inside) if path in known), len(names)) :])
+    return found
+
+
+def _odd_one(found: Mapping[bytes, Mapping[str, str | None]]) -> str | None:
+    """Returns, for a message, a folder with other columns than the first one."""
+    first, names = next(iter(found.items()))
+    odd = next((folder for folder, columns in found.items() if list(columns) != list(names)), None)
+    return None if odd is None else f"{shown(odd or b'./')}, unlike {shown(first or b'./')}"
+
+
+def _written_columns(folders: Iterable[bytes]) -> dict[str, Column]:
+    """Returns the columns that the manifests of mrcore above these folders name. Those that differ in type are text."""
+    outputs: dict[bytes, None] = {}
+    for folder in folders:
+        while b"=" in os.path.basename(folder := os.path.dirname(folder)):
+            outputs[os.path.dirname(folder)] = None
+    found: dict[str, Column] = {}
+    for path in [os.path.join(output, OUTPUT_MANIFEST) for output in outputs]:
+        for column in _partition_columns(path) if os.path.isfile(path) else ():
+            is_same = found.get(column.name, column).type == column.type
+            found[column.name] = found.get(column.name, column) if is_same else Column(column.name, "string")
+    return found
+
+
+def _partition_columns(manifest: bytes) -> list[Column]:
+    import json
+
+    try:
+        listed = json.loads(sample(manifest, 0, min(os.path.getsize(manifest), _MANIFEST_BYTES)))["job"]["partition_by"]
+        columns = [Column(str(one["name"]), str(one["type"]), arrow=str(one.get("arrow", ""))) for one in listed]
+    except (InputError, OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        return []  # another program's, or that of a release that did not record them
+    return [column for column in columns if column.type in PLAIN_TYPES and column.type != "binary"]
+
+
+def _fit(texts: Iterable[str | None], kind: str) -> bool:
+    try:
+        for text in texts:
+            value_of(text, kind)
+    except ValueError:
+        return False
+    return True
+
+
+def _inferred(name: str, texts: Iterable[str | None], types: Mapping[str, str]) -> Column:
+    found = Sample((name,), Csv(), types)
+    found.read(b"".join([encode_row([text]) for text in texts]), (name,), 0, is_whole=True)
+    return found.columns()[0]
+
+
+def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Column:
+    """Returns a column as text if numbers would merge its values or change their digits, as 3.10 beside 3.9."""
+    from decimal import Decimal
+
+    values = [text for text in texts if text is not None]
+    if column.type not in NUMBERS or not values:
+        return column
+    numbers = {text: value_of(text, column.type) for text in values} if _fit(values, column.type) else {}
+    places = {len(text.partition(".")[2]) for text in values}
+    spellings: dict[float, str] = {}
+    for text in values:
+        number = numbers.get(text)
+        is_padded = len(places) > 1 and re.fullmatch(r".*\.[0-9]+0", text) is not None  # prices all have as many places
+        is_code = re.fullmatch(r"[0-9]+[eE][0-9]+", text) is not None
+        is_exact = number is not None and (not math.isfinite(number) or Decimal(text) == Decimal(repr(number)))
+        if number is None or is_padded or is_code or not is_exact or spellings.setdefault(number, text) != text:
+            options.tell(
+                f"the folders' column {column.name} is text, because as a number {text!r} would lose digits or equal "
+                f"another value: for numbers, state its type: --type {column.name}=float, or in a schema"
+            )
+            return Column(column.name, "string")
+    return column
 
 
 def wanted_inputs(inputs: list[Input], columns: Iterable[Column], where: Sequence[Expression]) -> list[Input]:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import codecs
 from typing import NamedTuple
 
 from mrcore import config
 from mrcore.engine.spec import Span
 from mrcore.engine.splits import plan_splits
-from mrcore.errors import UsageError
+from mrcore.errors import InputError, UsageError, shown
+from mrcore.formats.compressed import HEAD_BYTES, UNICODE
+from mrcore.formats.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs
 from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.plan.folder_columns import wanted_inputs
 from mrcore.plan.stages import Rows, Text
+from mrcore.storage import streams
 from mrcore.storage.mapped import FileState, shown_name
 
 TYPE_CHECKING = False
@@ -52,6 +56,15 @@ class Splits(NamedTuple):
         return self.size * self.density
 
     @property
+    def packings(self) -> dict[str, bytes]:
+        """The packings of the inputs, each with the path of one that has it. Of a stream, also that of its bytes."""
+        found = {source.packing: source.path for source in self.inputs}
+        for source in self.inputs if STREAM in found else ():
+            if source.packing == STREAM and not source.raw:
+                found[packing_of_rows(source.path, streams.first_bytes(source.path, HEAD_BYTES))] = source.path
+        return found
+
+    @property
     def is_known(self) -> bool:
         """Whether none of the inputs is a stream."""
         return not any(source.is_stream for source in self.inputs)
@@ -80,7 +93,15 @@ def split_inputs(
     """
     is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut
     states = _files_of(files.cut) if files.cut else {}
-    inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=files.form is not None or is_fine)
+    stated = files.encoding if isinstance(files, Text) and files.form is None else None
+    is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
+    look = files.form is not None or is_fine or is_foreign
+    inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)
+    if is_foreign and (marked := next((source for source in inputs if source.packing in UNICODE), None)):
+        how = "mrcore reads it as UTF-8: write encoding='utf-8'"
+        raise InputError(f"not {stated}, but {marked.packing} by its byte order mark: {shown(marked.path)}: {how}")
+    if files.form is not None and not isinstance(files.form, Columnar):
+        check_rows_are_text(inputs)
     if states:
         inputs = [source if source.packing else _up_to(source, states[source.path]) for source in inputs]
     if files.form is not None:
@@ -104,12 +125,12 @@ def split_inputs(
     slow: list[bytes] = []
 
     def entries_of(source: Input) -> Sequence[Entry]:
-        if isinstance(files.form, Csv):
+        if isinstance(files.form, Csv) or (files.form is not None and files.form.encoding):
             return ()  # nobody who begins in the middle knows what is inside quotes
         from mrcore.formats.packed_blocks import find_entries
 
         found = find_entries(source)
-        if not found and source.size is not None and source.size >= SLOW_BYTES:
+        if not found and source.packing not in UNICODE and source.size is not None and source.size >= SLOW_BYTES:
             slow.append(source.path)
         return found
 
@@ -133,7 +154,5 @@ def _up_to(source: Input, state: FileState) -> Input:
 
 def _looked_at(source: Input) -> Input:
     """Returns a stream of rows as input that has a size: that of its text, if it was short, else a guess."""
-    from mrcore.storage import streams
-
     stream = streams.looked_at(source.path, LOOK_BYTES)
     return source._replace(size=len(stream.head) if stream.is_whole else STREAM_BYTES, packing=STREAM)

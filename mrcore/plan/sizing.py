@@ -19,6 +19,8 @@ from mrcore.engine.keys import is_plain
 from mrcore.engine.map_task import EXPANDED_BYTES
 from mrcore.errors import BudgetError, UsageError, shown
 from mrcore.formats import parquet
+from mrcore.formats.compressed import large_window
+from mrcore.formats.decompression import window_error
 from mrcore.formats.inputs import Input
 from mrcore.formats.row_form import Columnar
 from mrcore.plan.input_splits import Splits, split_inputs
@@ -241,6 +243,10 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
         hint = f"give it {config.show_size(memory_least)} or more"
         if workers > 1:
             hint += f", or -j 1 and {config.show_size(held + least)}"
+        packings = {packing: path for splits in sizing.splits.values() for packing, path in splits.packings.items()}
+        if large_window(largest := max(packings, key=large_window, default="")):
+            hint = hint.replace("give it", "give the job --memory")
+            raise window_error(packings[largest], largest, f"{config.show_size(memory)} is too little: {hint}")
         raise BudgetError(f"not enough memory for this job: {config.show_size(memory)}: {hint}")
     ceiling = max(2 * config.GIB, available // max(1, workers)) + share + config.GIB // 2
     sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
@@ -284,9 +290,8 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
         if isinstance(source.read, Files) and isinstance(source.read.form, Columnar):
             most = max(most, parquet.MEMORY)
         elif isinstance(source.read, Files):
-            packings = dict.fromkeys(found.packing for found in sizing.splits[index, number].inputs)
-            most = max([most, *map(unpacking.held, packings)])
-    return most
+            most = max([most, *map(unpacking.held, sizing.splits[index, number].packings)])
+    return most + graph.stages[index].writer_bytes
 
 
 def _native_least(stage: Stage, splits: Splits, partitions: int) -> int:

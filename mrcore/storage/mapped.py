@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 MAP_MIN = 1 << 20
 """Files of fewer bytes are read, not mapped."""
 
-HEAD_BYTES = 16
+HEAD_BYTES = 512
 """How many first bytes of a file are given to the function that checks its format."""
 
 STDIN = b"-"

@@ -31,9 +31,9 @@ class Stream:
         with reading(path):
             self._fd = os.dup(standard_input.descriptor()) if path == STDIN else open_apart(path, os.O_RDONLY)
 
-    def look(self, least: int) -> None:
-        """Reads on until ``head`` has so many bytes and the end of a line, or the stream has ended."""
-        pieces, size, has_line = [self.head], len(self.head), b"\n" in self.head
+    def look(self, least: int, *, line: bool = True) -> None:
+        """Reads on until ``head`` has so many bytes and, with ``line``, the end of a line; or the stream has ended."""
+        pieces, size, has_line = [self.head], len(self.head), not line or b"\n" in self.head
         while not self.is_whole and (size < least or not has_line):
             with reading(self.path):
                 piece = os.read(self._fd, _PIECE)
@@ -70,7 +70,7 @@ def memory_file() -> io.FileIO:
     return io.FileIO(os.memfd_create("head"), "r+b")
 
 
-def look(path: bytes, least: int) -> Stream:
+def look(path: bytes, least: int, *, line: bool = True) -> Stream:
     """Returns a stream of whose bytes at least so many are in its ``head``; see :meth:`Stream.look`.
 
     Raises:
@@ -81,7 +81,7 @@ def look(path: bytes, least: int) -> Stream:
         if path == STDIN and path in _held:
             raise read_before(path)
         stream = _held[path] = Stream(path)  # a pipe with a name may have another writer now
-    stream.look(least)
+    stream.look(least, line=line)
     return stream
 
 
@@ -92,11 +92,17 @@ def looked_at(path: bytes, least: int = 0) -> Stream:
         InputError: a job has taken it.
     """
     if path not in _held:
-        return look(path, least)
+        return look(path, least, line=False)
     stream = _held[path]
     if stream is None:
         raise read_before(path)
     return stream
+
+
+def first_bytes(path: bytes, size: int) -> bytes:
+    """Returns up to so many of the bytes that were read of a stream; none if a job has taken it."""
+    stream = _held.get(path)
+    return b"" if stream is None else stream.head[:size]
 
 
 def take(path: bytes) -> Stream:

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from mrcore.epochs.options import Options
 from mrcore.errors import OutputExistsError, plain_text, shown
+from mrcore.formats.paths import followed_paths
 from mrcore.plan.stream_programs import StreamCode
 from mrcore.runtime.listening.source import ListeningSource
 from mrcore.runtime.streams.control import StreamControl
@@ -134,7 +135,7 @@ def _check_apart(plan: StreamPlan, inputs: Sequence[str]) -> None:
     places = [("state", os.fsdecode(plan.state)), *[("output", path) for end in plan.ends for path in end.paths]]
     for what, place in places:
         for path in inputs if plan.code.listener is None else ():
-            if covers(os.fsencode(path), os.fsencode(place)):
+            if covers(os.fsencode(path), os.fsencode(place), plan.code.paths):
                 lies = f"{what} lies in the input: {shown(place)} is in {shown(path)}"
                 raise OutputExistsError(f"{lies}: name a place outside of it")
 
@@ -171,6 +172,7 @@ def _start_workers(
 def _open_source(plan: StreamPlan, inputs: tuple[str, ...], state: StateFolder, found: bytes) -> Source:
     """Opens what the stream reads, from what the last snapshot knew of it."""
     if plan.code.listener is None:
-        return Followed(inputs, on_gap=plan.on_gap, is_raw=state.program.raw, state=found)
+        paths, memory = followed_paths(plan.code.paths, inputs), plan.memory // plan.workers
+        return Followed(paths, on_gap=plan.on_gap, is_raw=state.program.raw, state=found, memory=memory)
     state.spooled = source = ListeningSource(plan.code.listener, is_durable=plan.sync == "epoch", state=found)
     return source

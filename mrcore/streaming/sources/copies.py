@@ -11,8 +11,8 @@ import os
 
 from xxhash import xxh3_64_intdigest
 
-from mrcore.formats.compressed import HEAD_BYTES, has_packed_name, packing_of
-from mrcore.formats.decompression import text_reader
+from mrcore.formats.compressed import HEAD_BYTES, UNICODE, has_packed_name, packing_of
+from mrcore.formats.decompression import Decompressor
 from mrcore.streaming.sources.identity import Position
 from mrcore.streaming.sources.open_file import OpenFile, open_file
 from mrcore.streaming.sources.rotation import original_names
@@ -32,7 +32,7 @@ def is_copy(path: bytes, of: Position) -> bool:
         return False
     try:
         packing = packing_of(path, os.pread(file.fd, HEAD_BYTES, 0))
-        return _is_packed_copy(file, packing, of) if packing else file.has(of)
+        return _is_packed_copy(file, packing, of) if packing not in ("", *UNICODE) else file.has(of)
     finally:
         file.close()
 
@@ -84,7 +84,7 @@ def _begins_alike(file: OpenFile, packing: str, of: Position) -> bool:
         return count
 
     text, size = bytearray(max(1, of.file.head_bytes)), 0
-    reader = text_reader(read, packing, file.path)
+    reader = Decompressor(read, packing, file.path, looks=False).readinto
     with memoryview(text) as view:
         while size < len(text) and (count := reader(view[size:])):
             size += count

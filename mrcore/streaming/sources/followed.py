@@ -18,7 +18,10 @@ import msgspec
 from xxhash import xxh3_64_intdigest
 
 from mrcore.errors import CorruptionError, InputError, UsageError
+from mrcore.formats.content import has_binary_name
 from mrcore.formats.inputs import find_inputs
+from mrcore.formats.paths import followed_paths
+from mrcore.formats.skipping import Skipping, check_unversioned
 from mrcore.storage.mapped import STDIN
 from mrcore.streaming.sources.arrivals import Arrivals, Listed
 from mrcore.streaming.sources.at_work import AtWork, Begun, Partition
@@ -33,6 +36,8 @@ from mrcore.streaming.sources.wake_up import WakeUp
 FILES_FEW, PAUSE_S = 10_000, 0.0002
 """With more files than this in its folders, a program pauses between two looks: so many seconds for each file. A look
 takes some 10 µs for each, and thus a small part of the time."""
+SKIPPED_S = 10.0
+"""A file that comes later is told of when it was skipped for so many seconds: most are renamed before that."""
 _NO_KEY = 0, 0
 
 
@@ -59,6 +64,7 @@ class Followed:
         is_raw: the bytes of compressed files are taken as they are.
         is_bounded: take the files that are there now, as a batch job does, and nothing that comes later.
         state: what :meth:`state` returned in the program's last life; empty: this is the first.
+        memory: bytes of a worker, of which the window of a compressed file may take half; 0: any.
 
     Attributes:
         is_over: whether :meth:`look` will find nothing any more.
@@ -71,7 +77,7 @@ class Followed:
 
     def __init__(
         self, paths: tuple[str | bytes, ...], settle_s: float = 1.0, rotate_wait_s: float = 5.0, *,
-        on_gap: str = "fail", is_raw: bool = False, is_bounded: bool = False, state: bytes = b"",
+        on_gap: str = "fail", is_raw: bool = False, is_bounded: bool = False, state: bytes = b"", memory: int = 0,
     ) -> None:  # fmt: skip
         if on_gap not in ("fail", "skip"):
             raise UsageError(f"on_gap is 'fail' or 'skip', not {on_gap!r}")
@@ -79,7 +85,9 @@ class Followed:
         for path in self._paths:
             if path == STDIN or b"\0" in path:
                 raise not_followed(path)
-        self._rules = Rules(settle_s, rotate_wait_s, on_gap == "skip", is_raw)
+        self._options = followed_paths(paths, paths)
+        self._rules = Rules(settle_s, rotate_wait_s, on_gap == "skip", is_raw, self._options.reader, memory)
+        self._skipped: dict[bytes, float] | None = None  # since when; None before the first look
         self._is_bounded = self._is_last_look = is_bounded
         last_life = _decode(state, xxh3_64_intdigest(b"\0".join(self._paths)))
         self._check = last_life.paths
@@ -150,13 +158,14 @@ class Followed:
         self._at_work.has_early_end = False
         if self.is_over or (is_early and not self._is_last_look):
             return []
-        started_ns = time.time_ns()
+        started_ns, skipping = time.time_ns(), Skipping(self._options)
         try:
-            named, listed = self._list()
+            named, listed = self._list(skipping)
         except InputError as error:
             if isinstance(error.__cause__, FileNotFoundError) and not self._is_bounded:
                 return []  # a folder was removed while we went through it: the next look tells
             raise
+        self._check_listed(listed, skipping, now_s)
         self._found += self._begin_named(named)
         self._found += self._sort_out(listed, now_s, started_ns)
         found, self._found = sorted(self._found, key=lambda partition: partition.place), []
@@ -197,7 +206,7 @@ class Followed:
             partition.lineage.close()
         self._wake_up.close()
 
-    def _list(self) -> tuple[list[Place], list[Listed]]:
+    def _list(self, skipping: Skipping) -> tuple[list[Place], list[Listed]]:
         """Returns the files that the user named themselves, and those of folders and patterns."""
         named: list[Place] = []
         listed: list[Listed] = []
@@ -216,7 +225,7 @@ class Followed:
                 folders[path] = self._look_into(path)
             else:
                 self._wake_up.watch_folder(path)
-            for each, status in list_files(path, is_bounded=self._is_bounded):
+            for each, status in list_files(path, skipping, is_bounded=self._is_bounded):
                 key = status.key
                 if key in seen:
                     continue
@@ -228,6 +237,15 @@ class Followed:
                 listed.append(Listed((number, each), folders[folder], status, key, not is_folder, counts_at_once))
         self._folders = set(folders.values())
         return named, listed
+
+    def _check_listed(self, listed: list[Listed], skipping: Skipping, now_s: float) -> None:
+        """Tells what is skipped, and refuses at the start the files of a table that has a log of its own."""
+        before, options = self._skipped, self._options
+        if before is None and options.reader == "table" and not options.all_files:
+            check_unversioned(filter(has_binary_name, [one.place[1] for one in listed]), options, are_named=False)
+        self._skipped = {path: (before or {}).get(path, now_s) for path in skipping.skipped}
+        if before is None or any(now_s - since >= SKIPPED_S for since in self._skipped.values()):
+            skipping.tell()
 
     def _begin_named(self, named: list[Place]) -> list[Partition]:
         """Returns the partitions of files that the user named and nobody reads."""

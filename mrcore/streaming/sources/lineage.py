@@ -14,8 +14,12 @@ from typing import Protocol
 
 import msgspec
 
+from mrcore.config import show_size
 from mrcore.errors import InputError, shown
-from mrcore.formats.compressed import HEAD_BYTES, packing_of
+from mrcore.formats.compressed import HEAD_BYTES, large_window, packing_of
+from mrcore.formats.content import TABLES, check_content, content_of
+from mrcore.formats.decompression import WINDOW_FREE, memory_of, window_error
+from mrcore.formats.paths import Reader
 from mrcore.streaming.sources.identity import FileStatus, Key, Position, name_of, status_of
 from mrcore.streaming.sources.open_file import open_file
 from mrcore.streaming.sources.packed_file import PackedFile
@@ -47,6 +51,8 @@ class Rules(msgspec.Struct, frozen=True):
     rotate_wait_s: float
     skips_gaps: bool
     is_raw: bool
+    reader: Reader = "copy"
+    memory: int = 0
 
 
 class Files(Protocol):
@@ -326,12 +332,21 @@ class Lineage:
         self._files.take(self)
 
     def _unpack(self) -> None:
-        """Finds out whether the present file is compressed. One that is still empty does not show it."""
-        file = self._file
-        if not self._rules.is_raw and file is not None and not isinstance(file, PackedFile):
-            self.packing = packing_of(file.path, os.pread(file.fd, HEAD_BYTES, 0))
-            if self.packing:
-                self._file = PackedFile(file, self.packing, self._files.decompressors)
+        """Finds out whether the present file is compressed, or no input at all. An empty one does not show it."""
+        file, rules = self._file, self._rules
+        if rules.is_raw or file is None or isinstance(file, PackedFile):
+            return
+        head = os.pread(file.fd, HEAD_BYTES, 0)
+        if rules.reader != "copy" and (content := content_of(file.path, head, is_text=rules.reader == "text")):
+            check_content(file.path, content, rules.reader, is_named=self._found is None or content in TABLES)
+            return
+        self.packing = packing_of(file.path, head)
+        needed = 2 * memory_of(self.packing)
+        if large_window(self.packing) > WINDOW_FREE and 0 < rules.memory < needed:
+            remedy = f"give the stream one worker and --memory {show_size(needed)}, in Python memory="
+            raise window_error(file.path, self.packing, remedy)
+        if self.packing:
+            self._file = PackedFile(file, self.packing, self._files.decompressors)
 
     def _finish(self) -> End:
         self._files.end(self)

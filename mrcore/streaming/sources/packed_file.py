@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 from xxhash import xxh3_64_intdigest
 
-from mrcore.formats.decompression import MEMORY, Decompressor
+from mrcore.formats.decompression import Decompressor, memory_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -111,7 +111,7 @@ class PackedFile:
         if self._text is None or offset < self._at:
             self._text, self._again = Decompressor(self._take, self._packing, self.path, may_grow=True), offset
             self._taken, self._held, self._at = 0, b"", 0
-        self._decompressors.use(self, MEMORY[self._packing])
+        self._decompressors.use(self, memory_of(self._packing))
         with memoryview(buffer) as view:
             self._pass(view, offset)
             if self._at != offset:

@@ -1,0 +1,168 @@
+"""Recognizes input that is neither text nor what its name says, by its first bytes, and says what to do about it.
+
+Compression and byte order marks are the business of :mod:`mrcore.formats.compressed`. With the compression ``none``,
+nothing here is asked.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+
+from mrcore.errors import InputError, shown
+from mrcore.formats.compressed import AS_BYTES, has_packed_name, lacks_mark, packing_of
+from mrcore.formats.skipping import is_beside_tables, some_of
+from mrcore.storage.mapped import STDIN, shown_name
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.formats.inputs import Input
+    from mrcore.formats.paths import Paths, Reader
+
+COLUMNAR = ("Parquet", "Arrow")
+TABLES = (*COLUMNAR, "ORC", "Avro", "SequenceFile")
+
+_BLANK = rb"(?:\xef\xbb\xbf)?\s*(?:<!--.*?-->\s*)?"
+_MARKS = {
+    "Parquet": rb"PAR[1E]\x15",  # a page header or the footer follows, each with an int as its first field
+    "Arrow": rb"ARROW1\0\0|\xff\xff\xff\xff..\0\0.\0\0\0",
+    "ORC": rb"ORC.{0,64}?[\0-\x08]",
+    "Avro": rb"Obj\x01",
+    "SequenceFile": rb"SEQ[\x01-\x06]",
+    "SQLite": rb"SQLite format 3\0",
+    "PDF": rb"%PDF-[12]\.",
+    "Office": rb"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1|PK\3\4.{26}(?:\[Content_Types\]|_rels/|docProps/|xl/|mimetypeappl)",
+    "image": rb"\x89PNG\r\n|\xff\xd8\xff[\xdb\xe0-\xef]|GIF8[79]a.{0,8}\0",
+    "HTML": _BLANK + rb"(?i:<!doctype html|<html(?:\s|>(?![,;\t|])))",
+    "XML": _BLANK + rb"(?:<\?xml\s|<Error>\s*<Code>)",
+    "Git LFS": rb"version https://git-lfs\.github\.com/spec/",
+}
+_PATTERN = b"|".join([b"(%s)" % mark for mark in _MARKS.values()])
+_FIRST = frozenset(b"PAOS%G<v\xff\xd0\x89\xef \t\r\n")  # saves the time to compile the pattern, for most input
+_ZIPS = (b".xlsx", b".xlsm", b".docx", b".pptx", b".ods", b".odt", b".epub", b".jar", b".whl", b".egg", b".npz")
+_BINARY = (
+    b".parquet", b".pq", b".arrow", b".feather", b".ipc", b".orc", b".avro", b".seq", b".sqlite", b".sqlite3", b".db",
+    b".pdf", b".xls", b".doc", *_ZIPS,
+)  # fmt: skip
+_ROWS = (b".csv", b".tsv", b".json", b".jsonl", b".ndjson")
+
+_CONVERT = "convert it to Parquet, CSV or JSON lines first"
+_AGAIN = "if a download has failed, fetch the file again"
+_SAID = {  # what it is, and what to do
+    "Parquet": ("a Parquet file", "read it with --format parquet, in Python mr.read_parquet()"),
+    "Arrow": ("an Arrow file", "read it with --format arrow, in Python mr.read_ipc()"),
+    "ORC": ("an ORC file", _CONVERT),
+    "Avro": ("an Avro file", _CONVERT),
+    "SequenceFile": ("a Hadoop SequenceFile", "make text of it with hadoop fs -text"),
+    "SQLite": ("an SQLite database", "export a table with sqlite3 -csv -header"),
+    "PDF": ("a PDF document", "extract its text with pdftotext"),
+    "Office": ("an Excel workbook or another Office document", "save it as CSV or as text"),
+    "zip": ("a zip archive", "unpack it with unzip"),
+    "unknown": ("binary data without the mark of the compression that its name says", "copy the file again"),
+    "image": ("an image", "name the files of rows by a pattern, such as 'data/*.csv'"),
+    "HTML": ("an HTML page", _AGAIN),
+    "XML": ("an XML document", _AGAIN),
+    "Git LFS": ("a Git LFS pointer", "fetch the file itself with git lfs pull"),
+}
+
+
+def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
+    """Returns what a file is, if its first bytes show that it is not plain data; else an empty string.
+
+    Args:
+        is_text: it is read as text. Then images are bytes like any others, and so is markup, unless the name says that
+            the file has rows or is compressed.
+    """
+    found = re.match(_PATTERN, head, re.DOTALL) if head and head[0] in _FIRST else None
+    if found is None:
+        is_zip = head.startswith(b"PK\3\4") and path.lower().endswith(_ZIPS)
+        return "zip" if is_zip else "unknown" if lacks_mark(path, head) else ""
+    content = list(_MARKS)[(found.lastindex or 0) - 1]
+    if is_text and (content == "image" or (content in ("HTML", "XML") and not _has_data_name(path))):
+        return ""
+    return content
+
+
+def has_binary_name(path: bytes) -> bool:
+    """Whether the name of a file is that of a format which :func:`content_of` knows."""
+    return path.lower().endswith(_BINARY)
+
+
+def _has_data_name(path: bytes) -> bool:
+    if has_packed_name(path):  # a browser may have unpacked it
+        return not os.path.splitext(path)[0].lower().endswith((b".html", b".htm", b".xml", b".svg"))
+    return path.lower().endswith(_ROWS + _BINARY)
+
+
+def not_text(path: bytes, content: str) -> InputError:
+    """Returns the error for input of which a job wants the lines or words."""
+    what, remedy = _SAID[content]
+    if content in COLUMNAR:
+        reader = "parquet" if content == "Parquet" else "ipc"
+        remedy = f"name the column that holds the text with --field, in Python use mr.read_{reader}()"
+        remedy = f"save it as a file, and {remedy}" if shown_name(path) == STDIN else remedy
+    return InputError(f"{what}, not text: {_place(path)}: {remedy}; or take its bytes as they are: {AS_BYTES}")
+
+
+def not_rows(path: bytes, content: str) -> InputError:
+    """Returns the error for input of which a job wants the rows."""
+    what, remedy = _SAID[content]
+    if content in ("HTML", "XML"):
+        remedy += f"; if it is CSV after all, add {AS_BYTES}"
+    wanted = "CSV or JSON" if content in COLUMNAR else "a format of rows that mrcore reads"
+    return InputError(f"{what}, not {wanted}: {_place(path)}: {remedy}")
+
+
+def check_content(path: bytes, content: str, reader: Reader, *, is_named: bool) -> None:
+    """Refuses a file that is wrong for a reader, whatever the files beside it are.
+
+    Args:
+        is_named: the user has named the file itself, and not a folder or a pattern.
+    """
+    if reader == "table" and content not in ("", *COLUMNAR):
+        raise not_rows(path, content)
+    if reader == "text" and content and (is_named or has_packed_name(path)):
+        raise not_text(path, content)
+
+
+def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
+    """Refuses a folder of tables, or one without any text. Some binary files among others are read, with a note."""
+    binary = [source for source in inputs if source.content]
+    if not binary:
+        return
+    others = [one for one in inputs if not one.content and not is_beside_tables(os.path.basename(one.path))]
+    tables = [source for source in binary if source.content in TABLES]
+    if len(tables) > len(others) or len(binary) == len(inputs):
+        first = (tables or binary)[0]
+        raise not_text(first.path, first.content)
+    field = "; --field names a column of Parquet or Arrow" if any(one.content in COLUMNAR for one in tables) else ""
+    paths.tell(
+        f"not text, and read as bytes: {some_of([source.path for source in binary])}: a pattern such as 'src/**/*.py' "
+        f"leaves out such files{field}"
+    )
+
+
+def check_rows_are_text(inputs: Iterable[Input]) -> None:
+    """Refuses Parquet and Arrow files that were given to a reader of CSV or JSON."""
+    for source in inputs:
+        if source.content:
+            raise not_rows(source.path, source.content)
+
+
+def packing_of_rows(path: bytes, head: bytes) -> str:
+    """Returns the packing of a pipe with rows, as :func:`mrcore.formats.compressed.packing_of` does.
+
+    Raises:
+        InputError: its content is neither CSV nor JSON.
+    """
+    if (content := content_of(path, head)) in COLUMNAR:
+        raise InputError(f"{content} through a pipe: {_place(path)}: save it as a file")
+    if content:
+        raise not_rows(path, content)
+    return packing_of(path, head)
+
+
+def _place(path: bytes) -> str:
+    return "standard input" if shown_name(path) == STDIN else shown(path)

@@ -1,0 +1,100 @@
+"""Input paths together with what the user said about them, so that every listing of them finds the same files.
+
+A plan carries its paths from the reader to the running job, a resumed job and a stream. They are a tuple wherever they
+go; :func:`mrcore.formats.inputs.find_inputs` and followed folders read the attributes. A plain tuple or list stands for
+all files, unchecked.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from mrcore.errors import UsageError
+from mrcore.notes import note
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+Reader = Literal["text", "table", "copy"]
+"""What is done with the files. A copy skips what text skips, and takes any content."""
+
+
+class Paths(tuple[str | bytes, ...]):
+    """Paths of files, folders and patterns. Files that are not data are skipped (:mod:`mrcore.formats.skipping`).
+
+    Attributes:
+        hive_partitioning: see :func:`mrcore.read_csv`.
+        is_followed: a stream reads them.
+        is_from_shell: several of them may be what a shell has made of a pattern.
+        told: the notes about them so far.
+    """
+
+    reader: Reader = "text"
+    all_files = False
+    hive_partitioning: bool | None = None
+    is_followed = False
+    is_from_shell = False
+
+    def __init__(self, paths: Iterable[str | bytes] = ()) -> None:
+        self.told: list[str] = []
+
+    def tell(self, text: str) -> None:
+        """Prints a note about these paths once, however often they are listed."""
+        if text not in self.told:
+            self.told.append(text)
+            note(text)
+
+
+class AllFiles(Paths):
+    """Paths of which nothing is skipped but mrcore's own bookkeeping. The digest of a plan covers the class."""
+
+    all_files = True
+
+
+def text_paths(paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
+    """Returns the paths of a reader of text."""
+    return AllFiles(paths) if all_files else Paths(paths)
+
+
+def table_paths(
+    paths: Iterable[str | bytes], *, all_files: bool = False, hive_partitioning: bool | None = None,
+    follow: bool = False,
+) -> Paths:  # fmt: skip
+    """Returns the paths of a reader of tables; the arguments are those of :func:`mrcore.read_csv`.
+
+    Raises:
+        UsageError: ``hive_partitioning`` is neither a bool nor None.
+    """
+    if hive_partitioning is not None and not isinstance(hive_partitioning, bool):
+        raise UsageError(f"hive_partitioning is True, False or None, not {hive_partitioning!r}")
+    made = text_paths(paths, all_files=all_files)
+    made.reader, made.hive_partitioning, made.is_followed = "table", hive_partitioning, follow
+    return made
+
+
+def like(model: Iterable[str | bytes], paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
+    """Returns other paths with the options of ``model``, and with ``all_files`` if that is set here or there."""
+    given = options_of(model)
+    made = text_paths(paths, all_files=all_files or given.all_files)
+    vars(made).update(vars(given))
+    return made
+
+
+def followed_paths(model: Iterable[str | bytes], paths: Iterable[str | bytes]) -> Paths:
+    """Does what :func:`like` does, for a stream. That skips what is unfinished even if the model is a plain tuple."""
+    made = like(model, paths) if isinstance(model, Paths) else copied_paths(paths)
+    made.is_followed = True
+    return made
+
+
+def copied_paths(paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
+    """Returns the paths of files that are taken whatever their content is."""
+    made = text_paths(paths, all_files=all_files)
+    made.reader = "copy"
+    return made
+
+
+def options_of(paths: Iterable[str | bytes]) -> Paths:
+    """Returns what has the options of any paths."""
+    return paths if isinstance(paths, Paths) else copied_paths((), all_files=True)

@@ -1,0 +1,146 @@
+"""Decides by their names which files of a folder or a pattern are not data.
+
+Every reader skips the bookkeeping of other programs. Readers of tables also skip names that begin with ``.`` or ``_``,
+as Hadoop and pyarrow do, and documentation. A file that the user names, or a folder ``name=value``, is never skipped.
+Streams also skip what somebody may still be writing, and rename later. The bookkeeping beside mrcore's own output is no
+input with any option (:mod:`mrcore.formats.inputs`).
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import os
+import re
+
+from mrcore.errors import InputError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.formats.paths import Paths
+
+INCLUDE = "--all-files, in Python all_files=True"
+EXAMPLES = 3  # paths in a note
+
+_FOLDERS = (b".git", b".hg", b".svn", b".ipynb_checkpoints", b"_temporary", b"_spark_metadata", b"__MACOSX")
+_FILES = re.compile(rb"_SUCCESS|\.git|\.DS_Store|\._.*|_(committed|started)_(vacuum)?[0-9]+|.*\.crc", re.DOTALL)
+_BESIDE_TABLES = re.compile(
+    rb"""
+      (?i: readme([-_. ].*)? | (licen[cs]e|copying)(\.txt)? | .*\.(md|markdown|rst) )
+    | (LICEN[CS]E|COPYING|NOTICE|CITATION|CHANGELOG|AUTHORS)([-.].*)?
+    | (dataset_infos?|dataset_dict|dataset-metadata|datapackage)\.json
+    | ~\$.* | .*~ | .*_\$folder\$ | Thumbs\.db | desktop\.ini
+    """,
+    re.DOTALL | re.VERBOSE,
+)
+_TABLE = re.compile(rb"[^~].*\.(csv|tsv|jsonl|ndjson|parquet|pq|arrow|feather|ipc)(\.\w+)?", re.DOTALL | re.IGNORECASE)
+_DESCRIPTION, _STATE = b"dataset_info.json", b"state.json"  # Hugging Face's save_to_disk() writes both
+_UNFINISHED = (b".tmp", b".part")
+_SKIPPED = "skipped as not data"
+_LOGS = {b"_delta_log": "Delta Lake", b".hoodie": "Hudi"}
+_ICEBERG = b"metadata"
+
+
+class Skipping:
+    """Applies the rules of a reader to the names of one listing, and keeps what it has skipped."""
+
+    def __init__(self, paths: Paths) -> None:
+        self._paths, self._is_table = paths, paths.reader == "table"
+        self.skipped: dict[bytes, None] = {}
+
+    def skips(self, path: bytes, *, is_folder: bool) -> bool:
+        """Whether a file or folder that was found is skipped.
+
+        Raises:
+            InputError: it is the log of a table whose folder holds deleted rows.
+        """
+        if self._paths.all_files:
+            return False
+        folder, _, name = path.rpartition(b"/")
+        if is_folder and self._is_table and (kind := _format_by_log(path)):
+            raise _versioned(kind, folder or b".")
+        is_skipped = name in _FOLDERS if is_folder else _FILES.fullmatch(name) is not None
+        is_skipped |= name == b"_work" and os.path.lexists(path + b"/lock")  # of an unfinished job of mrcore
+        if self._is_table and not is_skipped:
+            is_skipped = is_beside_tables(name, is_folder=is_folder)
+            is_skipped |= name == _STATE and os.path.lexists(path.removesuffix(name) + _DESCRIPTION)
+        if self._paths.is_followed and not is_skipped and not (is_folder and b"=" in name):
+            is_skipped = name.endswith(_UNFINISHED) or (name.startswith((b".", b"_")) and not name.startswith(b"__"))
+        if is_skipped and name != b"_SUCCESS":
+            self.skipped[path] = None
+        return is_skipped
+
+    def skips_match(self, match: bytes, asked: Sequence[bytes], *, is_folder: bool) -> bool:
+        """Whether a path is skipped for one of its names that the user has not asked for.
+
+        Args:
+            asked: the names in what the user typed. A pattern such as ``_*`` asks for names that begin so.
+        """
+        if self._paths.all_files:
+            return False
+        names = match.rstrip(b"/").split(b"/")
+        hidden = [part for part in asked if part.startswith((b".", b"_", b"~"))]
+        for count, name in enumerate(names, 1):
+            if name in asked or not name or any(fnmatch.fnmatchcase(name, part) for part in hidden):
+                continue
+            if self.skips(b"/".join(names[:count]), is_folder=is_folder or count < len(names)):
+                return True
+        return False
+
+    def tell(self) -> None:
+        """Says in one note what was skipped; of a stream, only the first time."""
+        was_told = self._paths.is_followed and any(text.startswith(_SKIPPED) for text in self._paths.told)
+        if self.skipped and not was_told:
+            self._paths.tell(f"{_SKIPPED}: {some_of(self.skipped)}: to read everything, add {INCLUDE}")
+
+
+def is_beside_tables(name: bytes, *, is_folder: bool = False) -> bool:
+    """Whether a name is hidden, or that of documentation, a description of a dataset, a lock file or a backup."""
+    if name.startswith((b".", b"_")):
+        return not (is_folder and b"=" in name)
+    return not is_folder and _BESIDE_TABLES.fullmatch(name) is not None and _TABLE.fullmatch(name) is None
+
+
+def some_of(paths: Iterable[bytes]) -> str:
+    """Returns the first few paths for a message, and how many more there are."""
+    found = sorted(paths)
+    more = f" and {len(found) - EXAMPLES:,} more" if len(found) > EXAMPLES else ""
+    return ", ".join([shown(path) for path in found[:EXAMPLES]]) + more
+
+
+def check_unversioned(files: Iterable[bytes], paths: Paths, *, are_named: bool) -> None:
+    """Refuses data files in a folder of Delta Lake, Iceberg or Hudi; those that the user names get a note instead.
+
+    Cost: three system calls for each folder that has files, or is above them.
+    """
+    seen = {b"/"}
+    for first in dict.fromkeys([os.path.dirname(file) for file in files]):
+        folder = os.path.abspath(first)
+        while folder not in seen and os.path.basename(folder) not in _LOGS:  # a log itself may be read
+            seen.add(folder)
+            logs = [os.path.join(folder, name) for name in (*_LOGS, _ICEBERG)]
+            if kind := next(filter(None, map(_format_by_log, filter(os.path.isdir, logs))), ""):
+                if not are_named:
+                    raise _versioned(kind, folder)
+                paths.tell(f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows")
+                return
+            folder = os.path.dirname(folder)
+
+
+def _format_by_log(folder: bytes) -> str:
+    """Returns the table format of which a folder is the log; empty if it is none."""
+    name = os.path.basename(folder)
+    if name != _ICEBERG:
+        return _LOGS.get(name, "")
+    try:
+        return "Iceberg" if any(b".metadata.json" in file for file in os.listdir(folder)) else ""
+    except OSError:
+        return ""
+
+
+def _versioned(kind: str, folder: bytes) -> InputError:
+    return InputError(
+        f"a table of {kind}, whose files also hold deleted and replaced rows: {shown(folder)}: export its current rows "
+        "to Parquet with a program that reads its log, such as Spark, or name its current data files one by one"
+    )

@@ -1,0 +1,62 @@
+"""Finds out in which format files hold their rows, for the verbs that are not told."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from mrcore.errors import UsageError, shown
+from mrcore.formats.compressed import has_packed_name
+from mrcore.formats.decompression import open_start
+from mrcore.formats.inputs import find_inputs
+from mrcore.formats.paths import like
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.formats.inputs import Input
+
+FORMATS = {
+    b".csv": "csv", b".tsv": "csv", b".txt": "csv", b".jsonl": "jsonl", b".ndjson": "jsonl", b".json": "jsonl",
+    b".parquet": "parquet", b".pq": "parquet", b".arrow": "arrow", b".feather": "arrow", b".ipc": "arrow",
+}  # fmt: skip
+_START_BYTES = 4 << 10
+_JSON = rb"(\xef\xbb\xbf)?\s*(\{|\[\s*(\{|\]\s*\Z))"
+
+
+def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
+    """Returns the format of files: ``csv``, ``jsonl``, ``parquet`` or ``arrow``.
+
+    The marks of Parquet and Arrow decide, then the names, and then the first bytes of the text.
+
+    Raises:
+        UsageError: there are files of several formats.
+        InputError: a path leads to no file.
+    """
+    listed = like(paths, paths)
+    listed.reader = "table"
+    found: dict[str, bytes] = {}
+    for source in find_inputs(listed, raw=raw):
+        if form := _format_of(source):
+            found.setdefault(form, source.path)
+    if len(found) > 1:
+        names = ", ".join([shown(path) for path in found.values()])
+        raise UsageError(
+            f"files of several formats: {names}: name those of one format by a pattern, such as 'data/**/*.csv'; "
+            "if only their names differ, add --format"
+        )
+    return next(iter(found), "csv")
+
+
+def _format_of(source: Input) -> str:
+    """Returns the format of a file; empty if it is empty and its name does not tell."""
+    if source.content:
+        return source.content.lower()
+    name = os.path.splitext(source.path)[0] if has_packed_name(source.path) else source.path
+    known = FORMATS.get(os.path.splitext(name)[1].lower(), "")
+    if known or source.size == 0:
+        return known
+    view, size = memoryview(bytearray(_START_BYTES)), 0
+    with open_start(source, _START_BYTES) as read:
+        while size < len(view) and (count := read(view[size:])):
+            size += count
+    return "jsonl" if re.match(_JSON, view[:size]) else "csv"
