@@ -23,6 +23,44 @@ if TYPE_CHECKING:
     from mrcore.kernels.columns import Columns
 
 _SOME = {"int": Lit(0), "float": Lit(0.0), "string": Lit(""), "bool": Lit(False)}
+PROGRAMS_MAX = 64  # that are kept; each has the buffers of a batch
+
+
+class FolderColumns:
+    """Adds the columns that folders stand for to batches of the others.
+
+    Attributes:
+        values: of these columns, for the last file.
+    """
+
+    def __init__(self, source: RowSource) -> None:
+        self._columns = source.columns
+        self._read = tuple([column for column in source.columns if not column.in_path])
+        self._has_rest = source.whole and isinstance(source.form, JsonLines)  # lines with other keys are a last column
+        self._programs: dict[tuple[str, ...], RowProgram] = {}
+        self.values: dict[str, Any] = {}
+
+    def program_of(self, path: bytes) -> RowProgram:
+        """Returns what adds the values that the folders of a file stand for."""
+        found = columns_in(path.split(b"/")[:-1])
+        self.values = {one.name: _value_of(one, found, path) for one in self._columns if one.in_path}
+        key = tuple(map(repr, self.values.values()))
+        if key not in self._programs:
+            if len(self._programs) == PROGRAMS_MAX:
+                self._programs.clear()
+            made, read = [(one.name, self._expression(one)) for one in self._columns], self._read
+            if self._has_rest:
+                made, read = [*made, ("", Col(""))], (*read, Column("", "json"))
+            self._programs[key] = RowProgram(read, (Select(tuple(made)),))
+        return self._programs[key]
+
+    def _expression(self, column: Column) -> Expression:
+        if not column.in_path:
+            return Col(column.name)
+        made = literal_of(self.values[column.name])
+        if made is None or made.value is None:  # a null has the type of what it is beside
+            return Call("choose", (Lit(False), _SOME.get(column.type, Lit(0, column.type)), Lit(None)))
+        return made
 
 
 class FolderReader:
@@ -34,11 +72,7 @@ class FolderReader:
     """
 
     def __init__(self, source: RowSource, reader: RowReader | ParquetReader) -> None:
-        self._reader, self._columns = reader, source.columns
-        self._read = tuple([column for column in source.columns if not column.in_path])
-        self._has_rest = source.whole and isinstance(source.form, JsonLines)  # lines with other keys are a last column
-        self._programs: dict[tuple[str, ...], RowProgram] = {}
-        self._values: dict[str, Any] = {}
+        self._reader, self._folders = reader, FolderColumns(source)
 
     @property
     def skipped(self) -> int:
@@ -72,7 +106,7 @@ class FolderReader:
         """See :meth:`mrcore.engine.row_reader.RowReader.rows_at`."""
         rows, places = self._reader.rows_at()
         for row in rows:
-            row.update(self._values)
+            row.update(self._folders.values)
         return rows, places
 
     def places(self) -> Sequence[int]:
@@ -81,35 +115,15 @@ class FolderReader:
 
     def batches(self, span: Span) -> Iterator[Columns]:
         """See :meth:`mrcore.engine.row_reader.RowReader.batches`."""
-        program = self._program_of(span.path)
+        program = self._folders.program_of(span.path)
         for columns in self._reader.batches(span):
             yield program.run(columns)
 
     def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
         """See :meth:`mrcore.engine.parquet_rows.ParquetReader.sample`."""
-        program = self._program_of(path)
+        program = self._folders.program_of(path)
         for columns in self._reader.sample(path, row_groups):
             yield program.run(columns)
-
-    def _program_of(self, path: bytes) -> RowProgram:
-        """Returns what adds the values that the folders of a file stand for."""
-        found = columns_in(path.split(b"/")[:-1])
-        self._values = {one.name: _value_of(one, found, path) for one in self._columns if one.in_path}
-        key = tuple(map(repr, self._values.values()))
-        if key not in self._programs:
-            made, read = [(one.name, self._expression(one)) for one in self._columns], self._read
-            if self._has_rest:
-                made, read = [*made, ("", Col(""))], (*read, Column("", "json"))
-            self._programs[key] = RowProgram(read, (Select(tuple(made)),))
-        return self._programs[key]
-
-    def _expression(self, column: Column) -> Expression:
-        if not column.in_path:
-            return Col(column.name)
-        made = literal_of(self._values[column.name])
-        if made is None or made.value is None:  # a null has the type of what it is beside
-            return Call("choose", (Lit(False), _SOME.get(column.type, Lit(0, column.type)), Lit(None)))
-        return made
 
 
 def _value_of(column: Column, found: dict[str, str | None], path: bytes) -> Any:

@@ -14,7 +14,7 @@ from mrcore.streaming.sources.lineage import End
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from mrcore.streaming.sources.base import Growing
     from mrcore.streaming.sources.identity import Position
@@ -46,6 +46,7 @@ class FollowedFile(Generic[B]):
         records: number of records so far.
         is_finished: whether nothing will come any more.
         is_at_end: whether the last read is known to have taken all that was there.
+        complete: returns a batch with what the file itself does not have.
     """
 
     def __init__(self, lineage: Growing, position: Position | None, records: int = 0) -> None:
@@ -53,6 +54,7 @@ class FollowedFile(Generic[B]):
         self._offset = lineage.open(position)
         self._tail = b""  # what stands behind the last record, when the last read found no record
         self.is_finished = self.is_at_end = False
+        self.complete: Callable[[B], B] = lambda batch: batch
         self._taken = 0
 
     def take_size(self) -> int:
@@ -86,7 +88,7 @@ class FollowedFile(Generic[B]):
             before, stop = self._offset, -1 if until is None else self._offset_of(until)
             records = self.records
             if before != stop:
-                yield from self._take(stop)
+                yield from map(self.complete, self._take(stop))
                 self._taken += self._size_since(before)
             if self._offset > before and self.records == records and not 0 <= stop <= self._offset:
                 continue  # a window of empty lines or faulty rows is not the end
@@ -101,7 +103,7 @@ class FollowedFile(Generic[B]):
                     return
                 if end is not End.TRUNCATED and self._tail:  # the file is complete: its last line needs no end
                     self._taken += len(self._tail)
-                    yield from self._take_tail(file)
+                    yield from map(self.complete, self._take_tail(file))
             finally:
                 if fd >= 0:
                     os.close(fd)

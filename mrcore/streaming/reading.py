@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Protocol
 
+from mrcore.engine.folder_reader import FolderColumns, without_folders
 from mrcore.engine.parquet_rows import ParquetReader
 from mrcore.formats.row_form import Columnar
 from mrcore.streaming.followed_rows import FollowedRows, RowFormat
@@ -53,6 +54,21 @@ class _Tables:
         return 0
 
 
+class _InFolders:
+    """Adds to the rows the columns that the folders of their files stand for."""
+
+    def __init__(self, source: RowSource, rows: Reading) -> None:
+        self._folders, self._rows = FolderColumns(source), rows
+
+    def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedFile[Any]:
+        file = self._rows.open(lineage, position, records)
+        file.complete = lambda columns: self._folders.program_of(lineage.path).run(columns)
+        return file
+
+    def take_skipped(self) -> int:
+        return self._rows.take_skipped()
+
+
 class _Text:
     def __init__(self, buffer: TextBuffer) -> None:
         self._buffer = buffer
@@ -72,6 +88,6 @@ def reading_of(program: StreamProgram, memory: int) -> Reading:
     """
     if isinstance(program, CountProgram) or program.source is None:
         return _Text(TextBuffer(memory))
-    if isinstance(program.source.form, Columnar):
-        return _Tables(program.source)
-    return _Rows(RowFormat(program.source, memory))
+    own = without_folders(program.source)
+    rows = _Tables(own) if isinstance(own.form, Columnar) else _Rows(RowFormat(own, memory))
+    return rows if own.columns == program.source.columns else _InFolders(program.source, rows)
