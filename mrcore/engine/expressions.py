@@ -23,6 +23,7 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 from xxhash import xxh3_64_hexdigest
 
+from mrcore.engine import json_values
 from mrcore.errors import UsageError
 from mrcore.kernels.number import parse_float, parse_int
 from mrcore.kernels.unicode import change_case
@@ -442,6 +443,7 @@ OPERATIONS = {
     "to_binary": Operation(("string",), "binary", str.encode),
     "to_int": Operation(("plain",), "int", _to_int),
     "round": Operation(("number", "int"), "number", _round),
+    **{name: Operation(*about, native=False) for name, about in json_values.OPERATIONS.items()},
 }
 
 PARSES = {"parse_int": "int", "parse_float": "float"}

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Join
 
 HOWS = ("inner", "left", "right", "outer", "semi", "anti")
+JOINED_TYPES = ("json", "int", "float", "string", "bool")  # of the keys that one of type json can meet
 RIGHT, LEFT = 0, 1  # in this order the rows of a key come
 SOURCES = ("right", "left")  # of the stage that joins them
 SPARED = {
@@ -48,6 +49,8 @@ def joined_columns(node: Join, left: Sequence[Column], right: Sequence[Column]) 
                 raise UsageError(f"how={node.how!r} for a join on {inner!r}, which is inside an object: {remedy}")
             if {made[a].type, types[b].type} == {"int", "float"}:
                 made[a] = msgspec.structs.replace(made[a], type="float")
+            elif types[b].type == "json":
+                made[a] = msgspec.structs.replace(made[a], type="json")
     for name, old in renamed(node, [column.name for column in left], [column.name for column in right]):
         if name in made:
             raise UsageError(f"two columns of one name in a join: {name!r}: rename one with select(), or write suffix=")
@@ -70,7 +73,7 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
     found = []
     for a, b in zip(node.left_on, node.right_on, strict=True):
         kinds = left.get(a), right.get(b)
-        if kinds[0] != kinds[1] and not all(kind in NUMBERS for kind in kinds):
+        if kinds[0] != kinds[1] and not all(kind in (JOINED_TYPES if "json" in kinds else NUMBERS) for kind in kinds):
             raise UsageError(f"a join of {a!r}, which is {kinds[0]}, with {b!r}, which is {kinds[1]}: state one type")
         found.append(kinds[0] != kinds[1])
     return tuple(found)

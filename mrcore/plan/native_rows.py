@@ -23,7 +23,16 @@ from mrcore.plan.known_columns import KnownColumns
 from mrcore.plan.nodes import Hooks
 from mrcore.plan.other_keys import KeysAsText
 from mrcore.plan.properties import can_be_left
-from mrcore.plan.row_functions import Computed, Condition, CsvLine, FirstPairs, RowsOfKey, SortedPair, json_row
+from mrcore.plan.row_functions import (
+    ColumnOf,
+    Computed,
+    Condition,
+    CsvLine,
+    FirstPairs,
+    RowsOfKey,
+    SortedPair,
+    json_row,
+)
 from mrcore.plan.stages import Call, Chain, Fold, LeftRows, Lines, Rows, Shuffled, Text
 
 TYPE_CHECKING = False
@@ -60,11 +69,14 @@ def columns_read(source: Source) -> tuple[Columns, bool]:
         if isinstance(call.code, Looked):
             used |= {name: None for name, _ in call.code.lookup.on}
             continue
-        if not isinstance(call.code, Computed):
+        if isinstance(call.code, ColumnOf) and isinstance(read.form, JsonLines):
+            used[call.code.name] = None
+        elif not isinstance(call.code, Computed):
             break
-        for _, computed in call.code.columns:
-            used |= columns_in(computed)
-        if not call.code.keeps:  # a value inside an object is in the object's column
+        else:
+            for _, computed in call.code.columns:
+                used |= columns_in(computed)
+        if isinstance(call.code, ColumnOf) or not call.code.keeps:  # a value inside an object is in the object's column
             outer = {name[:at] for name in used for at, character in enumerate(f"{name}.") if character == "."}
             found = [one for one in read.columns if one.name in outer]
             return tuple(found) or read.columns[:1], False

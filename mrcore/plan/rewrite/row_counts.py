@@ -1,8 +1,8 @@
 """Has native code count rows where only their number is wanted: as a single group.
 
 ``size()`` is the length of what ``collect()`` returns, also where faulty rows end the job or are left out. So all
-columns of text are read, and functions count the rows if a step before may fail. Values of Parquet have their types
-already.
+columns of CSV are read, and functions count the rows if a step before may fail. Values of Parquet have their types
+already, and a key of JSON that a job does not need never stops it.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 from mrcore.engine.expressions import Col, Lit
 from mrcore.engine.pruning import may_fail
 from mrcore.engine.row_spec import RowAggregate
-from mrcore.formats.row_form import Columnar
+from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.plan.nodes import (
     Apply,
     Cache,
@@ -42,7 +42,7 @@ def count_rows(plan: Node) -> Node:
         from mrcore.plan.row_functions import ColumnOf
 
         tables = [one for one in walk(node.input) if isinstance(one, Table)]
-        read = () if all(isinstance(one.form, Columnar) for one in tables) else columns_of(node.input) or ()
+        read = () if all(isinstance(one.form, Columnar | JsonLines) for one in tables) else columns_of(node.input) or ()
         names = [column.name for column in read if column.type != "json"]
         alike = Select(node.input, ((_ALL, Lit(1)), *[(name, Col(name)) for name in names]))
         counts = [RowAggregate(f"values of {name}", "count", name) for name in names]
