@@ -78,8 +78,9 @@ def _check(plan: Node, folder: bytes, name: str | None) -> None:
         raise UsageError(f"write_view(name={name!r}): write a name, such as 'counts'")
     if columns_of(plan) is None and element_type(plan) != "pairs":
         raise UsageError("write_view() of what has no keys: call it on counts, on reduce_by_key(), or on rows")
-    for path in [path for node in walk(plan) if isinstance(node, Scan | Table) for path in node.paths]:
-        if covers(os.path.realpath(os.fsencode(path)), folder):
+    sources = [node for node in walk(plan) if isinstance(node, Scan | Table)]
+    for path, paths in [(path, node.paths) for node in sources for path in node.paths]:
+        if covers(os.path.realpath(os.fsencode(path)), folder, paths):
             lies = f"the view lies in the input: {shown(folder)} is in {shown(path)}"
             raise OutputExistsError(f"{lies}: name a place outside of it")
 
