@@ -21,6 +21,7 @@ from mrcore.kernels.groups import ValuesReadError
 from mrcore.kernels.memory import others_limit
 from mrcore.kernels.pairs import RecordTooLarge
 from mrcore.storage.files import open_directory, return_to
+from mrcore.terminal import escape_controls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -228,7 +229,7 @@ def user_traceback(error: BaseException) -> str:
         if _is_to_stop(raised):
             raise
         lines = [*traceback.format_tb(first), type(error).__name__, "\n"]
-    text = plain_text("".join(lines).rstrip("\n"))
+    text = escape_controls(plain_text("".join(lines).rstrip("\n")))  # it may quote data
     half = TRACEBACK_MAX // 2
     return text if len(text) <= TRACEBACK_MAX else f"{text[:half]}\n...\n{text[-half:]}"
 

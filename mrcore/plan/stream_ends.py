@@ -11,6 +11,7 @@ from mrcore.plan.change_programs import changes_code
 from mrcore.plan.late_streams import late_code
 from mrcore.plan.nodes import Node, Write, walk
 from mrcore.plan.passing_programs import beside, is_passing, passing_code
+from mrcore.plan.rewrite.json_columns import key_json_values
 from mrcore.plan.stream_programs import StreamCode, stream_code
 from mrcore.plan.time_nodes import Changes, InSessions, InWindows, LateForSessions
 from mrcore.streaming.program import Output
@@ -74,6 +75,7 @@ def _code_of_same(ends: Sequence[Node]) -> StreamCode:
 def _code_of(end: Node) -> StreamCode:
     if is_passing(end):
         return passing_code(end)
+    end = key_json_values(end)
     nodes = walk(end)
     if any(isinstance(node, LateForSessions) for node in nodes):
         return late_code(end)
