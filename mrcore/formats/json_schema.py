@@ -1,93 +1,120 @@
-"""Decides the columns and types of JSON lines before a job reads them, by a look at the beginning of each file.
+"""Decides the columns and types of JSON before a job reads it, by a look at the beginning of each file.
 
-A column is of the type of its first value that is not null; ints and floats together are floats. A column that is null
-everywhere may hold anything. Values inside objects are columns, too, whose names are paths such as ``user.name``.
+A column has the type of its values; ints and floats together are floats. It is of type ``json`` if no other type keeps
+all of them, or if all are null. Values inside objects are columns, too, whose names are paths such as ``user.name``.
+
+The sample takes a line whatever its values are, because a job may not read the faulty ones. Of a very long line it
+holds only an outline.
 """
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+import functools
+import json
+import re
+from collections import Counter
+from typing import Any
 
 import msgspec
 
 from mrcore.errors import BadRecordError, InputError, shown
 from mrcore.formats.csv_header import utf_16
 from mrcore.formats.csv_schema import FILES_MAX, SAMPLE_BYTES
-from mrcore.formats.decompression import open_head
+from mrcore.formats.decompression import open_head, open_start
+from mrcore.formats.inputs import find_inputs
+from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_document, read_up_to
 from mrcore.formats.row_form import BOM, Column, check_type
-from mrcore.storage.files import reading
-from mrcore.storage.remote_files import read_at
+from mrcore.kernels.csv import is_missing
+from mrcore.kernels.json import JsonPass
+from mrcore.storage import streams
+from mrcore.storage.mapped import shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
+    from mrcore.formats.decompression import Reading
     from mrcore.formats.inputs import Input
 
     Path = tuple[str, ...]
 
+COLUMNS_MAX = 20_000
 INNER_MAX = 1000  # columns inside objects, because the keys of some objects are data
-_TYPES: dict[type, str] = {int: "int", float: "float", str: "string", bool: "bool", dict: "json", list: "json"}
+SPARSE_COLUMNS, SPARSE_SHARE = 1000, 100  # more keys, of which rows have less than one in a hundred, are data, too
+PIPE_BYTES = 16 << 20  # that are held to find the end of a first row
+DEPTH_MAX = 200  # MR_JSON_DEPTH
+
+# What values a key has, as bits. Floats do not have all LONG ints, and int64 has no HUGE ones.
+_INT, _LONG, _HUGE, _FLOAT, _TEXT, _MARKER, _BOOL, _NESTED, _NOT_FINITE = [1 << bit for bit in range(9)]
+_INTS = _INT | _LONG | _HUGE
+_KINDS: dict[type, int] = {int: _INT, float: _FLOAT, bool: _BOOL, dict: _NESTED, list: _NESTED, type(None): 0}
+_HOLDS = {"int": _INT | _LONG, "float": _INT | _FLOAT, "string": _TEXT | _MARKER, "bool": _BOOL}
+_NAMES = {
+    _INT | _FLOAT: "numbers", _LONG | _HUGE: "long integers", _TEXT | _MARKER: "strings", _BOOL: "booleans",
+    _NESTED: "objects or arrays",
+}  # fmt: skip
+_DIGITS = bytes.maketrans(b"123456789 \t-", b"000000000:::")
 
 
-class JsonColumns(NamedTuple):
-    """The columns of rows, and those inside their values."""
+class JsonColumns(msgspec.Struct, frozen=True):
+    """The columns of rows, and those inside their values.
+
+    Attributes:
+        has_documents: as of :class:`mrcore.formats.row_form.JsonLines`.
+        notes: what the user should know of them.
+    """
 
     columns: tuple[Column, ...]
     inner: tuple[Column, ...]
+    has_documents: bool = False
+    notes: tuple[str, ...] = ()
+
+    def __iter__(self) -> Any:
+        return iter((self.columns, self.inner))
 
 
-def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str]) -> JsonColumns:
+def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str] = ()) -> JsonColumns:
     """Returns the columns of files, in the order in which their keys appear.
 
     Args:
         types: by name, the types that the user states. Their columns need not be in the files.
+        nulls: texts that stand for null.
 
     Raises:
         InputError: a file cannot be read.
         BadRecordError: no line that was looked at is an object.
         UsageError: ``types`` has an unknown type.
     """
-    found: dict[Path, str] = {}
-    shapes: dict[tuple[Any, ...], None] = {}  # keys and types of the rows so far, because most rows are alike
-    rows, faulty, cut = 0, "", ""
-    decode = msgspec.json.Decoder().decode
+    sample, cut, has_documents = _Sample(nulls), "", False
     # A join may hold so few rows in memory, and then keeps only their columns.
     are_few = not any(source.is_stream for source in inputs) and sum(source.bytes for source in inputs) <= SAMPLE_BYTES
     # The files to look at do not depend on the order in which they are given.
-    for source in sorted(inputs, key=lambda source: source.path)[: None if are_few else FILES_MAX]:
-        lines, cut_here = _first_lines(source)
-        cut = cut or cut_here
-        for number, line in enumerate(lines, 1):
-            reason = ""
-            try:
-                row = decode(line)
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:  # a task will find the fault
-                row, reason = None, f": {error}"
-            if isinstance(row, dict):
-                shape = (*row, *map(type, row.values()))
-                if shape not in shapes:
-                    _look(row, (), found)
-                    if dict not in shape:  # the keys inside it may be others
-                        shapes[shape] = None
-                rows += 1
-            elif line.strip() and not faulty:
-                faulty = f"{shown(source.path)}, line {number}{reason}"
-    if faulty and not rows:
-        raise BadRecordError(f"no JSON lines: {faulty}: each line is an object of its own, as {{\"a\": 1}}")
-    if cut and not rows and not types:  # so no column is known
+    ordered, count = sorted(inputs, key=lambda source: source.path), len(inputs) if are_few else FILES_MAX
+    for source in ordered[:count]:
+        text, is_changed = _first_lines(source)
+        has_documents |= is_changed
+        sample.add(text, f"{shown(shown_name(source.path))}, {'row' if is_changed else 'line'}")
+        if not sample.rows and source.packing and not source.is_stream and not cut:
+            with open_head(source, 1) as head:
+                cut = head.cut
+    if cut and not sample.rows and not types:  # so no column is known
         raise InputError(cut)
-    stated = {}
+    if sample.faulty and not sample.rows and not cut:
+        remedy = 'write an object in each line, as {"a": 1}, or one array of such objects'
+        raise BadRecordError(f"no JSON lines: {sample.faulty}: {remedy}")
+    found, stated = sample.kinds, {}
     for name, kind in types.items():
         check_type(kind, is_json=True)
-        stated[(name,) if (name,) in found else tuple(name.split("."))] = kind
-    made = [
-        Column(".".join(path), kind or "json", path not in stated, path=path)
-        for path, kind in {**found, **stated}.items()
-    ]  # fmt: skip
-    whole, inner = [one for one in made if len(one.path) == 1], [one for one in made if len(one.path) > 1]
+        path = (name,) if (name,) in found else tuple(name.split("."))
+        stated[path] = Column(name, kind, path=path)
+    keys, notes = sample.keys_of_columns({path[0] for path in stated})
+    made = {path: sample.column(path) for path in found if path[0] in keys} | stated
+    whole, inner = [[one for one in made.values() if (len(one.path) > 1) == is_inner] for is_inner in (False, True)]
     names = {one.name for one in whole}  # a key with a point in it comes before a path
-    return JsonColumns(tuple(whole), tuple([one for one in inner if one.name not in names]))
+    return JsonColumns(
+        tuple(whole), tuple([one for one in inner if one.name not in names]),
+        has_documents or _has_documents(ordered[count:]), (*notes, *sample.notes_of(whole)),
+    )  # fmt: skip
 
 
 def stated_json_columns(stated: Iterable[Column]) -> JsonColumns:
@@ -102,28 +129,213 @@ def stated_json_columns(stated: Iterable[Column]) -> JsonColumns:
     return JsonColumns(tuple(whole.values()), tuple(inner))
 
 
-def _first_lines(source: Input) -> tuple[list[bytes], str]:
-    """Returns the first complete lines of a file, at least one if there is any, and the error if it ends too early."""
-    size = SAMPLE_BYTES
-    with open_head(source, size) as text, reading(source.path):
-        while True:
-            head = read_at(text.fd, size, 0)
+def names_documents(paths: Iterable[str | bytes], *, raw: bool) -> bool:
+    """Whether any of the files that paths stand for is a document. With a schema, they need not exist yet."""
+    try:
+        return _has_documents(find_inputs(paths, raw=raw, look=True))
+    except InputError:
+        return False
+
+
+def _has_documents(inputs: Iterable[Input]) -> bool:
+    """Whether any of the files has an array of rows, or objects over several lines."""
+    for source in inputs:
+        with open_start(source, SAMPLE_BYTES) as read:
+            if is_document(read_up_to(read, LOOK_BYTES)):
+                return True
+    return False
+
+
+class _Sample:
+    """The keys of rows, and what values they have.
+
+    Attributes:
+        kinds: of the values, by path.
+        faulty: the first line that is no object, and why.
+    """
+
+    def __init__(self, nulls: Sequence[str]) -> None:
+        self.kinds: dict[Path, int] = {}
+        self.rows, self.faulty = 0, ""
+        self._nulls, self._inner = frozenset(nulls), 0
+        self._markers: dict[Path, dict[str, None]] = {}
+        self._counts = Counter[str]()  # of the rows that have each key
+
+    def add(self, text: bytes, place: str) -> None:
+        """Adds the rows of some lines."""
+        decode = msgspec.json.Decoder().decode
+        # Most rows have the keys and types of an earlier one. Those say nothing new, unless their values matter.
+        shapes: dict[tuple[Any, ...], list[Any]] = {}  # how many rows, and which keys to look at; None: all
+        values_matter = bool(self._nulls) or b":" + b"0" * 16 in text.translate(_DIGITS)
+        for number, line in enumerate(text.split(b"\n"), 1):
+            try:
+                row = decode(line)
+            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+                row = self._unusual(line, f"{place} {number}: {error}") if line.strip() else ()
+            if type(row) is not dict:
+                if row != () and not self.faulty:
+                    self.faulty = f"{place} {number}: {shown(line.strip()[:40])} is no object"
+                continue
+            shape = (*row, *map(type, row.values()))
+            known = shapes.get(shape)
+            if known is None:
+                self._look(row, ())
+                shapes[shape] = [1, None if values_matter or dict in shape else self._undecided(row)]
+                continue
+            known[0] += 1
+            if known[1] is None:
+                self._look(row, ())
+            elif known[1]:
+                self._look({key: row[key] for key in known[1]}, ())
+                known[1] = self._undecided(known[1])
+        for shape, (count, _) in shapes.items():
+            self.rows += count
+            self._counts.update(dict.fromkeys(shape[: len(shape) // 2], count))
+
+    def _undecided(self, keys: Iterable[str]) -> list[str]:
+        """Returns those keys whose strings have all been markers."""
+        return [key for key in keys if self.kinds[key,] & (_MARKER | _TEXT) == _MARKER]
+
+    def _unusual(self, line: bytes, fault: str) -> Any:
+        """Returns the row in a line that is not strictly JSON; an empty tuple if there is none."""
+        try:
+            row = _tolerant(line)
+        except ValueError:
+            self.faulty = self.faulty or fault
+            return ()
+        for key, value in row.items() if type(row) is dict else ():
+            if type(value) is float and value - value and json.dumps(value) not in self._nulls:
+                self.kinds.update(dict.fromkeys([(one,) for one in row if (one,) not in self.kinds], 0))
+                self.kinds[key,] |= _NOT_FINITE
+        return row
+
+    def _look(self, row: dict[str, Any], above: Path) -> None:
+        kinds = self.kinds
+        for key, value in row.items():
+            path = (*above, key)
+            now = kinds.get(path)
+            if now is None:
+                if above and self._inner >= INNER_MAX:
+                    continue
+                now, self._inner = 0, self._inner + bool(above)
+            kind = _KINDS.get(type(value), _TEXT)
+            if self._nulls and kind != _NESTED and (value if kind == _TEXT else json.dumps(value)) in self._nulls:
+                kind = 0
+            elif kind == _TEXT and not now & _TEXT and len(value) < 16 and is_missing(value.encode(errors="replace")):
+                kind, self._markers.setdefault(path, {})[value] = _MARKER, None
+            elif kind == _INT and abs(value) > 1 << 53:
+                kind = _LONG if -(1 << 63) <= value < 1 << 63 else _HUGE
+            kinds[path] = now | kind
+            if type(value) is dict and len(path) <= DEPTH_MAX:
+                self._look(value, path)
+
+    def keys_of_columns(self, stated: set[str]) -> tuple[set[str], list[str]]:
+        """Returns the keys that are columns, and a note if some are not."""
+        counts = self._counts
+        is_sparse = len(counts) > SPARSE_COLUMNS and counts.total() * SPARSE_SHARE < len(counts) * self.rows
+        if not is_sparse and len(counts) <= COLUMNS_MAX:
+            return set(counts), []
+        least = max(2, self.rows // SPARSE_SHARE)
+        common = [key for key, count in counts.items() if count >= least][:COLUMNS_MAX] or [next(iter(counts))]
+        kept = {*common, *stated}
+        other = next((key for key in counts if key not in kept), "")
+        return kept, [
+            f"the first rows have {len(counts):,} different keys, of which {len(common):,} are read as columns. The "
+            f"others, such as {other!r}, are only in the rows that have them; to make one a column, state its type "
+            "with --type or types="
+        ]
+
+    def column(self, path: Path) -> Column:
+        """Returns the column of a key."""
+        kinds = self.kinds[path] & ~_NOT_FINITE
+        made = functools.partial(Column, ".".join(path), guessed=True, path=path)
+        for kind, holds in _HOLDS.items():
+            if kinds and not kinds & ~holds:
+                return made(kind)
+        numbers = "float" if kinds & (_FLOAT | _HUGE) else "int" if kinds & _INTS else ""
+        markers = tuple(self._markers.get(path, ())) if numbers else ()
+        return made("json", unseen=not kinds, numbers=numbers, markers=markers)
+
+    def notes_of(self, columns: Sequence[Column]) -> list[str]:
+        """Returns what to say of columns that have values of several types, or numbers that JSON has not."""
+        found = {one.name: self.kinds[one.path] for one in columns if one.guessed}
+        mixed = [one.name for one in columns if one.type == "json" and found.get(one.name, 0) & ~_NESTED]
+        notes = []
+        if mixed:
+            kinds = " and ".join([name for bits, name in _NAMES.items() if bits & found[mixed[0]]])
+            more = f"; so are {len(mixed) - 1:,} more, such as {mixed[1]!r}" if mixed[1:] else ""
+            notes.append(
+                f"key {mixed[0]!r} has {kinds}, so it is read as type json, which keeps each value as it is{more}. "
+                "--type or types= states another type"
+            )
+        if odd := next((name for name, kinds in found.items() if kinds & _NOT_FINITE), None):
+            notes.append(f"key {odd!r} has NaN or Infinity: these are read as floats, and are null in JSON output")
+        return notes
+
+
+def _tolerant(line: bytes) -> Any:
+    """Returns what a line stands for, as far as its keys and types go. Keys that are not valid Unicode are left out.
+
+    Raises:
+        ValueError: its structure is not that of JSON.
+    """
+
+    def sound(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        return {key: value for key, value in pairs if key.isascii() or not re.search("[\ud800-\udfff]", key)}
+
+    def parse(text: bytes) -> Any:
+        if b"\\" in text:  # a faulty escape becomes half a surrogate pair
+            text = re.sub(rb'(\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})|\\', lambda found: found[1] or rb"\udc00", text)
+        return json.loads(
+            text.decode("utf-8", "surrogateescape"), strict=False, object_pairs_hook=sound,
+            parse_int=lambda digits: int(digits[:30]), parse_float=lambda digits: 0.0,
+        )  # fmt: skip
+
+    try:
+        return parse(line)
+    except RecursionError:
+        return parse(JsonPass().outline(line, DEPTH_MAX // 4))
+
+
+def _first_lines(source: Input) -> tuple[bytes, bool]:
+    """Returns the first rows of a file as lines, one at least if there is any, and whether it is a document."""
+    for most in (SAMPLE_BYTES, PIPE_BYTES):
+        with open_start(source, most) as read:
+            is_whole = not source.is_stream or streams.look(source.path, 0, line=False).is_whole
+            lines = LinesOfDocuments(read, source.path, is_whole=False)
+            head = read_up_to(lines.readinto, SAMPLE_BYTES)
             if found := utf_16(head):
                 raise BadRecordError(f"text in UTF-16: {shown(source.path)}: convert it: iconv -f {found} -t utf-8")
-            if len(head) < size:
-                return head.removeprefix(BOM).split(b"\n"), text.cut
-            if b"\n" in head:
-                return head.removeprefix(BOM).split(b"\n")[:-1], text.cut
-            size *= 4
+            is_all, head = is_whole and len(head) < SAMPLE_BYTES, head.removeprefix(BOM)
+            text = head if is_all else head.rpartition(b"\n")[0]
+            if is_all or text.strip():
+                return text, lines.is_document
+            text, has_ended = _long_lines(head, lines.readinto)
+            if has_ended or is_whole:
+                return text, lines.is_document
+    raise InputError(
+        f"a first row of more than {PIPE_BYTES >> 20} MiB in a pipe: {shown(shown_name(source.path))}: save it as a "
+        "file, or state the columns with --schema or schema="
+    )
 
 
-def _look(row: dict[str, Any], above: Path, found: dict[Path, str]) -> None:
-    """Adds the types of an object's values; an empty one is that of a null."""
-    for key, value in row.items():
-        path = (*above, key)
-        if path not in found and above and len(found) > INNER_MAX:
-            continue
-        now, kind = found.get(path, ""), _TYPES.get(type(value), "")
-        found[path] = "float" if {now, kind} == {"int", "float"} else now or kind
-        if isinstance(value, dict):
-            _look(value, path, found)
+def _long_lines(piece: bytes, read: Reading) -> tuple[bytes, bool]:
+    """Returns the outline of a first line that is longer than the sample with the next lines, and whether it ends."""
+    # Where the outline with inner objects is too long, that without them serves. That is cut behind a member.
+    walks, outlines = {DEPTH_MAX // 4: JsonPass(), 1: JsonPass()}, {DEPTH_MAX // 4: b"", 1: b""}
+    while piece:
+        line, end, rest = (piece if outlines[1] else piece.lstrip()).partition(b"\n")
+        for depth, walk in walks.items():
+            if len(outlines[depth]) < SAMPLE_BYTES:
+                outlines[depth] += walk.outline(line, depth)
+        if end or len(outlines[1]) >= SAMPLE_BYTES:
+            break
+        piece = read_up_to(read, SAMPLE_BYTES)
+    else:
+        end = rest = b""
+    text = next((one for one in outlines.values() if len(one) < SAMPLE_BYTES), None)
+    if text is None:
+        members = re.match(rb'\{(?:"(?:[^"\\]++|\\.)*+":(?:"(?:[^"\\]++|\\.)*+"|[^,"]++),)*+', outlines[1])
+        return members[0].rstrip(b",") + b"}" if members else outlines[1], True
+    rest += read_up_to(read, SAMPLE_BYTES) if end else b""
+    return text + b"\n" + rest[:SAMPLE_BYTES].rpartition(b"\n")[0], bool(end)

@@ -112,12 +112,12 @@ def test_refusals(shell, arguments, message):
 
 
 def test_a_file_without_json_lines_is_named(shell):
-    shell.write("x.jsonl", b'[{"a": 1},\n {"a": 2}]\n')
+    shell.write("x.jsonl", b"[1, 2]\n")
     refused = shell.run("aggregate", "--by", "a", "--agg", "count", "x.jsonl")
-    assert refused.failed(3, "no JSON lines: x.jsonl, line 1: Input data was truncated: each line is an object")
-    shell.write("x.jsonl", b'\n{"a": NaN}\n')
+    assert refused.failed(3, "no JSON lines: x.jsonl, line 1: [1, 2] is no object: write an object in each line")
+    shell.write("x.jsonl", b'\n{"a": None}\n')
     refused = shell.run("aggregate", "--by", "a", "--agg", "count", "x.jsonl")
-    assert refused.failed(3, "x.jsonl, line 2: JSON is malformed: invalid character (byte 6): each line")
+    assert refused.failed(3, "x.jsonl, line 2: JSON is malformed: invalid character (byte 6): write an object")
     shell.write("deep.jsonl", b'{"b":1}\n{"a":' + b"[" * 3000 + b"]" * 3000 + b"}\n")
     refused = shell.run("convert", "deep.jsonl")
     assert refused.failed(3, "objects and arrays more than 200 deep: deep.jsonl, line 2")

@@ -19,15 +19,16 @@ def types(folder, *texts: bytes, stated: dict[str, str] | None = None) -> tuple[
         paths.append(os.fsencode(folder / f"{number}.jsonl"))
         with open(paths[-1], "wb") as file:
             file.write(text)
-    columns, inner = find_json_columns(find_inputs(paths), stated or {})
-    return {column.name: column.type for column in columns}, {column.name: column.type for column in inner}
+    found = find_json_columns(find_inputs(paths), stated or {})
+    return {column.name: column.type for column in found.columns}, {column.name: column.type for column in found.inner}
 
 
 @pytest.mark.parametrize(("values", "kind"), [
-    ("1 2", "int"), ("1 2.5 3", "float"), ("null 2.5 3", "float"), ('"1" 2', "string"), ('1 "x"', "int"),
-    ("true 1", "bool"), ("[1] 2", "json"), ('{"a":1}', "json"), ("null null", "json"),
+    ("1 2", "int"), ("1 2.5 3", "float"), ("null 2.5 3", "float"), ('"1" 2', "json"), ('1 "x"', "json"),
+    ("1 NaN", "float"), ("1 9007199254740993", "int"), ("0.5 0.5 9007199254740993", "json"), ('"NA" "x"', "string"),
+    ("1 1 -9223372036854775809", "json"), ("true 1", "json"), ("[1] 2", "json"), ('{"a":1}', "json"), ("null null", "json"),
 ])  # fmt: skip
-def test_the_first_value_decides_and_ints_with_floats_are_floats(tmp_path, values, kind):
+def test_a_column_has_the_type_that_keeps_all_values(tmp_path, values, kind):
     assert types(tmp_path, "".join(f'{{"a":{value}}}\n' for value in values.split()).encode())[0] == {"a": kind}
 
 
