@@ -64,19 +64,19 @@ class _Planner:
 
     def __init__(self, grouping: Grouping) -> None:
         self._grouping = grouping
-        self._states = [("rows", "int", 0, 0, 0)]
-        self._series: list[tuple[str, int]] = []
+        self._states = {("rows", "int", 0, 0, 0): 0}  # with their indices
+        self._series: dict[tuple[str, int], int] = {}
         self._number = -1  # of the column by which rows have an order; else they come in it
         if any(column.name == NUMBER for column in grouping.columns):
             self._number = grouping.index_of(NUMBER)
         if grouping.is_of_pieces:  # which are merged in the order of their times
             within = grouping.index_of(WITHIN)
-            self._states += [(kind, "int", within, within, 0) for kind in ("min", "max")]
+            self._states |= {("min", "int", within, within, 0): 1, ("max", "int", within, within, 0): 2}
 
     def plan(self) -> Layout:
         """Returns the layout."""
-        by, shown = self._grouping.by, self._grouping.shown
-        results = [Result("key", by.index(name)) for name in shown or by]
+        by, shown = {name: index for index, name in enumerate(self._grouping.by)}, self._grouping.shown
+        results = [Result("key", by[name]) for name in shown or by]
         results += [self._result(one) for one in self._grouping.aggregates]
         return Layout(tuple(self._states), tuple(results), tuple(self._series))
 
@@ -84,16 +84,12 @@ class _Planner:
         """Returns the index of a state, which is new if no aggregate had it so far."""
         other = self._number if kind in ("first", "last") else other
         found = (kind, self._grouping.columns[column].type, column, column if other < 0 else other, limit)
-        if found not in self._states:
-            self._states.append(found)
-        return self._states.index(found)
+        return self._states.setdefault(found, len(self._states))
 
     def _from_series(self, kind: str, order: str, column: int, part: int = 0, whole: int = 1) -> Result:
-        series = (order, column)
-        if series not in self._series:
-            self._series.append(series)
+        series = self._series.setdefault((order, column), len(self._series))
         nulls, values = self._state("nulls", column), self._grouping.columns[column].type
-        return Result(kind, self._series.index(series), nulls, (), values, part, whole)
+        return Result(kind, series, nulls, (), values, part, whole)
 
     def _result(self, aggregate: RowAggregate) -> Result:
         function, argument = aggregate.function, aggregate.argument

@@ -119,13 +119,16 @@ class RowPipeline:
         Raises:
             OverflowError: an int left its range; the text names the expression.
         """
-        if first == len(self._stages):
-            yield columns
-            return
-        stage = self._stages[first]
-        made = stage.run(columns)
-        for batch in (made,) if isinstance(made, Columns) else made:
-            yield from self.run(batch, first + 1)
+        left = [iter((columns,))]  # the batches that each stage has yet to get
+        while left:
+            batch, at = next(left[-1], None), first + len(left) - 1
+            if batch is None:
+                left.pop()
+            elif at == len(self._stages):
+                yield batch
+            else:
+                made = self._stages[at].run(batch)
+                left.append(iter((made,) if isinstance(made, Columns) else made))
 
 
 def memory_of_ids(steps: Sequence[RowStep], memory: int) -> int:
@@ -171,10 +174,10 @@ def _stage(
             closed=closed,
         )  # fmt: skip
     assert isinstance(step, Lookup)
-    held = [column.name for column in step.columns]
+    held = {column.name: index for index, column in enumerate(step.columns)}
     return lookup.Lookup(
         tables[step.side], types, [names.index(name) for name, _ in step.on], step.how,
-        [held.index(old) for _, old in step.taken],
+        [held[old] for _, old in step.taken],
     )  # fmt: skip
 
 

@@ -54,7 +54,7 @@ def _part(value: Any) -> bytes:
     kind = type(value)
     if kind in _PLAIN:
         return xxh3_128_digest(f"{kind.__name__} {value!r}".encode())
-    if kind in (Call, Col) or (kind is tuple and value and all(type(one) is Column for one in value)):
+    if kind in (Call, Col) or (kind is tuple and {*map(type, value)} in ({Column}, {str})):
         with contextlib.suppress(UnicodeEncodeError):  # these may have thousands of parts, which are all plain
             return xxh3_128_digest(b"encoded " + msgspec.msgpack.encode(value))
     if isinstance(value, tuple):

@@ -110,6 +110,7 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
     return group_where_made(share_shuffles(find_sessions(graph)))
 
 
+NESTED_MAX = 32  # unions with steps between them in one stage, whose size is the square of that
 _NOT_CLOSED = (Scan, Table, Items, Tokens, Cached, Limit)  # several stages can read these as they are
 
 
@@ -193,7 +194,9 @@ class _Lowering:
         ordered = self._takes_in_order(node)
         if isinstance(node, Union):
             # A branch that ends in a shuffle becomes a stage of its own; the others become sources of this one.
-            opened = [one if one.exchange is None else self._finish(one, ordered=ordered) for one in inputs]
+            is_open = [one.exchange is None and (node.digest in self._timed or not _is_nested(one)) for one in inputs]
+            pairs = zip(inputs, is_open, strict=True)
+            opened = [one if stays else self._finish(one, ordered=ordered) for one, stays in pairs]
             return OpenStage(tuple(source for one in opened for source in one.sources))
         stage = inputs[0]
         if isinstance(node, Join):
@@ -378,6 +381,11 @@ class _Lowering:
         made = self._close(stage, emit, ordered=ordered)
         self.ends.append(len(self.stages) - 1)
         return made
+
+
+def _is_nested(stage: OpenStage) -> bool:
+    """Whether many unions with steps between them made a stage. Each of its sources has all the later steps."""
+    return len({len(source.chain.calls) for source in stage.sources}) > NESTED_MAX
 
 
 def _grouped(node: GroupBy, stage: OpenStage) -> OpenStage:

@@ -10,8 +10,8 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine import row_spec
-from mrcore.engine.expressions import Col, Lit, columns_in, is_native, show
+from mrcore.engine import expressions, row_spec
+from mrcore.engine.expressions import SET, Col, Lit, columns_in, is_native, show
 from mrcore.engine.folder_parts import FolderRow
 from mrcore.engine.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
 from mrcore.engine.pruning import conditions_of
@@ -43,6 +43,9 @@ if TYPE_CHECKING:
     from mrcore.plan.stages import Source, Stage
 
 Columns = tuple[Column, ...]
+COLUMN_BYTES = 17 << 10  # of a batch
+CALL_BYTES, VALUE_BYTES = 2 << 10, 200  # objects for an operation and for a value of a set, in both tiers
+TEXT_COPIES = 8  # of a set, in messages, specs and programs
 LEFT_ROWS = "rows that native code does not know"
 """Why a stage needs functions although native code does its work: :mod:`mrcore.engine.row_output` has such rows."""
 
@@ -107,6 +110,26 @@ def steps_of(source: Source) -> tuple[Columns, tuple[RowStep, ...]] | None:
     return None if found is None else (columns, found[0])
 
 
+def bytes_of_steps(stage: Stage) -> int:
+    """Returns about how many bytes a task holds for the columns that it computes, and for the values of ``is_in``."""
+    most = 0
+    for source in stage.sources:
+        steps = [*getattr(source.read, "steps", ()), *[call.code for call in (*source.chain.calls, *stage.after.calls)]]
+        named = [pair for step in steps if isinstance(step, row_spec.Select | Computed) for pair in step.columns]
+        made = [one for _, one in named if not isinstance(one, Col)]
+        columns = min(len(made), len(dict(named)))
+        made += [step.condition for step in steps if isinstance(step, row_spec.Where)]
+        made += [step.expression for step in steps if isinstance(step, Condition)]
+        most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, made)))
+    return most
+
+
+def _bytes_of(expression: Expression) -> int:
+    if isinstance(expression, Lit) and expression.kind.startswith(SET) and isinstance(text := expression.value, str):
+        return VALUE_BYTES * text.count(",") + TEXT_COPIES * len(text)
+    return CALL_BYTES + sum(map(_bytes_of, expression.arguments)) if isinstance(expression, expressions.Call) else 0
+
+
 def is_taken(source: Source) -> bool:
     """Whether native code reads the rows of a source and takes all of its steps."""
     return isinstance(source.read, Rows | LeftRows) and (not source.chain.calls or steps_of(source) is not None)
@@ -128,7 +151,7 @@ def doing_of(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
     if found is None or folds or stage.exchange.partitioner is not None:
         return None
     steps, after = found
-    names, last, first = [column.name for column in after], source.chain.calls[-1].code, 0
+    names, last, first = _indices(after), source.chain.calls[-1].code, 0
     order = list[tuple[str, bool, bool]]()
     if isinstance(last, FirstPairs):
         first, last = last.limit, last.pair
@@ -147,7 +170,7 @@ def doing_of(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
         return None
     if any(name not in names for name, _, _ in (*by, *order)):
         return None
-    keys, within = [tuple([(names.index(name), *how) for name, *how in one]) for one in (by, order)]
+    keys, within = [tuple([(names[name], *how) for name, *how in one]) for one in (by, order)]
     return RowPairing(columns, steps, use, keys, within, first)  # type: ignore[arg-type]
 
 
@@ -227,13 +250,13 @@ def leaves_merged(stage: Stage, columns: Columns) -> bool:
 
 
 def _joined(join: JoinedRows, right: Columns, left: Columns) -> tuple[RowMerging, Columns] | None:
-    names, others = [column.name for column in left], [column.name for column in right]
-    keys = [(names.index(a), others.index(b)) for a, b in join.on]
+    names, others = _indices(left), _indices(right)
+    keys = [(names[a], others[b]) for a, b in join.on]
     if join.how in ("right", "outer") and any(left[a].type != right[b].type for a, b in keys):
         return None  # a value of the right type comes where the left one is expected
     if len(dict(keys)) < len(keys) or len({b: a for a, b in keys}) < len(keys):
         return None
-    taken = [] if join.how in ("semi", "anti") else [(others.index(old), new) for new, old in join.right]
+    taken = [] if join.how in ("semi", "anti") else [(others[old], new) for new, old in join.right]
     columns = (*left, *[Column(new, right[index].type) for index, new in taken])
     indices = tuple([index for index, _ in taken])
     return RowMerging(_types(left), _types(right), join.how, indices, tuple(keys)), columns
@@ -270,6 +293,10 @@ def _steps(chain: Chain, columns: Columns) -> tuple[tuple[RowStep, ...], Columns
     if chain.hooks != Hooks() or any(column.type == "json" or not column.name for column in known.values()):
         return None
     return with_last_named(columns, steps), tuple(known.values())
+
+
+def _indices(columns: Columns) -> dict[str, int]:
+    return {column.name: index for index, column in enumerate(columns)}
 
 
 def _by_name(columns: Columns) -> dict[str, Column]:
