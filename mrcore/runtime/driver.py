@@ -18,7 +18,7 @@ from mrcore.errors import BadRecordError, shown
 from mrcore.executors.job_events import Planned
 from mrcore.formats.inputs import Found
 from mrcore.notes import note
-from mrcore.plan.describe import describe
+from mrcore.plan.describe import describe, describe_folders
 from mrcore.plan.native_lines import OTHER_ENCODING
 from mrcore.plan.sizing import size_graph
 from mrcore.plan.stages import Files, Runs, Shuffled, Stored, Text
@@ -103,7 +103,10 @@ def _run_ends(
         counters = [steps.counters.counted(one.records, one.bytes) for one in steps.deliveries.values()]
         for found in (*steps.counters.findings.take(), *left_out_of_windows(counters[0])):
             note(found.text())
-        jobs = [describe(graph) | {"reducers": driver.parts[end]} for end in graph.ends]
+        jobs = [
+            describe(graph) | {"reducers": driver.parts[end]} | describe_folders(graph.stages[end])
+            for end in graph.ends
+        ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
         outputs = execution.commit(jobs, counters, skipped)
         _fill_caches(steps)  # before the scope ends, because that removes the files
