@@ -188,8 +188,10 @@ def _is_small(splits: dict[tuple[int, int], Splits]) -> bool:
 def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> Splits:
     """Returns what a native stage reads; if functions leave it, that is as much as all inputs."""
     found = splits.get((graph.maps_of(index), 0))
-    if found is not None:
-        return found
+    return _all_of(splits) if found is None else found
+
+
+def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
     density = max([each.density for each in splits.values()], default=1)
     return Splits([one for each in splits.values() for one in each.inputs], [], 0, density=density)
 
@@ -226,7 +228,9 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     memory = available // 2 if options.memory is None else options.memory
     held = INPUT_BYTES * sum(len(splits.inputs) for splits in sizing.splits.values())
     held += max(_read_bytes(graph, index, sizing) for index in range(len(graph.stages)))  # the driver reads files, too
-    least = max(_least(graph, index, sizing) for index in range(len(graph.stages)))
+    steps, all_splits = _steps_bytes(graph), _all_of(sizing.splits)
+    parts = config.reducers(sum(splits.text_bytes for splits in sizing.splits.values()))
+    least = steps + max(_least(graph, index, sizing, all_splits, parts) for index in range(len(graph.stages)))
     workers, is_native = sizing.workers, all(stage.is_native for stage in graph.stages)
     if not workers and options.task.memory is not None and not is_native:
         raise UsageError(
@@ -249,6 +253,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
             raise window_error(packings[largest], largest, f"{config.show_size(memory)} is too little: {hint}")
         raise BudgetError(f"not enough memory for this job: {config.show_size(memory)}: {hint}")
     ceiling = max(2 * config.GIB, available // max(1, workers)) + share + config.GIB // 2
+    share -= steps
     sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
     if not is_native:
         return sizing
@@ -256,11 +261,25 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     return sizing._replace(tmp_estimate=sum(estimates))
 
 
-def _least(graph: StageGraph, index: int, sizing: Sizing) -> int:
-    """Returns the least memory, in bytes, with which a task of this stage can run."""
+def _steps_bytes(graph: StageGraph) -> int:
+    """Returns the bytes that each task holds for long chains and large expressions; 0 if they are few."""
+    if not any(isinstance(read, Rows) for read in graph.inputs):
+        return 0
+    from mrcore.plan.native_rows import bytes_of_steps
+
+    most = max(map(bytes_of_steps, graph.stages))
+    return most if most > config.MIB else 0
+
+
+def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, parts: int) -> int:
+    """Returns the least memory, in bytes, with which a task of this stage can run.
+
+    Args:
+        all_splits, parts: all inputs of the job, and the part files that they make unless the user says how many.
+    """
     stage, read = graph.stages[index], _read_bytes(graph, index, sizing)
     if stage.is_native:
-        least = _native_least(stage, _splits_of(graph, index, sizing.splits), sizing.partitions[index])
+        least = _native_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
         if stage.lines is not None and stage.lines.grouped is not None:
             from mrcore.engine import session_merge
 
@@ -268,7 +287,7 @@ def _least(graph: StageGraph, index: int, sizing: Sizing) -> int:
             least = max(least, session_merge.least_memory(sizing.partitions[reader]))
         return read + least
     files = graph.files_of(index)
-    most = parts_of(files) or config.reducers(sum(splits.text_bytes for splits in sizing.splits.values()))
+    most = parts_of(files) or parts
     if stage.exchange is not None and stage.exchange.partitions is not None:
         most = max(most, stage.exchange.partitions)
     from mrcore.engine.collector import SAMPLE_PAIRS
