@@ -13,6 +13,7 @@ import msgspec
 
 from mrcore.engine.expressions import Col
 from mrcore.engine.row_spec import Grouping, columns_after, columns_used, prune
+from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column, Csv
 from mrcore.plan.bucket_steps import with_buckets
 from mrcore.plan.grouped_stages import group_where_made
@@ -110,6 +111,7 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
     return group_where_made(share_shuffles(find_sessions(graph)))
 
 
+FLAT_MAPS_MAX = 5000  # in one chain: each takes some hundred bytes of the stack
 NESTED_MAX = 32  # unions with steps between them in one stage, whose size is the square of that
 _NOT_CLOSED = (Scan, Table, Items, Tokens, Cached, Limit)  # several stages can read these as they are
 
@@ -170,6 +172,7 @@ class _Lowering:
         if not stage.native:
             from mrcore.plan.native_rows import why_python
 
+            _check_depth(made)
             made = msgspec.structs.replace(made, why_python=why_python(made))
         self.stages.append(made)
         return OpenStage((Source(Output(len(self.stages) - 1)),))
@@ -381,6 +384,12 @@ class _Lowering:
         made = self._close(stage, emit, ordered=ordered)
         self.ends.append(len(self.stages) - 1)
         return made
+
+
+def _check_depth(stage: Stage) -> None:
+    for chain in (stage.after, *[source.chain for source in stage.sources]):
+        if sum(call.kind in ("flat_map", "map_record") for call in chain.calls) > FLAT_MAPS_MAX:
+            raise UsageError(f"more than {FLAT_MAPS_MAX:,} flat_map() steps in a row: call checkpoint() between them")
 
 
 def _is_nested(stage: OpenStage) -> bool:

@@ -73,6 +73,22 @@ class Node(Digested, frozen=True, eq=False, kw_only=True, dict=True):
         """Returns this node with other inputs."""
         return self
 
+    def __reduce__(self) -> Any:
+        """Pickles a plan as a list of nodes, because a pickler needs the stack for each level of nested objects."""
+        if not self.inputs:
+            return super().__reduce__()
+        nodes = walk(self)
+        places = {node.digest: index for index, node in enumerate(nodes)}
+        alone = [super(Node, node.reading((Node(),) * len(node.inputs))).__reduce__() for node in nodes]
+        return _connected, (alone, [[places[one.digest] for one in node.inputs] for node in nodes])
+
+
+def _connected(alone: list[Any], inputs: list[list[int]]) -> Node:
+    made = list[Node]()
+    for (make, arguments), places in zip(alone, inputs, strict=True):
+        made.append(make(*arguments).reading(tuple([made[index] for index in places])))
+    return made[-1]
+
 
 class Scan(Node, frozen=True, eq=False):
     """The lines of text files: bytes, or str if an encoding is given.
