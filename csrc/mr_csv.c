@@ -367,6 +367,10 @@ unsigned mr_csv_classify(const mr_csv_dialect *dialect, mr_string text)
     size_t end = digits + 1;
     while (end < number.size && is_digit(number.at[end]))
         end++;
+    size_t first = 0;
+    while (first < end && (number.at[first] < '1' || number.at[first] > '9'))
+        first++;
+    plus |= has_point && end - first - (first < digits) > 17 ? MR_CSV_IS_LONG : 0;
     return MR_CSV_IS_FLOAT | plus | (has_point && end > digits + 2 && number.at[end - 1] == '0' ? MR_CSV_IS_PADDED : 0);
 }
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
+import io
 
 from mrcore.cli.convert import add_target, check_target
 from mrcore.cli.options import add_common, add_verb
@@ -72,10 +74,11 @@ def _tables(arguments: argparse.Namespace) -> list[Table]:
     found, named = [], dict[str, None]()
     for path in arguments.paths:
         side = argparse.Namespace(**{**vars(arguments), "paths": [path], "type": []})
-        table = rows_of(side)
+        with contextlib.redirect_stderr(io.StringIO()) if arguments.type else contextlib.nullcontext():
+            table = rows_of(side)  # with types, its notes come of the second look
         names = [column.name for column in (*table.columns, *table.inner)]
         side.type = [one for one in arguments.type if one.rpartition("=")[0] in names]
-        found.append(rows_of(side) if side.type else table)
+        found.append(rows_of(side) if arguments.type else table)
         named |= dict.fromkeys(names)
     for given in arguments.type:
         name = given.rpartition("=")[0]

@@ -65,11 +65,24 @@ def add_form(group: argparse._ArgumentGroup) -> None:
         "--format", choices=("csv", "jsonl", "parquet", "arrow"),
         help="how they hold rows (default: what their names say, or else their first bytes)",
     )  # fmt: skip
-    group.add_argument("--delimiter", metavar="CHAR", help="between fields: a comma, a TAB in .tsv files; tab: a TAB")
-    group.add_argument("--quote", default='"', metavar="CHAR", help="around fields (default: \"; '': none)")
+    group.add_argument("--delimiter", metavar="CHAR", help="between fields; tab: a TAB (detected: , ; TAB |)")
+    group.add_argument("--quote", metavar="CHAR", help="around fields (default: \"; '': none)")
+    group.add_argument("--escape", metavar="CHAR", help="before a quote inside quotes (detected: \\; '': it is doubled)")
+    group.add_argument("--comment", metavar="CHAR", help="begins lines to leave out (detected: #; '': none)")
+    group.add_argument(
+        "--lazy-quotes", action=argparse.BooleanOptionalAction, help='stray quotes are text, as in 5" disk (detected)'
+    )  # fmt: skip
+    group.add_argument(
+        "--skip-spaces", action=argparse.BooleanOptionalAction, help="leave out spaces behind delimiters (detected)"
+    )  # fmt: skip
+    group.add_argument("--decimal", metavar="CHAR", help="the decimal separator of numbers (detected: . ,)")
+    group.add_argument("--thousands", metavar="CHAR", help="between groups of three digits, as in 1,234")
     group.add_argument("--encoding", default="utf-8", metavar="NAME", help="of CSV files, such as cp1252 or utf-16")
     group.add_argument("--header", metavar="NAMES", help="a,b,c: files have no header line, and these columns")
-    group.add_argument("--skip-lines", type=int, default=0, metavar="N", help="leave out lines before the header line")
+    group.add_argument("--no-header", action="store_true", help="files have no header line; columns are c1, c2, ...")
+    group.add_argument("--skip-lines", type=int, metavar="N", help="leave out lines before the header line (detected)")
+    group.add_argument("--drop-empty-rows", action="store_true", help="leave out rows of delimiters alone")
+    group.add_argument("--no-detect", action="store_true", help="what no option states is plain CSV, as in RFC 4180")
     group.add_argument("--fill", action="store_true", help="take fields that a row of CSV lacks at its end as null")
     group.add_argument(
         "--duplicates", choices=("error", "last"), default="error",

@@ -12,10 +12,13 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Scan, Table
 
 
-_FOR_CSV: dict[str, object] = {
-    "delimiter": None, "quote": '"', "null": [], "header": None, "encoding": "utf-8", "fill": False, "skip_lines": 0,
+_FOR_CSV: dict[str, tuple[object, ...]] = {
+    **dict.fromkeys(("delimiter", "header", "escape", "comment", "decimal", "thousands"), (None,)),
+    **dict.fromkeys(("lazy_quotes", "skip_spaces"), (None,)),
+    **dict.fromkeys(("fill", "no_header", "drop_empty_rows", "no_detect"), (False,)),
+    "quote": (None, '"'), "null": ([],), "encoding": ("utf-8",), "skip_lines": (None, 0),
 }  # fmt: skip
-"""Options that other files do not have, and what they are if the user does not give them."""
+"""Options that other files do not have, and their values that say nothing."""
 
 
 def add_rows(parser: argparse.ArgumentParser) -> argparse._ArgumentGroup:
@@ -46,6 +49,7 @@ def add_folders(group: argparse._ArgumentGroup) -> None:
 
 def rows_of(arguments: argparse.Namespace) -> Table:
     """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say."""
+    from mrcore.formats.csv_dialect import CsvOptions
     from mrcore.formats.row_form import Arrow, Parquet
     from mrcore.plan.tables import columnar_table, csv_table, format_of, json_table
 
@@ -57,9 +61,8 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         types[name] = kind
     paths, raw = tuple(arguments.paths), arguments.compression == "none"
     form = arguments.format or format_of(paths, raw=raw)
-    for name, usual in _FOR_CSV.items():
-        if form != "csv" and getattr(arguments, name) != usual:
-            raise UsageError(f"--{name.replace('_', '-')} is for CSV, which these files are not")
+    if form != "csv" and (given := csv_options_in(arguments)):
+        raise UsageError(f"{given[0]} is for CSV, which these files are not")
     if form != "jsonl" and arguments.duplicates != "error":
         raise UsageError("--duplicates is for JSON lines, which these files are not")
     if form == "jsonl":
@@ -70,13 +73,21 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         from mrcore.runtime.workers.asking import find_columns
 
         return columnar_table(paths, Arrow() if form == "arrow" else Parquet(), find_columns, arguments.schema)
-    names = None if arguments.header is None else tuple(arguments.header.split(","))
-    delimiter = "\t" if arguments.delimiter in ("tab", "\\t") else arguments.delimiter
-    return csv_table(
-        paths, delimiter, arguments.quote, arguments.null, types, names,
-        raw, has_header=names is None, encoding=arguments.encoding, schema=arguments.schema,
-        fill=arguments.fill, skip_lines=arguments.skip_lines,
+    if arguments.no_header and arguments.header is not None:
+        raise UsageError("--no-header beside --header: that option says so already: leave one out")
+    header = False if arguments.no_header else None if arguments.header is None else tuple(arguments.header.split(","))
+    options = CsvOptions(
+        header, "\t" if arguments.delimiter in ("tab", "\\t") else arguments.delimiter, arguments.quote,
+        arguments.escape, arguments.comment, arguments.decimal, arguments.thousands, arguments.lazy_quotes,
+        arguments.skip_spaces, arguments.skip_lines, tuple(arguments.null), arguments.encoding, arguments.fill,
+        arguments.drop_empty_rows, not arguments.no_detect,
     )  # fmt: skip
+    return csv_table(paths, options, types, raw, arguments.schema)
+
+
+def csv_options_in(arguments: argparse.Namespace) -> list[str]:
+    """Returns the options that the user has given and that only CSV has."""
+    return [f"--{name.replace('_', '-')}" for name, usual in _FOR_CSV.items() if getattr(arguments, name) not in usual]
 
 
 def column_of(arguments: argparse.Namespace) -> Scan:
@@ -98,8 +109,3 @@ def column_of(arguments: argparse.Namespace) -> Scan:
     elif found.type != "string":
         raise UsageError(f"column {found.name} holds no text, but {found.type}: write it as text first")
     return Scan(table.paths, None, table.raw, table.form, found)
-
-
-def csv_options_in(arguments: argparse.Namespace) -> list[str]:
-    """Returns the options that the user has given and that only CSV has."""
-    return [f"--{name.replace('_', '-')}" for name, usual in _FOR_CSV.items() if getattr(arguments, name) != usual]

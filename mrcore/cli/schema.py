@@ -22,7 +22,8 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
         about="Prints the name and the type of each column, as all verbs and functions take them: for CSV and JSON\n"
         "lines as the first MiB of each file shows them. Values of type json may be anything, such as\n"
         "objects; what is inside an object is named by its path, as user.name. Save the lines, edit them, and\n"
-        "give them to other verbs with --schema; then nothing is guessed.",
+        "give them to other verbs with --schema; then no type is guessed. A last line names the dialect of\n"
+        "CSV, if it is not the plain one.",
         examples=_EXAMPLES,
     )
     parser.set_defaults(run=run, output=None)
@@ -39,14 +40,19 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.tables import table
     from mrcore.dataflow.grouped import types_of
     from mrcore.errors import shown
+    from mrcore.formats.csv_dialect import describe, show_dialect
+    from mrcore.formats.row_form import Csv
     from mrcore.formats.schema import show_schema
 
     check_streams(arguments, closed)
     rows = rows_of(arguments)
     types = types_of((*rows.columns, *rows.inner))
+    dialect = describe(rows.form) if isinstance(rows.form, Csv) else {}
     if arguments.json:
         columns = [msgspec.structs.replace(one, type=types[one.name]) for one in (*rows.columns, *rows.inner)]
-        write_json({"columns": show_schema(columns)})
+        write_json({"columns": show_schema(columns), **({"dialect": dialect} if dialect else {})})
     else:
         write_out(*table(("column", "type"), [(shown(name), kind) for name, kind in types.items()]))
+        if dialect:
+            write_out(f"# dialect: {show_dialect(dialect)}")
     return 0

@@ -80,6 +80,7 @@ def listen(
 def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
     import msgspec
 
+    from mrcore.formats.csv_dialect import CsvOptions
     from mrcore.formats.csv_header import encode_row
     from mrcore.plan.tables import csv_table, json_table
     from mrcore.plan.time_nodes import FollowedScan, FollowedTable
@@ -93,7 +94,7 @@ def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
         raise UsageError("nothing is there yet to look at: state the columns, such as schema={'ts': int, 'user': str}")
     given: Any = types_of(schema) if isinstance(schema, dict) else schema
     if form == "csv":
-        table = csv_table(paths, ",", '"', (), {}, None, True, has_header=True, schema=given, may_grow=True)
+        table = csv_table(paths, CsvOptions(delimiter=",", detect=False), {}, True, given, may_grow=True)
         head = encode_row([column.name for column in table.columns])
         listener = msgspec.structs.replace(listener, head=head, quoting=(b",", b'"'))
     else:

@@ -61,31 +61,44 @@ def read_text(
 
 
 def read_csv(
-    paths: Path | Iterable[Path], *, header: bool | Sequence[str] = True, delimiter: str | None = None,
-    quote: str = '"', nulls: Sequence[str] = (), types: Mapping[str, str | type] | None = None,
-    schema: Schema | None = None, encoding: str = "utf-8", fill: bool = False, skip_lines: int = 0,
+    paths: Path | Iterable[Path], *, header: bool | Sequence[str] | None = None, delimiter: str | None = None,
+    quote: str | None = None, nulls: Sequence[str] = (), types: Mapping[str, str | type] | None = None,
+    schema: Schema | None = None, encoding: str = "utf-8", fill: bool = False, skip_lines: int | None = None,
+    escape: str | None = None, comment: str | None = None, lazy_quotes: bool | None = None,
+    skip_spaces: bool | None = None, decimal: str | None = None, thousands: str | None = None,
+    drop_empty_rows: bool = False, detect: bool = True,
     compression: str = "auto", follow: bool = False,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns a dataset of the rows of CSV files: dicts of their values, by the names of the columns.
 
-    It looks at the first MiB of each file at once, to learn names and types. A column whose values there are all ints
+    It looks at the first MiB of each file at once, to learn dialect, names and types. Options that are None are
+    detected, and a line on standard error says what differs from plain CSV. A column whose values there are all ints
     is of ints; if they are all numbers, it is of floats, and else of strings. A later value of another type ends the
     job, and the error says how to go on.
 
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns.
         header: whether the first line has the names of the columns; or, if the files have no such line, the names.
-        delimiter: a single ASCII character; None: a TAB for files called ``.tsv``, and a comma for all others.
-        quote: a single ASCII character; empty if quotes have no meaning.
+            None: it has, and a note says so if it looks like data.
+        delimiter: a single ASCII character. A comma, a semicolon, TAB and ``|`` are detected.
+        quote: a single ASCII character, by default ``"``; empty if quotes have no meaning.
         nulls: texts that stand for null if they are not quoted, such as ``NA``. A field without text is always null.
         types: by column, for those that are not to be guessed: ``int``, ``float``, ``string``, ``bool``, ``date``,
             ``timestamp``, ``binary``, or ``decimal(2)`` for numbers with two places.
-        schema: all columns with their types, so that nothing is guessed and no file is looked at: a dict of types, such
+        schema: all columns with their types, so that none is guessed: a dict of types, such
             as ``{"id": int}``; a file that ``mrcore schema`` has printed; or text, such as ``"id int, amount float"``.
             Rows have these columns alone.
         encoding: of the files, such as ``cp1252`` or ``utf-16``.
         fill: a row with fewer fields than the others has nulls in place of those that it lacks, and is no error.
         skip_lines: how many lines to leave out at the beginning of each file, before the names of the columns.
+        escape: the character that makes a quote inside quotes text, such as a backslash; empty: quotes are doubled.
+        comment: lines that begin with this character are left out; empty: none are.
+        lazy_quotes: a quote that begins no well-formed quoted field is text, as in ``5" disk``.
+        skip_spaces: spaces behind a delimiter are no part of the field.
+        decimal: the decimal separator of numbers, ``.`` or ``,``.
+        thousands: the character between groups of three digits; empty: there is none.
+        drop_empty_rows: rows of delimiters alone are left out. Else they are rows of nulls, and a note counts them.
+        detect: False: what is not stated is as in RFC 4180, with TAB as the delimiter of files called ``.tsv``.
         compression: as for :func:`read_text`.
         follow: the files grow, and new ones come. Such a dataset never ends: it needs a ``window()`` and an end that
             writes, with ``state=``.
@@ -97,16 +110,17 @@ def read_csv(
     found = paths_of(paths)
     start_for(found, config.SMALL_INPUT, rows=True)
     from mrcore.formats.compressed import is_raw
+    from mrcore.formats.csv_dialect import CsvOptions
     from mrcore.plan.tables import csv_table
 
     if isinstance(header, str) or isinstance(nulls, str):
         raise UsageError("header and nulls are lists of texts: write header=['a', 'b'] and nulls=['NA']")
-    names = None if isinstance(header, bool) else tuple(header)
-    return _table(csv_table(
-        found, delimiter, quote, nulls, types_of(types), names, is_raw(compression),
-        has_header=header is True, encoding=encoding, schema=_given(schema), may_grow=follow,
-        fill=fill, skip_lines=skip_lines,
-    ), types, schema, follow=follow)  # fmt: skip
+    options = CsvOptions(
+        header if header is None or isinstance(header, bool) else tuple(header), delimiter, quote, escape, comment,
+        decimal, thousands, lazy_quotes, skip_spaces, skip_lines, tuple(nulls), encoding, fill, drop_empty_rows, detect,
+    )  # fmt: skip
+    table = csv_table(found, options, types_of(types), is_raw(compression), _given(schema), may_grow=follow)
+    return _table(table, types, schema, follow=follow)
 
 
 def read_jsonl(

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import re
+import shlex
+
 import msgspec
 
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
-from mrcore.formats.csv_header import fill_row, read_header
+from mrcore.findings import Kind, report
+from mrcore.formats.csv_header import Header, fill_row, read_header, reader_of
+from mrcore.formats.csv_schema import hint, number_option
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import CsvReader
-from mrcore.storage.remote_files import read_into
+from mrcore.kernels.csv import GAPS, GUESSED, SHORTEST, CsvReader
+from mrcore.storage.remote_files import read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,7 +35,22 @@ _FAULTS = {
     "too large": "a number that does not fit type {type}",
     "zeros first": "a number with a plus or zeros in front, which would be lost",
     "not utf-8": "text that is not UTF-8",
+    "unnamed": "a value in a column without a name, which is empty in the first MiB",
 }
+_FINDINGS = {
+    "empty rows": Kind("rows_empty", "rows of delimiters alone count as rows of nulls", "--drop-empty-rows leaves them out"),
+    "headers": Kind("headers_repeated", "lines that repeat the header are left out", "--no-detect reads them as rows"),
+    "comments": Kind("comment_lines", "comment lines below the header are left out", "--comment '' reads them as rows"),
+    "markers": Kind(
+        "values_missing", "markers of missing values among numbers are null",
+        "name them with --null, or keep them with --type COLUMN=string",
+    ),
+    "respelled": Kind(
+        "numbers_respelled", "numbers behind the first MiB lose a plus, a trailing zero or digits",
+        "if they are keys or codes, keep them with --type COLUMN=string",
+    ),
+}  # fmt: skip
+_SHOWN_BYTES = 80  # of a faulty value or row
 _QUOTES = ("bare quote", "after quote", "open quote")
 
 
@@ -44,40 +64,47 @@ class CsvRows:
     def __init__(self, source: RowSource, form: Csv) -> None:
         self._form, self._wanted = form, source.columns
         self.columns = Columns([column.type for column in source.columns], msgspec.json.decode)
-        self._readers: dict[tuple[str, ...], CsvReader] = {}
+        self._readers: dict[Header, CsvReader] = {}
         self._fields = 0  # of the file that was opened last
 
-    def open(self, fd: int, path: bytes) -> tuple[CsvReader, int] | None:
-        """Returns a kernel that reads the file, and the offset of its first row; None: the file is empty.
+    def open(self, fd: int, path: bytes, *, may_grow: bool = False) -> tuple[CsvReader, int] | None:
+        """Returns a kernel that reads the file, and the offset of its first row; None: the file has no header (yet).
 
         Raises:
             InputError: the file lacks a column.
             BadRecordError: its header is no row.
         """
-        header = read_header(fd, path, self._form)
-        self._fields = len(header.names)
-        return (self._reader_of(header.names, path), header.end) if header.names else None
+        header = read_header(fd, path, self._form, may_grow=may_grow)
+        self._fields = header.leading + len(header.names)
+        return (self._reader_of(header._replace(end=0, title=b""), path), header.end) if header.names else None
 
-    def _reader_of(self, names: tuple[str, ...], path: bytes) -> CsvReader:
-        if names not in self._readers:
-            form = self._form
-            places = []
+    def _reader_of(self, header: Header, path: bytes) -> CsvReader:
+        if header not in self._readers:
+            form, names = self._form, header.names
+            places = {name: place for place, name in enumerate(names)}
             for column in self._wanted:
-                if column.name not in names:
+                if column.name not in places:
                     raise InputError(
                         f"no column {column.name!r}: {shown(path)}{did_you_mean(column.name, names)}: "
-                        f"its columns are {', '.join(names)}"
+                        f"its columns are {shown(', '.join(names))}{hint(names, form)}"
                     )
-                places.append(names.index(column.name))
-            self._readers[names] = CsvReader(
-                self.columns, len(names), places, [column.guessed for column in self._wanted],
-                delimiter=form.delimiter.encode(), quote=form.quote.encode(), nulls=[n.encode() for n in form.nulls],
-            )  # fmt: skip
-        return self._readers[names]
+            wanted = [places[column.name] for column in self._wanted]
+            guessed = [_checks_of(column, form) for column in self._wanted]
+            self._readers[header] = reader_of(form, header, self.columns, wanted, guessed)
+        return self._readers[header]
 
-    def mended(self, fault: str, row: bytes | bytearray) -> bytes:
-        """Returns what a faulty row stands for, if the user has said so; else an empty text."""
-        return fill_row(bytes(row), self._fields, self._form) if fault == "few fields" and self._form.fills else b""
+    def mended(self, reader: TextReader, row: bytes | bytearray) -> bytes:
+        """Returns what the faulty row at which a kernel stopped stands for, if the user has said so; else no bytes."""
+        if reader.fault != "few fields" or not self._form.fills or not isinstance(reader, CsvReader):
+            return b""
+        return fill_row(row, self._fields - reader.fault_fields, self._form)
+
+    def report(self, reader: TextReader, text: bytearray, path: bytes) -> None:
+        """Tells the user what a kernel has found in a text since the last call."""
+        assert isinstance(reader, CsvReader)
+        for name, count, at, size, column in reader.take_findings():
+            place = f"column {self._wanted[column].name} of {shown(path)}" if column >= 0 else shown(path)
+            report(_FINDINGS[name], count, f"{_quoted(text[at : at + size])} in {place}")
 
     def fault_of(self, reader: TextReader) -> tuple[str, str]:
         """Returns the column with the fault at which a kernel stopped, or an empty string, and what the fault is."""
@@ -91,25 +118,70 @@ class CsvRows:
         name, text = self.fault_of(reader)
         header = read_header(fd, path, self._form)
         before, at = max(0, span.rows), max(header.end, span.start if span.rows >= 0 else 0)
-        row = 1 + before + count_rows(fd, self._form, len(header.names), at, base + reader.next)[0]
+        row = 1 + before + count_rows(fd, self._form, header, at, base + reader.next)[0]
         place = f"{shown(path)}, row {row}"
         if not self._form.encoding:  # else the offset is that in a text that the user does not have
             place += f", byte {base + reader.fault_at}"
-        remedy = "mend the row, or leave it out with --skip-bad"
-        if reader.fault_column >= 0:
-            kind = self._wanted[reader.fault_column].type
-            place += f", column {name}"
-            if fault == "not utf-8":
-                remedy = f"name the encoding, such as --encoding cp1252, write --type {name}=binary to take the bytes, "
-                remedy += "or leave the row out with --skip-bad"
-            else:
-                floats = f", or {name}=float if it is a number" if kind == "int" and fault != "zeros first" else ""
-                remedy = f"write --type {name}=string to take it as text{floats}, or leave the row out with --skip-bad"
-        elif fault == "few fields":
-            remedy = "mend the row, take what it lacks as null with --fill, or leave it out with --skip-bad"
-        elif fault in _QUOTES:
-            remedy = "if quotes have no meaning here, write --quote ''; or leave the row out with --skip-bad"
-        return BadRecordError(f"{text}: {place}: {remedy}")
+        line = read_at(fd, reader.fault_at - reader.next + _SHOWN_BYTES, base + reader.next)
+        offset = reader.fault_at - reader.next
+        if reader.fault_column < 0:
+            found = line[max(0, offset - _SHOWN_BYTES // 2) :] if fault in _QUOTES else line
+            remedy = self._remedy_for_row(fault, line, offset, header, is_first=row == 1)
+            return BadRecordError(f"{text}: {place}: {_quoted(found.splitlines()[0] if found else b'')}: {remedy}")
+        value = self._value_at(line[offset:])
+        remedy = self._remedy_for_value(fault, self._wanted[reader.fault_column], value.decode(errors="replace"))
+        return BadRecordError(f"{text}: {place}, column {name}: {_quoted(value)}: {remedy}")
+
+    def _value_at(self, text: bytes) -> bytes:
+        quote = self._form.quote.encode()
+        if quote and text.lstrip(b" ").startswith(quote):
+            return text.lstrip(b" ")[1:].partition(quote)[0]
+        return re.split(b"[%b\r\n]" % re.escape(self._form.delimiter.encode()), text)[0]
+
+    def _remedy_for_value(self, fault: str, column: Column, value: str) -> str:
+        def typed(kind: str) -> str:
+            return f"--type {shlex.quote(f'{column.name}={kind}')}"
+
+        skip = "or leave the row out with --skip-bad"
+        if fault == "not utf-8":
+            return f"name the encoding, such as --encoding cp1252, write {typed('binary')} to take the bytes, {skip}"
+        remedy = ""
+        if fault == "other type" and (option := number_option(value)) and column.type not in ("date", "timestamp"):
+            remedy = f"{option}{f' {typed(NUMBERS[1])}' * (column.type == 'int')} if it is a number, or "
+        elif fault == "other type" and not re.search(r"\d", value):
+            remedy = f"--null={shlex.quote(shown(value))} if it stands for a missing value, or "
+        elif column.type == "int" and fault != "zeros first":
+            remedy = f"{typed('float')} if it is a number, or "
+        return f"write {remedy}{typed('string')} to take it as text, {skip}"
+
+    def _remedy_for_row(self, fault: str, row: bytes, offset: int, header: Header, *, is_first: bool) -> str:
+        form, skip = self._form, "or leave the row out with --skip-bad"
+        if row.startswith(b"#") and not form.comment:
+            return f"if it is a comment, write --comment '#'; {skip}"
+        if fault in _QUOTES:
+            if b"\\" + form.quote.encode() in row[: offset + 1] and not form.escape:
+                return f"if a backslash escapes quotes, write --escape '\\'; {skip}"
+            lazy = "" if form.lazy_quotes or fault == "open quote" else "--lazy-quotes to take stray ones as text, or "
+            return f"write {lazy}--quote '' if quotes have no meaning here; {skip}"
+        if fault == "unnamed" or (fault == "many fields" and form.trailing):
+            return f"name all columns, as in --skip-lines 1 --header a,b,c; {skip}"
+        if other := hint(header.names, form):
+            return f"{other.removeprefix(': ')}; {skip}"
+        title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " * is_first
+        if fault == "few fields":
+            return f"{title}take what it lacks as null with --fill, {skip}"
+        return f"{title}name more columns with --skip-lines 1 --header a,b,c --fill, {skip}"
+
+
+def _checks_of(column: Column, form: Csv) -> int:
+    """Returns what the kernel checks in the values of a column."""
+    if not column.guessed or not form.is_tolerant:
+        return GUESSED * column.guessed
+    return GUESSED | GAPS | SHORTEST * (column.type == "float" and column.is_sampled and not column.markers)
+
+
+def _quoted(text: bytes | bytearray) -> str:
+    return repr(bytes(text[:_SHOWN_BYTES]).rstrip(b"\r\n").decode(errors="backslashreplace"))
 
 
 def fault_end(reader: TextReader, buffer: bytearray, held: int, *, final: bool) -> int:
@@ -117,7 +189,7 @@ def fault_end(reader: TextReader, buffer: bytearray, held: int, *, final: bool) 
     return reader.fault_end or buffer.find(b"\n", reader.next, held) + 1 or (held if final else 0)
 
 
-def count_rows(fd: int, form: Csv, fields: int, at: int, stop: int, size: int = -1) -> tuple[int, int]:
+def count_rows(fd: int, form: Csv, header: Header, at: int, stop: int, size: int = -1) -> tuple[int, int]:
     """Counts the rows that begin at an offset or behind it, and before another; a faulty one counts, too.
 
     Args:
@@ -126,7 +198,7 @@ def count_rows(fd: int, form: Csv, fields: int, at: int, stop: int, size: int = 
     Returns:
         How many there are, and the offset of the next row. If that is before ``stop``, the text ends there.
     """
-    reader = CsvReader(Columns(()), max(1, fields), (), delimiter=form.delimiter.encode(), quote=form.quote.encode())
+    reader = reader_of(form, header, Columns(()), ())
     buffer, held, rows = bytearray(WINDOW), 0, 0
     while at < stop:
         with memoryview(buffer) as view:

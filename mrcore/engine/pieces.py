@@ -21,7 +21,7 @@ from mrcore.engine.csv_rows import count_rows
 from mrcore.engine.keys import border_tokenizer
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import CorruptionError, shown
-from mrcore.formats.csv_header import read_header
+from mrcore.formats.csv_header import Header, read_header
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.table import CountTable
 
@@ -91,20 +91,20 @@ class RowBorders:
 
     def __init__(self, form: Csv, path: bytes) -> None:
         self._form, self._path = form, path
-        self._fields, self._first = -1, 0
+        self._header = Header((), 0)
         self.header, self.rows = b"", 0
 
     def open(self, fd: int) -> None:
-        header = read_header(fd, self._path, self._form)
-        self._fields, self._first = len(header.names), header.end
-        self.header = os.pread(fd, header.end, 0)
+        self._header = read_header(fd, self._path, self._form)
+        self.header = os.pread(fd, self._header.end, 0)
 
     def find(self, fd: int, start: int, at: int, end: int, *, final: bool) -> int | None:
         if not start:
             self.open(fd)
-            if self._first >= end and not final:
+            if not final and not read_header(fd, self._path, self._form, may_grow=True).names:
                 return None
-        rows, found = count_rows(fd, self._form, self._fields, max(start, self._first), at, -1 if final else end)
+        first = max(start, self._header.end)
+        rows, found = count_rows(fd, self._form, self._header, first, at, -1 if final else end)
         if found < at and not final:
             return None
         self.rows += rows

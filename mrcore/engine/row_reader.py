@@ -148,7 +148,7 @@ class RowReader:
             if self._source.first_row and span is self._source.spans[0]:
                 first = self._source.first_row
             elif span.start > begin:
-                first = _first_row(fd, span, self._form.quote.encode(), inside=self._source.inside)
+                first = _first_row(fd, span.start, self._counted_quote, inside=self._source.inside)
             self._passed = 0 if isinstance(self._files, JsonRows) else self.rows + self._others + self.skipped
             if self._log is not None:
                 self._log.begin(span.path, goes_on=span.start > begin)
@@ -176,14 +176,23 @@ class RowReader:
         quote = self._form.quote.encode()
         if not quote:
             return False
+        assert isinstance(self._form, Csv)
         with open_input(span.place, span.state) as fd, reading(span.path):
-            if all_of_it:
-                first = 0
-                if isinstance(self._form, Csv) and self._form.skip_lines:  # these lines may have any quotes
-                    first = read_header(fd, span.path, self._form).end
+            if self._form.is_irregular:  # whether a row goes on behind the line end at which the next span begins
+                return not all_of_it and self._has_row_over(fd, span.stop)
+            first = read_header(fd, span.path, self._form).end  # the lines above it may have any quotes
+            if all_of_it or span.stop < first:
                 return count_odd(fd, quote, max(span.start, first), span.stop)
             # The last row ends outside quotes, so what is behind the span says the same as the span itself.
             return count_odd(fd, quote, span.stop, self._end)
+
+    def _has_row_over(self, fd: int, at: int) -> bool:
+        return self._end > _first_row(fd, at, b"", inside=False)
+
+    @property
+    def _counted_quote(self) -> bytes:
+        """The quote, if its number says which line ends are inside quotes; else no byte."""
+        return b"" if isinstance(self._form, Csv) and self._form.is_irregular else self._form.quote.encode()
 
     def _read(self, fd: int, span: Span, reader: TextReader, base: int) -> Iterator[Columns]:
         """Reads the rows from ``base`` on that begin before the end of the span."""
@@ -230,10 +239,12 @@ class RowReader:
                 self.rows += rows
                 if rows:
                     yield self.columns
+            if isinstance(self._files, CsvRows):
+                self._files.report(reader, self._buffer, span.path)
             if not reader.fault:
                 return
             end = fault_end(reader, self._buffer, held, final=final)
-            if may_mend and end and (text := self._files.mended(reader.fault, self._buffer[reader.next : end])):
+            if may_mend and end and (text := mended(self._files, reader, self._buffer[reader.next : end])):
                 yield from self._read_apart(fd, span, reader, text)
                 reader.begin(self._buffer, end)
             elif not self._skip(fd, span, reader, self._base, held, final=final):
@@ -242,7 +253,7 @@ class RowReader:
     def _read_to_cut(self, fd: int, span: Span, reader: TextReader, held: int) -> Iterator[Columns]:
         """Reads the last rows of a text that ends too early, and leaves out the one that is not complete."""
         text, whole = bytes(self._buffer[:held]), reader.next
-        while end := row_end(text, whole, self._form.quote.encode()):
+        while end := row_end(text, whole, self._counted_quote):
             whole = end
         reader.begin(self._buffer, reader.next)
         yield from self._read_buffer(fd, span, reader, whole, final=True)
@@ -343,14 +354,18 @@ def reader_of(
     return RowReader(source, memory, progress, log)
 
 
+def mended(files: CsvRows | JsonRows, reader: TextReader, row: bytearray) -> bytes:
+    """Returns what the faulty row at which a kernel stopped stands for; no bytes if it is a fault."""
+    return files.mended(reader, row) if isinstance(files, CsvRows) else files.mended(reader.fault, row)
+
+
 def held_by_reader(form: RowForm, memory: int) -> int:
     """Returns how many of a task's bytes of memory its reader may hold."""
     return parquet.MEMORY if isinstance(form, Columnar) else memory // ROW_SHARE
 
 
-def _first_row(fd: int, span: Span, quote: bytes, *, inside: bool) -> int:
-    """Returns the offset of the first row that begins in a span or behind it."""
-    at = span.start
+def _first_row(fd: int, at: int, quote: bytes, *, inside: bool) -> int:
+    """Returns the offset of the first row that begins at an offset or behind it."""
     if not inside and read_at(fd, 1, at - 1) == b"\n":
         return at
     while piece := read_at(fd, WINDOW, at):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import csv
 import datetime
+import io
 import re
 from decimal import Decimal
 from typing import Any, NamedTuple
@@ -12,71 +13,182 @@ from typing import Any, NamedTuple
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.json_text import json_encoder, text_in_json
 from mrcore.formats.row_form import BOM
+from mrcore.kernels.csv import CsvReader
 from mrcore.storage.remote_files import count_byte, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.formats.row_form import Column, Csv
+    from mrcore.kernels.columns import Columns
 
 HEADER_BYTES = 64 << 10  # read at first
+HEADER_BYTES_MAX = 16 << 20  # with all lines above it
+TITLE_LINES_MAX = 50  # above a header, besides comments
+_SEP = re.compile(rb'"?sep=(.)"?[,;\t]*\r?\n', re.IGNORECASE)
 _SPECIAL = {one: re.compile(rb'[%b"\r\n]' % one) for one in (b",", b"\t")}  # what a text without quotes cannot have
 _json_text = json_encoder(text_in_json)
 
 
 class Header(NamedTuple):
-    """The names of a file's fields, and the offset of its first row."""
+    """The header of a file.
+
+    Attributes:
+        names: of its columns.
+        end: the offset of its first row.
+        line: its bytes, without the line end.
+        leading: how many fields without a name come before the columns.
+        title: the first line above it that is not blank, if it was looked for.
+        renamed: the names that were made up for fields whose own are taken.
+    """
 
     names: tuple[str, ...]
     end: int
+    line: bytes = b""
+    leading: int = 0
+    title: bytes = b""
+    renamed: tuple[str, ...] = ()
 
 
-def read_header(fd: int, path: bytes, form: Csv, *, may_repeat: bool = False) -> Header:
-    """Reads the names of a file's fields.
+class Split(NamedTuple):
+    """How a line is split into fields."""
 
-    Args:
-        may_repeat: the first line has no names, so two fields may be equal.
+    delimiter: str
+    quote: str
+    skip_spaces: bool
+
+    @classmethod
+    def of(cls, form: Csv) -> Split:
+        """Returns that of a form."""
+        return cls(form.delimiter, form.quote, form.skip_spaces)
+
+
+def split_rows(lines: Iterable[str], split: Split) -> Iterator[tuple[list[str], int]]:
+    """Yields the fields of each row, and how many lines have been read. Stray quotes are text.
 
     Raises:
-        BadRecordError: the header line has a name twice, or is no row.
+        csv.Error: a line has a CR in it, or a field is very long.
     """
-    size = HEADER_BYTES
+    quoting: Any = {"quotechar": split.quote} if split.quote else {"quotechar": None, "quoting": csv.QUOTE_NONE}
+    reader = csv.reader(lines, delimiter=split.delimiter, skipinitialspace=split.skip_spaces, **quoting)
+    for cells in reader:
+        yield cells, reader.line_num
+
+
+def reader_of(
+    form: Csv, header: Header, columns: Columns, places: Sequence[int], guessed: Sequence[int] = ()
+) -> CsvReader:
+    """Returns a kernel that reads the rows below a header; ``places`` has the index of each column among its names."""
+    return CsvReader(
+        columns, max(1, header.leading + len(header.names)), [header.leading + place for place in places], guessed,
+        delimiter=form.delimiter.encode(), quote=form.quote.encode(), nulls=[null.encode() for null in form.nulls],
+        escape=b"" if form.escape == form.quote else form.escape.encode(), comment=form.comment.encode(),
+        lazy_quotes=form.lazy_quotes, skip_spaces=form.skip_spaces, decimal=form.decimal.strip(".").encode(),
+        thousands=form.thousands.encode(), drop_empty=form.drop_empty_rows, leading=header.leading,
+        trailing=form.trailing, header=header.line if form.repeats_header else b"",
+    )  # fmt: skip
+
+
+def read_header(fd: int, path: bytes, form: Csv, *, may_grow: bool = False) -> Header:
+    """Reads the header of a file. It has no names if the file has none, or with ``may_grow`` none so far.
+
+    Raises:
+        BadRecordError: the header line has a name twice, is too long, or is no row.
+    """
     if form.is_left and form.names:
         return Header(form.names, 0)
+    size = HEADER_BYTES
     while True:
         head = read_at(fd, size, 0)
-        if found := utf_16(head):
-            raise BadRecordError(f"text in UTF-16: {shown(path)}: say so with --encoding {found}")
-        mark = _behind_lines(head, len(BOM) if head.startswith(BOM) else 0, form.skip_lines)
-        if mark < 0 and len(head) == size:
-            size *= 4
-            continue
-        if mark < 0:
-            return Header(form.names or (), len(head))
-        if form.names is not None:
-            return Header(form.names, mark)
-        mark += len(head[mark:]) - len(head[mark:].lstrip(b"\r\n"))  # empty lines are left out everywhere
-        end = row_end(head, mark, form.quote.encode())
-        if end or len(head) < size:
-            break
+        if found := header_in(head, path, form, is_whole=len(head) < size and not may_grow):
+            return found
+        if len(head) < size:
+            return Header((), 0)
+        if size >= HEADER_BYTES_MAX:
+            raise BadRecordError(f"no header in the first {size >> 20} MiB: {shown(path)}: is it CSV?")
         size *= 4
-    line = head[mark : end or len(head)].decode("utf-8", "replace")
+
+
+def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header | None:
+    """Returns the header in the first bytes of a file; None if more are needed. Errors are those of read_header()."""
+    if found := utf_16(head):
+        raise BadRecordError(f"text in UTF-16: {shown(path)}: say so with --encoding {found}")
+    at = behind_lines(head, len(BOM) if head.startswith(BOM) else 0, form.skip_lines)
+    if at < 0:
+        return Header(form.names or (), len(head)) if is_whole else None
+    if form.is_tolerant:
+        at = sep_line(head, at)[1]
+    if form.names is not None:
+        return Header(form.names, at) if is_whole or not form.is_tolerant or b"\n" in head else None
+    first, title, lines, titles, known = None, b"", 0, 0, set(form.header)
+    while at < len(head) and titles <= TITLE_LINES_MAX:
+        end = head.find(b"\n", at) + 1 or len(head)
+        line, lines = head[at:end], lines + 1
+        if line.strip(b" \r\n" if form.is_tolerant else b"\r\n"):
+            is_comment = bool(form.comment) and line.startswith(form.comment.encode())
+            header = _header_at(head, at, path, form, is_whole=is_whole)
+            if header is None:
+                return None
+            is_known = 2 * len(known.intersection(header.names)) > len(known)
+            if (is_known and len(header.names) >= len(known)) or not (known or is_comment):
+                return _checked(header._replace(title=title), path, form)
+            first, title = first or (None if is_comment else header), title or line.rstrip()
+            if not is_comment and not line.startswith(b"#") and line.strip(form.delimiter.encode() + b" \r\n"):
+                titles += 1
+                if lines > form.title_lines and len(header.names) >= len(known) > 0 and "" not in header.names:
+                    break  # a row, or the header of another table
+        elif not is_whole and end == len(head):
+            return None
+        at = end
+    if not is_whole and at >= len(head) and (first is None or lines <= form.title_lines):
+        return None
+    return Header((), len(head)) if first is None else _checked(first, path, form)
+
+
+def sep_line(head: bytes, at: int) -> tuple[str, int]:
+    """Returns the delimiter that a line ``sep=;`` names for Excel and the offset behind it, if such a line is there."""
+    found = _SEP.match(head, at)
+    return (found[1].decode(), found.end()) if found and found[1].isascii() and found[1] != b"\r" else ("", at)
+
+
+def _header_at(head: bytes, at: int, path: bytes, form: Csv, *, is_whole: bool) -> Header | None:
+    text = io.BytesIO(head)
+    text.seek(at)
     try:
-        if form.quote:
-            names = next(csv.reader([line], delimiter=form.delimiter, quotechar=form.quote), [])
-        else:
-            names = next(csv.reader([line], delimiter=form.delimiter, quoting=csv.QUOTE_NONE), [])
+        names, _ = next(split_rows((line.decode("utf-8", "replace") for line in text), Split.of(form)))
     except csv.Error as error:
-        if "\r" in line.rstrip("\r\n"):
+        if b"\r" in head[at : text.tell()].rstrip(b"\r\n"):
             remedy = "write it anew, as with tr '\\r' '\\n'"
             raise BadRecordError(f"lines that end in CR without LF: {shown(path)}: {remedy}") from error
         raise BadRecordError(f"a header that is no row of CSV: {shown(path)}: {error}") from error
-    if len(set(names)) < len(names) and not may_repeat:
-        twice = next(name for name in names if names.count(name) > 1)
-        remedy = "rename one in the header line, or name all of them, as in --skip-lines 1 --header a,b,c"
-        raise BadRecordError(f"two columns of one name: {shown(path)}: {twice!r}: {remedy}")
-    return Header(tuple(names), end or len(head))
+    line = head[at : text.tell()]
+    is_open = bool(form.quote) and text.tell() == len(head) and names[-1].endswith("\n")
+    if not is_whole and (is_open or not line.endswith(b"\n")):
+        return None
+    named = [index for index, name in enumerate(names) if name.strip()] or [0]
+    leading, end = min(form.leading, named[0]), max(len(names) - form.trailing, named[-1] + 1)
+    return Header(tuple(names[leading:end]), text.tell(), line.rstrip(b"\r\n"), leading)
+
+
+def _checked(header: Header, path: bytes, form: Csv) -> Header:
+    """Returns a header whose names differ."""
+    taken, made, renamed, numbers = set(header.names), dict[str, None](), [], dict[str, int]()
+    if len(taken) == len(header.names):
+        return header
+    for place, name in enumerate(header.names, 1):
+        if name in made:
+            if not form.is_tolerant:
+                remedy = "rename one in the header line, or name all of them, as in --skip-lines 1 --header a,b,c"
+                raise BadRecordError(f"two columns of one name: {shown(path)}: {name!r}: {remedy}")
+            old, name = name, name or f"c{place}"
+            while name in taken:
+                numbers[old] = numbers.get(old, 0) + 1
+                name = f"{old}_{numbers[old]}"
+            taken.add(name)
+            renamed.append(name)
+        made[name] = None
+    return header._replace(names=tuple(made), renamed=tuple(renamed))
 
 
 def utf_16(head: bytes) -> str:
@@ -92,7 +204,7 @@ def utf_16(head: bytes) -> str:
     return "utf-16-le" if any(even) else "utf-16-be"
 
 
-def _behind_lines(text: bytes, at: int, count: int) -> int:
+def behind_lines(text: bytes, at: int, count: int) -> int:
     """Returns the offset behind so many lines, or -1 if the text has fewer."""
     for _ in range(count):
         at = text.find(b"\n", at) + 1
@@ -101,12 +213,9 @@ def _behind_lines(text: bytes, at: int, count: int) -> int:
     return at
 
 
-def fill_row(row: bytes, fields: int, form: Csv) -> bytes:
-    """Returns a row that has too few fields, with nulls behind them."""
-    row = row.rstrip(b"\r\n")
-    outside = row.split(form.quote.encode())[::2] if form.quote else [row]
-    delimiter = form.delimiter.encode()
-    return row + delimiter * max(1, fields - 1 - sum([part.count(delimiter) for part in outside])) + b"\n"
+def fill_row(row: bytes | bytearray, missing: int, form: Csv) -> bytes:
+    """Returns a row that lacks so many fields, with nulls behind it."""
+    return bytes(row).rstrip(b"\r\n") + form.delimiter.encode() * missing + b"\n"
 
 
 def encode_row(values: Iterable[Any], delimiter: bytes = b",") -> bytes:

@@ -1,20 +1,29 @@
-"""Decides the columns and types of CSV files before a job reads them, by a look at the beginning of each file.
+"""Decides the dialect, the columns and the types of CSV files before a job reads them, by the beginning of each file.
 
-A column is of the first of the types int, float and string that all values of the sample have. The kernel that reads
-the files tries this out, so it takes every value of the sample later. No task guesses anything: a value behind the
-sample that is of another type is a fault.
+A column is of the first of the types int, float and string that loses nothing of the sample's values. The kernel that
+reads the files classifies them, so it takes every value of the sample later. No task guesses anything: a value behind
+the sample that is of another type is a fault.
 """
 
 from __future__ import annotations
 
-import math
+import functools
+import operator
+import os
+import re
+import shlex
+
+import msgspec
 
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
-from mrcore.formats.csv_header import fill_row, read_header
+from mrcore.formats.csv_dialect import CsvOptions, Text, describe, detect, show_dialect, with_detected
+from mrcore.formats.csv_header import Header, fill_row, header_in, read_header, reader_of
 from mrcore.formats.decompression import open_head
+from mrcore.formats.inputs import OUTPUT_MANIFEST
 from mrcore.formats.row_form import Column, check_type
 from mrcore.kernels.columns import Columns
-from mrcore.kernels.csv import CsvReader
+from mrcore.kernels.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
+from mrcore.notes import note
 from mrcore.storage.files import reading
 from mrcore.storage.remote_files import read_at
 
@@ -27,7 +36,116 @@ if TYPE_CHECKING:
 
 SAMPLE_BYTES = 1 << 20  # of each file
 FILES_MAX = 64  # of which values are read; of all others only the header
-DELIMITERS = ";\t|:"  # others that are common
+DIALECT_FILES_MAX = 8  # of which the dialect is detected
+COLUMNS_MAX = 100_000
+DELIMITERS = ",;\t|:"  # that are common
+
+_KEPT_BYTES = 4 << 20  # of the texts of floats, among which equal numbers are looked for
+_DECIMAL_COMMA = re.compile(r"[-+]?(?:\d+|\d{1,3}(?:\.\d{3})+),\d+(?:[eE][-+]?\d+)?")
+_THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}([,.' ])\d{3}(?:\1\d{3})*(?:(?!\1)[.,]\d+)?")
+_LIKE_NUMBER = re.compile(r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?")
+
+
+def find_dialect(inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str]) -> Csv:
+    """Returns the form of files, with what the user does not state detected. A note says what that is.
+
+    Args:
+        form: as stated.
+        types: by name, those that the user states.
+    """
+    texts = list[Text]()
+    for source in sorted(inputs, key=lambda source: source.path):  # whatever the order in which they are given
+        with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
+            head = read_at(text.fd, SAMPLE_BYTES, 0)
+            if len(head) == SAMPLE_BYTES and (end := read_header(text.fd, source.path, _any_names(form)).end) > 4096:
+                head = read_at(text.fd, SAMPLE_BYTES + end, 0)
+            if head.strip():
+                texts.append(Text(source.path, head, text.is_whole and len(head) == text.size))
+        if len(texts) == DIALECT_FILES_MAX or (texts and not options.detect):
+            break
+    if not texts:
+        return msgspec.structs.replace(form, is_tolerant=options.detect)
+    if not options.detect:
+        if options.header is False and form.names is None:
+            header = header_in(texts[0].head, texts[0].path, _any_names(form), is_whole=True)
+            count = len(header.names) if header else 0
+            return msgspec.structs.replace(form, names=tuple([f"c{number + 1}" for number in range(count)]))
+        return form
+    is_own = all(_is_own_part(text.path) for text in texts)
+    form, layout = detect(form, options, texts, is_own=is_own)
+    if options.decimal is None and form.decimal == "." and form.thousands != "," and not is_own:
+        form = _with_decimal_comma(form, options, texts, types)
+    place = shown(texts[0].path) + " and others" * (len(inputs) > 1)
+    if (found := describe(form, only_detected=True)) and not is_own:
+        note(f"{place}: detected {show_dialect(found)}: options override this, and --no-detect turns it off")
+    if layout.is_data and options.header is None:
+        header = header_in(texts[0].head, texts[0].path, form, is_whole=True)
+        line = header.line[:80].decode(errors="replace") if header else ""
+        note(f"{place}: the header looks like a row of data: {line!r}: if it is one, write --no-header (header=False)")
+    return form
+
+
+def _any_names(form: Csv) -> Csv:
+    return msgspec.structs.replace(form, is_tolerant=True)
+
+
+def _is_own_part(path: bytes) -> bool:
+    """Whether a file is a part of an output folder, perhaps in folders of columns."""
+    folder, name = os.path.split(path)
+    while b"=" in os.path.basename(folder):
+        folder = os.path.dirname(folder)
+    return name.startswith(b"part-") and os.path.exists(os.path.join(folder, OUTPUT_MANIFEST))
+
+
+def _with_decimal_comma(form: Csv, options: CsvOptions, texts: Sequence[Text], types: Mapping[str, str]) -> Csv:
+    """Returns the form with a decimal comma, if that makes numbers of text, and text of no numbers."""
+    if form.delimiter == "," and not any(
+        re.search(rb'"[-+]?[\d.]+,\d+"', text.head) for text in texts if b'"' in text.head
+    ):
+        return form
+    if not any(b"," in text.head for text in texts):
+        return form
+
+    def sample_of(form: Csv) -> Sample | None:
+        found = None
+        for text in texts:
+            header = header_in(text.head, text.path, form, is_whole=True)
+            if header and header.names:
+                found = found or Sample(header.names, form, {})
+                if set(header.names) == set(found.names):
+                    found.read(text.head, header, header.end, is_whole=text.is_whole)
+        return found
+
+    plain = sample_of(form)
+    values = {name: plain.texts_of(name) for name in plain.names if types.get(name) != "string"} if plain else {}
+    sure = [
+        name for name, found in values.items()
+        if any(_DECIMAL_COMMA.fullmatch(one) and number_option(one) != "--thousands ','" for one in found)
+    ]  # fmt: skip
+    if plain is None or not sure:
+        return form
+    for thousands in ("", ".") if options.thousands is None else (form.thousands,):
+        other = with_detected(form, decimal=",", thousands=thousands)
+        sample = sample_of(other)
+        assert sample is not None
+        is_lost = any(plain.has_numbers(name) and not sample.has_numbers(name) for name in values)
+        is_open = not thousands and any("." in one for name in sure for one in values[name])
+        if not is_lost and not (is_open and options.thousands is None) and any(map(sample.has_numbers, sure)):
+            return other
+    return form
+
+
+def number_option(value: str) -> str:
+    """Returns the options with which a text is a number; empty if there are none."""
+    value = value.strip()
+    if found := _THOUSANDS.fullmatch(value):
+        comma = " --decimal ','" * (found[1] != "," and "," in value)
+        return f"--thousands {_argument(found[1])}{comma}"
+    return "--decimal ','" if _DECIMAL_COMMA.fullmatch(value) else ""
+
+
+def _argument(byte: str) -> str:
+    return '"\'"' if byte == "'" else f"'{byte}'"
 
 
 def find_columns(
@@ -44,7 +162,8 @@ def find_columns(
         UsageError: ``types`` has an unknown column or type.
     """
     found: Sample | None = None
-    cut = ""  # the error of a file that ends too early
+    first, cut = b"", ""  # the file that names the columns; the error of a file that ends too early
+    is_told = bool(form.title_lines or form.comment)
     # The files to look at do not depend on the order in which they are given.
     looked = {source.path for source in sorted(inputs, key=lambda source: source.path)[:FILES_MAX]}
     for source in inputs:
@@ -53,13 +172,17 @@ def find_columns(
             if not header.names:
                 continue
             if found is None:
-                found = Sample(header.names, form, types)
-            elif set(header.names) != set(found.names):
-                raise _other_columns(source.path, header.names, inputs[0].path, found.names)
+                found, first = Sample(_checked_names(header, source.path), form, types), source.path
+            elif header.names != found.names and set(header.names) != set(found.names):
+                raise _other_columns(source.path, header.names, first, found.names, form)
+            if header.title and not is_told:
+                is_told = True
+                title = header.title[:80].decode(errors="replace")
+                note(f"{shown(source.path)}: lines above the header are left out: {title!r}")
             if source.path in looked:
                 head = read_at(text.fd, header.end + SAMPLE_BYTES, 0)
                 is_whole = text.is_whole and len(head) == text.size
-                found.read(head, header.names, header.end, is_whole=is_whole, is_cut=bool(text.cut))
+                found.read(head, header, header.end, is_whole=is_whole, is_cut=bool(text.cut))
                 found.is_whole &= is_whole
             else:
                 found.is_whole = False
@@ -68,89 +191,183 @@ def find_columns(
     if found is None:
         empty = "no columns: the files are empty: name their columns, with --header, or give other files"
         raise InputError(cut or empty)
-    return found.columns()
+    columns = found.columns(may_grow=may_grow)
+    if found.kept_as_text:
+        name, why = next(iter(found.kept_as_text.items()))
+        others = ", ".join(list(found.kept_as_text)[1:6])
+        note(
+            f"column {name!r} of {shown(first)} is read as text, because {why}{f' (likewise {others})' * bool(others)}: "
+            f"--type {shlex.quote(f'{name}=float')} reads it as numbers"
+        )
+    return columns
 
 
-def _other_columns(path: bytes, names: tuple[str, ...], first: bytes, known: tuple[str, ...]) -> InputError:
-    new, gone = [name for name in names if name not in known], [name for name in known if name not in names]
+def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
+    if len(header.names) > COLUMNS_MAX:
+        raise InputError(f"too many columns: {shown(path)}: {len(header.names):,}, and {COLUMNS_MAX:,} is the limit")
+    if header.renamed:
+        names = ", ".join(header.renamed[:6])
+        note(
+            f"{shown(path)}: names that the header has twice are numbered: {names}: --skip-lines 1 --header a,b,c names all"
+        )
+    if odd := next((name for name in header.names if "\ufffd" in name and name.encode() not in header.line), None):
+        note(f"{shown(path)}: the header is not UTF-8: {odd!r}: name the encoding, such as --encoding cp1252")
+    return header.names
+
+
+def _other_columns(path: bytes, names: tuple[str, ...], first: bytes, known: tuple[str, ...], form: Csv) -> InputError:
+    new, gone = sorted(set(names) - set(known), key=names.index), sorted(set(known) - set(names), key=known.index)
     what = f"has a column {new[0]!r}" if new else f"has no column {gone[0]!r}"
-    return InputError(f"files with other columns: {shown(path)} {what}, unlike {shown(first)}: read them apart")
+    remedy = (
+        "read them apart" if hint(names, form) else "read them apart, or state the columns that all have with --schema"
+    )
+    why = ", which seems to have another delimiter" * bool(hint(names, form))
+    return InputError(f"files with other columns: {shown(path)} {what}{why}, unlike {shown(first)}: {remedy}")
 
 
 class Sample:
-    """The columns of the files that were looked at so far."""
+    """The columns of the files that were looked at so far.
+
+    Attributes:
+        is_whole: whether all rows of all files were looked at.
+        kept_as_text: after :meth:`columns`, those of numbers that parsing would change, each with the reason.
+    """
 
     def __init__(self, names: tuple[str, ...], form: Csv, types: Mapping[str, str]) -> None:
         self.names, self._form = names, form
+        self._examples: dict[str, dict[bytes, int]] = {name: {} for name in names}  # see CsvReader.classify()
         for name, kind in types.items():
-            if name not in names:
+            if name not in self._examples:
                 raise UsageError(f"a type for no column: {name!r}{did_you_mean(name, names)}{hint(names, form)}")
             check_type(kind)
         self._stated = dict(types)
-        self._types = {name: types.get(name, "int") for name in names}
-        self._seen = dict.fromkeys(names, False)  # whether there was a value, and of a float one that is finite
-        self._empty = dict.fromkeys(names, True)  # whether all values were null
-        self.is_whole = True  # whether all rows of all files were looked at
+        self._floats: dict[str, list[bytes]] = {}  # lines with the texts of columns that have floats
+        self._room = _KEPT_BYTES
+        self.is_whole = True
+        self.kept_as_text: dict[str, str] = {}
 
-    def read(self, text: bytes, names: tuple[str, ...], at: int, *, is_whole: bool, is_cut: bool = False) -> None:
-        """Reads the rows of a text from an offset on, and makes types wider where they do not fit.
+    def read(
+        self, text: bytes, header: Header | tuple[str, ...], at: int, *, is_whole: bool, is_cut: bool = False
+    ) -> None:  # fmt: skip
+        """Reads the rows of a text from an offset on. Faulty ones are left to the job.
 
         Args:
+            header: of the text, or its names.
             is_cut: the text may end inside quotes; the lines behind such a quote are no rows.
         """
-        short = bytearray()
+        header = header if isinstance(header, Header) else Header(header, 0)
+        places = [place for place, name in enumerate(header.names) if name not in self._stated]
+        columns, short = Columns(["binary"] * len(places)), bytearray()
+        reader = reader_of(self._form, header, columns, places)
         while at < len(text):
-            columns = Columns([self._types[name] for name in names])
-            reader = CsvReader(
-                columns, len(names), range(len(names)), [name not in self._stated for name in names],
-                delimiter=self._form.delimiter.encode(), quote=self._form.quote.encode(),
-                nulls=[null.encode() for null in self._form.nulls],
-            )  # fmt: skip
             reader.begin(text, at)
-            while True:
-                while reader.read(len(text), len(text), is_whole):
-                    self._look(names, columns)
-                if reader.fault != "few fields" or not self._form.fills:
-                    break
-                short += fill_row(text[reader.next : reader.fault_end], len(names), self._form)
-                reader.begin(text, reader.fault_end)
-            at = reader.next
+            while reader.read(len(text), len(text), is_whole):
+                for index, place in enumerate(places):
+                    name = header.names[place]
+                    if (
+                        reader.classify(index, self._examples[name]) & (IS_FLOAT | IS_TEXT) == IS_FLOAT
+                        and self._room > 0
+                    ):
+                        self._floats.setdefault(name, []).append(lines := columns.text(index))
+                        self._room -= len(lines)
             if not reader.fault or (is_cut and reader.fault == "open quote"):
                 break
-            column = reader.fault_column
-            name = names[column] if column >= 0 else ""
-            if reader.fault in ("other type", "zeros first") and name not in self._stated:
-                self._types[name] = "float" if (self._types[name], reader.fault) == ("int", "other type") else "string"
-            else:  # a task will find the fault
-                at = reader.fault_end or text.find(b"\n", at) + 1 or len(text)
+            at = reader.fault_end or text.find(b"\n", reader.next) + 1 or len(text)
+            if reader.fault == "few fields" and self._form.fills:
+                missing = header.leading + len(header.names) - reader.fault_fields
+                short += fill_row(text[reader.next : at], missing, self._form)
+        reader.end()
         if short:
-            self.read(bytes(short), names, 0, is_whole=True)
+            self.read(bytes(short), header, 0, is_whole=True)
 
     @property
     def is_to_come(self) -> bool:
         """Whether there was no value yet, and the user does not state all types."""
-        return all(self._empty.values()) and not self._stated.keys() >= {*self.names}
+        return not any(self._examples.values()) and not self._stated.keys() >= {*self.names}
 
-    def _look(self, names: Iterable[str], columns: Columns) -> None:
-        for index, name in enumerate(names):
-            if not self._seen[name]:
-                values = [value for value in columns.values(index) if value is not None]
-                is_float = self._types[name] == "float"
-                self._empty[name] &= not values
-                self._seen[name] = any(not is_float or math.isfinite(value) for value in values)
+    def _values_of(self, name: str) -> dict[str, int]:
+        """Returns the examples of a column, but for texts that stand for null, which may be quoted."""
+        found = {text.decode(errors="replace"): bits for text, bits in self._examples[name].items()}
+        return {text: bits for text, bits in found.items() if text.strip() not in self._form.nulls}
 
-    def columns(self) -> tuple[Column, ...]:
+    def texts_of(self, name: str) -> list[str]:
+        """Returns the first few values of a column that are no numbers."""
+        return [text.strip() for text, bits in self._values_of(name).items() if bits == IS_TEXT]
+
+    def has_numbers(self, name: str) -> bool:
+        """Whether a column has numbers, and no other text than markers of missing ones."""
+        bits = functools.reduce(operator.or_, self._values_of(name).values(), 0)
+        return bool(bits & (IS_INT | IS_FLOAT)) and not bits & IS_TEXT
+
+    def columns(self, *, may_grow: bool = False) -> tuple[Column, ...]:
         """Returns the columns. One with no other numbers than nan and inf, or without values so far, is of strings."""
-        found = []
-        for name in self.names:
-            is_known = self._seen[name] or name in self._stated or (self.is_whole and self._empty[name])
-            kind = self._types[name] if is_known else "string"
-            found.append(Column(name, kind, name not in self._stated, not is_known and self._empty[name]))
-        return tuple(found)
+        stated = {name: Column(name, kind) for name, kind in self._stated.items()}
+        return tuple([stated.get(name) or self._guess(name, may_grow=may_grow) for name in self.names])
+
+    def _guess(self, name: str, *, may_grow: bool) -> Column:
+        if not self._examples[name]:
+            if self.is_whole:
+                return Column(name, "int", True, is_empty=not may_grow)
+            return Column(name, "string", True, True)
+        values = self._values_of(name)
+        missing = tuple([text for text, bits in values.items() if bits == IS_MISSING])
+        if not self.has_numbers(name):
+            texts = self.texts_of(name)
+            if long := next((text for text in texts if re.fullmatch(r"-?[1-9]\d{18,}", text)), ""):
+                self.kept_as_text[name] = f"{long} does not fit an int"
+            has_few = len(texts) < 4 and any(bits & (IS_INT | IS_FLOAT) for bits in values.values())
+            is_like_numbers = has_few or all(map(_LIKE_NUMBER.fullmatch, texts))
+            return Column(name, "string", True, markers=(tuple(texts[:1]) or missing) if is_like_numbers else ())
+        bits = functools.reduce(operator.or_, values.values())
+        kind = "float" if bits & (IS_FLOAT | IS_NOT_FINITE) else "int"
+        if why := self._loss_of(name, values, bits) if kind == "float" else "":
+            self.kept_as_text[name] = why
+        if why or bits & (IS_MISSING | IS_CODE):
+            separators = (
+                ""
+                if (self._form.decimal, self._form.thousands) == (".", "")
+                else self._form.decimal + self._form.thousands
+            )
+            return Column(name, "string", True, numbers=kind, markers=missing, separators=separators)
+        padded = [text for text, one in values.items() if one & (IS_PADDED | IS_LONG) and one & IS_FLOAT]
+        return Column(name, kind, True, markers=tuple(padded[:1]), is_sampled=not self.is_whole or may_grow)
+
+    def _loss_of(self, name: str, values: Mapping[str, int], bits: int) -> str:
+        """Returns how parsing would change the values of a column of floats, other than in zeros that mean nothing."""
+        for text, one in values.items():
+            if one & IS_LONG and one & IS_INT:
+                return f"a float does not have all digits of {text}"
+            if one & IS_CODE and not text.lstrip().startswith("+"):
+                return f"{text} may be a code"
+        if bits & (IS_PADDED | IS_LONG) and (pair := _equal_numbers(self._floats.get(name, ()), self._form)):
+            return f"{pair[0]} and {pair[1]} would be one number"
+        return ""
+
+
+def _equal_numbers(lines: Iterable[bytes], form: Csv) -> tuple[str, str] | None:
+    """Returns two texts of one number that is not whole, such as 3.10 and 3.1."""
+    text = b"".join(lines)
+    if form.decimal != "." or form.thousands:
+        text = text.replace(form.thousands.encode(), b"").replace(form.decimal.encode(), b".")
+    seen: dict[float, bytes] = {}
+    for one in dict.fromkeys(text.split()):
+        try:
+            number = float(one)
+        except ValueError:  # a marker
+            continue
+        other = seen.setdefault(number, one)
+        if (
+            other is not one
+            and not number.is_integer()
+            and all(re.fullmatch(rb"-?\d+\.\d+", it) for it in (one, other))
+        ):
+            return other.decode(), one.decode()
+    return None
 
 
 def hint(names: Sequence[str], form: Csv) -> str:
     """Returns a hint for a message if the only column looks like several with another delimiter."""
     others = [one for one in DELIMITERS if one != form.delimiter and one in names[0]] if len(names) == 1 else []
     other = "".join(others[:1])
-    return f": if {other!r} separates the columns, name it as the delimiter" if other else ""
+    option = "tab" if other == "\t" else f"'{other}'"
+    return f": if {other!r} separates the columns, name it as the delimiter, with --delimiter {option}" if other else ""

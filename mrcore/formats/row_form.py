@@ -43,8 +43,12 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
         format: of a date or timestamp in text, as ``strptime`` takes it; empty: one of the common spellings.
         arrow: its type in Parquet and Arrow output, if ``type`` does not say all of it; else empty.
         numbers: ``int`` or ``float`` if it is text whose values are such numbers, or one of the ``markers``.
-        markers: texts among these numbers that stand for a missing value, such as ``NA``.
+        markers: texts among these numbers that stand for a missing value, such as ``NA``. Of other text that looks
+            like numbers, values that are none. Of floats, one that a copy writes otherwise, such as ``3.10``.
         optional: a file of Parquet or Arrow may lack it, and has nulls there.
+        separators: of ``numbers``, the decimal separator and that of thousands, unless they are plain.
+        is_empty: all its values are null, so that it fits any type.
+        is_sampled: its type was guessed by a part of the rows.
     """
 
     name: str
@@ -58,9 +62,12 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     numbers: str = ""
     markers: tuple[str, ...] = ()
     optional: bool = False
+    separators: str = ""
+    is_empty: bool = False
+    is_sampled: bool = False
 
 
-class Csv(msgspec.Struct, frozen=True, array_like=True, tag="csv"):
+class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="csv"):
     """How CSV files hold rows.
 
     Attributes:
@@ -72,6 +79,14 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, tag="csv"):
         is_left: a stage of a job has left the rows, so that what looks like a byte order mark is their first value.
         fills: a row may have fewer fields than the others; those that it lacks are null.
         skip_lines: how many lines at the beginning of each file say nothing of its rows.
+        escape, comment, lazy_quotes, skip_spaces, decimal, thousands, drop_empty_rows: see :func:`mrcore.read_csv`.
+        leading, trailing: so many columns at the edges may have no name and no values, and are left out.
+        header: the names that the header line had at planning. It is looked for below titles and comments.
+        title_lines: how many of these lines the file had that was looked at.
+        repeats_header: a line that equals the header is no row.
+        is_tolerant: a first line ``sep=;`` is left out, names that occur twice are numbered, and ``NA`` is null in a
+            column that was guessed to have numbers.
+        detected: the names of the fields that were detected, and differ from what options and file names say.
     """
 
     delimiter: str = ","
@@ -82,6 +97,25 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, tag="csv"):
     is_left: bool = False
     fills: bool = False
     skip_lines: int = 0
+    escape: str = ""
+    comment: str = ""
+    lazy_quotes: bool = False
+    skip_spaces: bool = False
+    decimal: str = "."
+    thousands: str = ""
+    drop_empty_rows: bool = False
+    leading: int = 0
+    trailing: int = 0
+    header: tuple[str, ...] = ()
+    title_lines: int = 0
+    repeats_header: bool = False
+    is_tolerant: bool = False
+    detected: tuple[str, ...] = ()
+
+    @property
+    def is_irregular(self) -> bool:
+        """Whether the number of quotes before a byte does not say if it is inside quotes."""
+        return bool(self.escape or self.comment or self.lazy_quotes)
 
 
 class JsonLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="jsonl"):

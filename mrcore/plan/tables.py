@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import codecs
 import os
+
+import msgspec
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.arrow_ipc import MAGIC, STREAM
 from mrcore.formats.compressed import has_packed_name
-from mrcore.formats.csv_header import HEADER_BYTES, read_header
-from mrcore.formats.csv_schema import find_columns
+from mrcore.formats.csv_dialect import CsvOptions, stated_form
+from mrcore.formats.csv_header import HEADER_BYTES
+from mrcore.formats.csv_schema import find_columns, find_dialect
 from mrcore.formats.decompression import open_head
 from mrcore.formats.inputs import EXPANSION, find_inputs
 from mrcore.formats.json_schema import find_json_columns, stated_json_columns
-from mrcore.formats.row_form import BOM, Arrow, Column, Csv, JsonLines, Parquet
+from mrcore.formats.row_form import BOM, Arrow, Column, JsonLines, Parquet
 from mrcore.formats.schema import read_schema
 from mrcore.formats.table_ends import has_table_end
 from mrcore.plan.folder_columns import find_folder_columns
@@ -31,7 +33,6 @@ if TYPE_CHECKING:
 
     FindColumns: TypeAlias = Callable[[Sequence[Input], "Parquet | Arrow"], tuple[Column, ...]]
 
-SPECIAL = "\r\n\0"
 DUPLICATES = ("error", "last")
 FORMATS = {
     b".csv": "csv", b".tsv": "csv", b".txt": "csv", b".jsonl": "jsonl", b".ndjson": "jsonl", b".json": "jsonl",
@@ -40,47 +41,36 @@ FORMATS = {
 
 
 def csv_table(
-    paths: tuple[str | bytes, ...], delimiter: str | None, quote: str, nulls: Sequence[str], types: Mapping[str, str],
-    names: tuple[str, ...] | None, raw: bool, *, has_header: bool, encoding: str = "utf-8", schema: Given | None = None,
-    may_grow: bool = False, fill: bool = False, skip_lines: int = 0,
+    paths: tuple[str | bytes, ...], options: CsvOptions, types: Mapping[str, str], raw: bool,
+    schema: Given | None = None, *, may_grow: bool = False,
 ) -> Table:  # fmt: skip
     """Returns the rows of CSV files.
 
     Args:
-        delimiter: None: what the names of the files say.
         types: by column, those that the user states.
-        names: of the columns, if the files have no header line and the user names them.
-        schema: what the user states of all columns. Then no file is looked at.
+        schema: what the user states of all columns. Then only the dialect is detected, if there are files yet.
         may_grow: somebody writes to the files.
-        fill, skip_lines: see :func:`mrcore.read_csv`.
 
     Raises:
         UsageError, InputError: see :func:`mrcore.read_csv`.
     """
-    if type(skip_lines) is not int or skip_lines < 0:
-        raise UsageError(f"lines to skip: {skip_lines!r}: write how many")
-    if may_grow and (fill or skip_lines):
-        raise UsageError("fill and skip_lines are for files that do not grow")
     stated = _without_paths(_stated(schema, types))
-    inputs = [] if stated else _find(paths, raw=raw, may_grow=may_grow)
-    if delimiter is None:
-        delimiter = _delimiter_of([source.path for source in inputs] or [os.fsencode(path) for path in paths])
-    for what, byte, least in (("delimiter", delimiter, 1), ("quote", quote, 0)):
-        if not isinstance(byte, str) or not least <= len(byte) <= 1 or not byte.isascii() or byte in tuple(SPECIAL):
-            raise UsageError(f"{what} is one ASCII character, not {byte!r}")
-    if delimiter == quote:
-        raise UsageError(f"delimiter and quote are both {quote!r}: choose another, or an empty quote")
-    encoding = _checked(encoding)
-    if not has_header and names is None:
-        names = _numbered(inputs[0], Csv(delimiter, quote, encoding=encoding, skip_lines=skip_lines)) if inputs else ()
-        names = tuple([column.name for column in stated]) or names
-    if names is not None and (len(set(names)) < len(names) or not all(isinstance(name, str) for name in names)):
-        raise UsageError(f"names of columns are different strings: {names!r}")
-    form = Csv(delimiter, quote, names, tuple(nulls), encoding, fills=bool(fill), skip_lines=skip_lines)
+    if stated and options.header is False:
+        options = options._replace(header=tuple([column.name for column in stated]))
+    try:
+        inputs = _find(paths, raw=raw, may_grow=may_grow) if options.detect or not stated else []
+    except InputError:
+        if not stated:
+            raise
+        inputs = []  # they may be there when the job runs
+    form = stated_form(options, [source.path for source in inputs] or [os.fsencode(path) for path in paths])
+    form = find_dialect(inputs, form, options, types or {column.name: column.type for column in stated})
+    if options.header is False and form.names is None:  # all files are empty
+        form = msgspec.structs.replace(form, names=())
     folders = _folders(paths, inputs, types, stated)
     own = {name: kind for name, kind in types.items() if name not in folders}
     columns = _beside(folders, stated or find_columns(inputs, form, own, may_grow=may_grow))
-    if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
+    if (encoding := form.encoding) and (binary := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(f"binary column {binary[0]!r} in text of {encoding}, which is decoded: state it as string")
     return Table(paths, form, columns, raw, size=_text_bytes(inputs))
 
@@ -89,12 +79,6 @@ def _find(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[
     """Returns the files to look at. Those that may grow need not stay as they are."""
     inputs = find_inputs(paths, raw=raw, look=True)
     return [one._replace(state=None) for one in inputs] if may_grow else inputs
-
-
-def _delimiter_of(names: Sequence[bytes]) -> str:
-    """Returns TAB for files whose names end in .tsv, also if they are compressed, and a comma for all others."""
-    plain = [os.path.splitext(name)[0] if has_packed_name(name) else name for name in names]
-    return "\t" if plain and all(name.lower().endswith(b".tsv") for name in plain) else ","
 
 
 def _folders(
@@ -127,23 +111,6 @@ def _stated(schema: Given | None, types: Mapping[str, str], *, is_json: bool = F
 
 def _without_paths(columns: Sequence[Column]) -> tuple[Column, ...]:
     return tuple([Column(column.name, column.type) for column in columns])
-
-
-def _checked(encoding: str) -> str:
-    """Returns the name of an encoding; empty if it is UTF-8, with or without a mark at the beginning."""
-    try:
-        b"a".decode(encoding, "ignore")
-        name = codecs.lookup(encoding).name
-    except (LookupError, TypeError, ValueError) as error:
-        raise UsageError(f"not an encoding of text: {encoding!r}: write one such as 'cp1252'") from error
-    return "" if name in ("utf-8", "utf-8-sig", "ascii") else name
-
-
-def _numbered(source: Input, form: Csv) -> tuple[str, ...]:
-    """Returns names for the columns of a file without a header line: ``c1``, ``c2`` and so on."""
-    with open_head(source, HEADER_BYTES, form.encoding) as text:
-        fields = read_header(text.fd, source.path, form, may_repeat=True).names
-    return tuple([f"c{number}" for number in range(1, len(fields) + 1)])
 
 
 def json_table(

@@ -5,14 +5,13 @@ A row counts when its line has ended. So a writer may be in the middle of a row,
 
 from __future__ import annotations
 
-import os
-
 from mrcore.engine.csv_rows import WINDOW, CsvRows, fault_end
 from mrcore.engine.json_rows import JsonRows
-from mrcore.engine.row_reader import ROW_SHARE
+from mrcore.engine.row_reader import ROW_SHARE, mended
 from mrcore.engine.spec import RowSource
 from mrcore.errors import BudgetError, shown
 from mrcore.formats.row_form import Csv, JsonLines
+from mrcore.kernels.csv import CsvReader
 from mrcore.streaming.followed_file import FollowedFile, Opened
 from mrcore.streaming.packed_text import head_of, piece_of
 
@@ -46,10 +45,22 @@ class RowFormat:
     def open(self, file: Opened) -> tuple[TextReader, int] | None:
         """Returns what reads a file, and the offset of its first row; None: its header has not been written yet."""
         with head_of(file, len(self.buffer)) as fd:
-            opened = self._files.open(fd, file.path)
-            if opened is None or not isinstance(self.form, Csv) or self.form.names is not None:
-                return opened
-            return opened if os.pread(fd, 1, opened[1] - 1) == b"\n" else None
+            if isinstance(self._files, CsvRows):
+                return self._files.open(fd, file.path, may_grow=True)
+            return self._files.open(fd, file.path)
+
+    def read(
+        self, file: Opened, reader: TextReader, text: bytearray, held: int, last: int, final: bool
+    ) -> Iterator[int]:
+        """Yields the number of rows of each batch that a reader puts into the columns, up to a fault."""
+        while rows := reader.read(held, last, final):
+            yield rows
+        if isinstance(self._files, CsvRows):
+            self._files.report(reader, text, file.path)
+
+    def mended(self, reader: TextReader, end: int) -> bytearray:
+        """Returns what the faulty row at which a reader stopped stands for; no bytes if it is a fault."""
+        return bytearray(mended(self._files, reader, self.buffer[reader.next : end]))
 
     def grow(self, path: bytes, at: int) -> None:
         """Makes room for a row that is larger than the buffer."""
@@ -113,9 +124,7 @@ class FollowedRows(FollowedFile["Columns"]):
             text.grow(file.path, self._offset)
             yield from self._take(stop)
 
-    def _parse(
-        self, file: Opened, held: int, last: int, *, final: bool, may_go_on: bool = False
-    ) -> Iterator[Columns]:
+    def _parse(self, file: Opened, held: int, last: int, *, final: bool, may_go_on: bool = False) -> Iterator[Columns]:
         """Yields the rows in the first bytes of the buffer, which stand at the present offset of the file.
 
         Args:
@@ -126,15 +135,24 @@ class FollowedRows(FollowedFile["Columns"]):
         if self._opened is None:  # the file has no more than a header without its end
             return
         text, reader = self._text, self._opened[0]
+        if isinstance(reader, CsvReader):
+            reader.set_growing(may_go_on)
         reader.begin(text.buffer)
         while True:
-            while rows := reader.read(held, last, final):
+            for rows in text.read(file, reader, text.buffer, held, last, final):
                 self.records += rows
                 yield text.columns
             if not reader.fault or (may_go_on and reader.fault == "open quote"):
                 break
-            behind = text.skip(file, reader, self._offset, held, final=final)
-            if not behind:
+            start, behind = reader.next, fault_end(reader, text.buffer, held, final=final)
+            if behind and (row := text.mended(reader, behind)):
+                reader.begin(row)
+                for rows in text.read(file, reader, row, len(row), len(row), True):
+                    self.records += rows
+                    yield text.columns
+                if reader.fault:
+                    text.skip(file, reader, self._offset + start, len(row), final=True)
+            elif not (behind := text.skip(file, reader, self._offset, held, final=final)):
                 break
             reader.begin(text.buffer, behind)
         done = reader.next

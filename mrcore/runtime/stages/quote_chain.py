@@ -4,6 +4,9 @@ A byte is inside quotes if the number of quotes before it is odd. Each task that
 does not begin inside quotes, and says whether its last span has an odd number of them. These numbers show whether all
 assumptions were true. So a file without such spans is read once, and any other file is read again by tasks that know
 how their spans begin.
+
+In a dialect where the number of quotes does not tell, a task says instead whether its last row goes on behind the line
+end at which the next task begins. If one does, the rows are counted.
 """
 
 from __future__ import annotations
@@ -15,10 +18,11 @@ import msgspec
 from mrcore.engine.csv_rows import count_rows
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import BadRecordError
-from mrcore.formats.csv_header import count_odd, read_header
+from mrcore.formats.csv_header import read_header
 from mrcore.formats.row_form import Csv
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
+from mrcore.storage.remote_files import count_byte
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -68,9 +72,10 @@ def beginnings(tasks: Sequence[tuple[Span, ...]], form: RowForm, *, skips: bool)
     """
     if not form.quote:
         return [Beginning()] * len(tasks)
-    if isinstance(form, Csv) and (skips or form.skip_lines):
+    assert isinstance(form, Csv)
+    if skips or (form.is_irregular and any(_count(spans[-1], form) for spans in tasks)):
         return _first_rows(tasks, form)
-    return _by_quotes(tasks, form.quote.encode())
+    return [Beginning()] * len(tasks) if form.is_irregular else _by_quotes(tasks, form)
 
 
 def row_sources(
@@ -105,16 +110,20 @@ def text_sources(tasks: Sequence[tuple[Span, ...]], read: Text, skips: int) -> l
     ]
 
 
-def _by_quotes(tasks: Sequence[tuple[Span, ...]], quote: bytes) -> list[Beginning]:
+def _by_quotes(tasks: Sequence[tuple[Span, ...]], form: Csv) -> list[Beginning]:
     found, state = list[Beginning](), False
     for spans in tasks:
         found.append(Beginning(state and spans[0].start > 0))
-        last = spans[-1]
-        state = found[-1].inside and len(spans) == 1
-        if last.stop < last.size:
-            with open_input(last.path, last.state) as fd, reading(last.path):
-                state ^= count_odd(fd, quote, last.start, last.stop)
+        state = (found[-1].inside and len(spans) == 1) ^ (_count(spans[-1], form) % 2 == 1)
     return found
+
+
+def _count(span: Span, form: Csv) -> int:
+    """Returns the number of quotes below the header in a span, if another span of its file follows."""
+    if span.stop >= span.size:
+        return 0
+    with open_input(span.path, span.state) as fd, reading(span.path):
+        return count_byte(fd, form.quote.encode(), max(span.start, read_header(fd, span.path, form).end), span.stop)
 
 
 def _first_rows(tasks: Sequence[tuple[Span, ...]], form: Csv) -> list[Beginning]:
@@ -128,6 +137,6 @@ def _first_rows(tasks: Sequence[tuple[Span, ...]], form: Csv) -> list[Beginning]
             at, path = 0, span.path
         with open_input(span.path, span.state) as fd, reading(span.path):
             header = read_header(fd, span.path, form)
-            _, at = count_rows(fd, form, len(header.names), max(at, header.end), span.start)
+            _, at = count_rows(fd, form, header, max(at, header.end), span.start)
         found.append(Beginning(first_row=at))
     return found

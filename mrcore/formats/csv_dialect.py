@@ -1,0 +1,275 @@
+"""Decides how CSV files hold their rows, once, at planning: by what the user states, else by their first MiB.
+
+:mod:`mrcore.formats.csv_layout` finds delimiter and header. Quoting and number formats are decided by trial: the kernel
+reads the sample in each way that may apply, and the plain way stays unless another has fewer faults.
+"""
+
+from __future__ import annotations
+
+import codecs
+import os
+import re
+from typing import Any, NamedTuple
+
+import msgspec
+
+from mrcore.errors import UsageError
+from mrcore.formats.compressed import has_packed_name
+from mrcore.formats.csv_header import Split, behind_lines, header_in, reader_of, sep_line
+from mrcore.formats.csv_layout import Layout, find_delimiter, find_layout, first_lines
+from mrcore.formats.row_form import BOM, Csv
+from mrcore.kernels.columns import Columns
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+_FAULTS_MAX = 200  # after which a trial ends
+_QUOTE_FAULTS = ("bare quote", "after quote")
+
+
+class CsvOptions(NamedTuple):
+    """What the user states; see :func:`mrcore.read_csv`. What is None is detected."""
+
+    header: bool | tuple[str, ...] | None = None
+    delimiter: str | None = None
+    quote: str | None = None
+    escape: str | None = None
+    comment: str | None = None
+    decimal: str | None = None
+    thousands: str | None = None
+    lazy_quotes: bool | None = None
+    skip_spaces: bool | None = None
+    skip_lines: int | None = None
+    nulls: tuple[str, ...] = ()
+    encoding: str = "utf-8"
+    fill: bool = False
+    drop_empty_rows: bool = False
+    detect: bool = True
+
+
+class Text(NamedTuple):
+    """The first bytes of a file's text, and whether these are all."""
+
+    path: bytes
+    head: bytes
+    is_whole: bool
+
+
+def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
+    """Returns the form that options and the names of files give.
+
+    Raises:
+        UsageError: an option is invalid.
+    """
+    skip_lines = 0 if options.skip_lines is None else options.skip_lines
+    if type(skip_lines) is not int or skip_lines < 0:
+        raise UsageError(f"lines to skip: {skip_lines!r}: write how many")
+    usual = {"delimiter": _delimiter_by_name(paths), "quote": '"', "escape": "", "comment": "", "decimal": "."}
+    chosen: dict[str, Any] = {}
+    for what in (*usual, "thousands"):
+        byte = chosen[what] = usual.get(what, "") if getattr(options, what) is None else getattr(options, what)
+        least = what in ("delimiter", "decimal")
+        if not isinstance(byte, str) or not least <= len(byte) <= 1 or not byte.isascii() or byte in tuple("\r\n\0"):
+            raise UsageError(f"{what} is one ASCII character, not {byte!r}")
+    if chosen["thousands"] == "." and options.decimal is None:
+        chosen["decimal"] = ","
+    if chosen["delimiter"] == chosen["quote"]:
+        raise UsageError(f"delimiter and quote are both {chosen['quote']!r}: choose another, or an empty quote")
+    for one, other in (("decimal", "thousands"), ("delimiter", "escape"), ("delimiter", "comment")):
+        if chosen[one] == chosen[other]:
+            raise UsageError(f"{one} and {other} are both {chosen[one]!r}: choose another")
+    names = options.header if isinstance(options.header, tuple) else None
+    if names is not None and (len(set(names)) < len(names) or not all(isinstance(name, str) for name in names)):
+        raise UsageError(f"names of columns are different strings: {names!r}")
+    return Csv(
+        names=names, nulls=options.nulls, encoding=_checked(options.encoding), fills=bool(options.fill),
+        skip_lines=skip_lines, lazy_quotes=bool(options.lazy_quotes), skip_spaces=bool(options.skip_spaces),
+        drop_empty_rows=bool(options.drop_empty_rows), **chosen,
+    )  # fmt: skip
+
+
+def _delimiter_by_name(names: Sequence[bytes]) -> str:
+    """Returns TAB for files whose names end in .tsv, also if they are compressed, and a comma for all others."""
+    plain = [os.path.splitext(name)[0] if has_packed_name(name) else name for name in names]
+    return "\t" if plain and all(name.lower().endswith(b".tsv") for name in plain) else ","
+
+
+def _checked(encoding: str) -> str:
+    """Returns the name of an encoding; empty if it is UTF-8, with or without a mark at the beginning."""
+    try:
+        b"a".decode(encoding, "ignore")
+        name = codecs.lookup(encoding).name
+    except (LookupError, TypeError, ValueError) as error:
+        raise UsageError(f"not an encoding of text: {encoding!r}: write one such as 'cp1252'") from error
+    return "" if name in ("utf-8", "utf-8-sig", "ascii") else name
+
+
+def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], *, is_own: bool) -> tuple[Csv, Layout]:
+    """Returns the form of files, and the layout of the one that decides: the first that has rows.
+
+    Args:
+        form: as stated.
+        is_own: they are the parts of an output of mrcore's, which differ from plain CSV only in their delimiter.
+    """
+    form = msgspec.structs.replace(form, is_tolerant=not is_own)
+    first = next((text for text in texts if b"\n" in text.head.strip()), texts[0])
+    start = behind_lines(first.head, len(BOM) * first.head.startswith(BOM), form.skip_lines)
+    if start < 0:
+        return form, Layout()
+    named, start = sep_line(first.head, start) if not is_own else ("", start)
+    lines = first_lines(first.head[start:], is_whole=first.is_whole)
+    if form.comment:
+        lines = ["\n" if line.startswith(form.comment) else line for line in lines]
+    if options.delimiter is None:
+        has_header = options.header in (None, True) and options.skip_lines is None and not is_own
+        found = named or find_delimiter(lines, form.delimiter, Split.of(form), has_header=has_header)
+        if found not in (form.quote, form.escape, form.comment) and (not is_own or found in ",\t"):
+            form = with_detected(form, delimiter=found)
+    if options.header is False and form.names is None:
+        form = _numbered(form, lines)
+    layout = find_layout(lines, Split.of(form), form.names, finds_header=options.skip_lines is None and not is_own)
+    if is_own:
+        return form, layout
+    form = _with_layout(form, options, layout, lines)
+    for text in texts:
+        form = _by_trial(form, options, text)
+    return form, layout
+
+
+def with_detected(form: Csv, **found: Any) -> Csv:
+    """Returns a form with other fields, which it lists as detected."""
+    changed = [name for name, value in found.items() if getattr(form, name) != value]
+    return msgspec.structs.replace(form, **found, detected=tuple(dict.fromkeys([*form.detected, *changed])))
+
+
+def _numbered(form: Csv, lines: Sequence[str]) -> Csv:
+    """Returns a form whose columns are called ``c1``, ``c2`` and so on."""
+    rows = [line for line in lines if not line.startswith("# ")] or lines
+    width = header_in("".join(rows).encode(), b"", msgspec.structs.replace(form, skip_lines=0), is_whole=True)
+    assert width is not None
+    return msgspec.structs.replace(form, names=tuple([f"c{number + 1}" for number in range(len(width.names))]))
+
+
+def _with_layout(form: Csv, options: CsvOptions, layout: Layout, lines: Sequence[str]) -> Csv:
+    form = with_detected(form, title_lines=layout.header_line, trailing=layout.trailing)
+    if options.comment is None and layout.has_comments and form.delimiter != "#":
+        form = with_detected(form, comment="#")
+    if options.skip_spaces is None and layout.has_spaces:
+        form = with_detected(form, skip_spaces=True)
+    if form.names is not None:
+        return form
+    form = with_detected(form, leading=layout.leading)
+    plain = msgspec.structs.replace(form, skip_lines=0, comment="" if layout.header_line else form.comment)
+    header = header_in("".join(lines[layout.header_line :]).encode(), b"", plain, is_whole=True)
+    names = header.names if header is not None and options.skip_lines is None and not layout.is_data else ()
+    return msgspec.structs.replace(form, header=names, repeats_header=layout.is_distinctive)
+
+
+class _Trial(NamedTuple):
+    """What the kernel made of a text: its faults, how far it came, and the number of sound rows."""
+
+    faults: tuple[str, ...]
+    end: int
+    rows: int
+
+    @property
+    def badness(self) -> tuple[int, int]:
+        return len(self.faults), -self.end if len(self.faults) >= _FAULTS_MAX else 0
+
+
+def _try(form: Csv, text: Text) -> _Trial:
+    head, faults, rows = text.head, list[str](), 0
+    header = header_in(head, text.path, form, is_whole=True)
+    if header is None or not header.names:
+        return _Trial((), 0, 0)
+    reader, at = reader_of(form, header, Columns(()), ()), header.end
+    while at < len(head) and len(faults) < _FAULTS_MAX:
+        reader.begin(head, at)
+        while found := reader.read(len(head), len(head), text.is_whole):
+            rows += found
+        if not reader.fault:
+            break
+        if reader.fault != "few fields" or not form.fills:
+            faults.append(reader.fault)
+        at = reader.fault_end or head.find(b"\n", reader.next) + 1 or len(head)
+    reader.end()
+    return _Trial(tuple(faults), at, rows)
+
+
+def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
+    """Returns the form that reads a text with the fewest faults."""
+    best = _try(form, text)
+    others: list[dict[str, Any]] = []
+    if "many fields" in best.faults or "unnamed" in best.faults:  # the edges have values further down
+        others += [dict.fromkeys(names, 0) for names in (("leading",), ("trailing",), ("leading", "trailing"))]
+    if best.faults and options.comment is None and not form.comment and _are_comments(text.head, form):
+        others.append({"comment": "#"})
+    may_be_stray = options.quote is None and options.lazy_quotes is None and bool(form.quote)
+    is_tsv = may_be_stray and form.delimiter == "\t"
+    if best.faults and options.escape is None and form.quote and b"\\" + form.quote.encode() in text.head:
+        others.append({"escape": "\\", "lazy_quotes": bool(options.lazy_quotes)})
+    if is_tsv and b'"' in text.head:
+        strict = _try(msgspec.structs.replace(form, lazy_quotes=False), text) if form.lazy_quotes else best
+        bare = _try(msgspec.structs.replace(form, quote=""), text)
+        if (
+            not bare.faults
+            and (strict.faults or bare.rows > strict.rows + (not text.is_whole))
+            and not (others and "escape" in others[-1] and not _try(_changed(form, others[-1]), text).faults)
+        ):
+            return _changed(form, {"quote": "", "lazy_quotes": False})
+        if bare.badness > strict.badness and not strict.faults:  # a writer that quotes what needs it
+            return msgspec.structs.replace(form, lazy_quotes=False, detected=_without(form.detected, "lazy_quotes"))
+    if may_be_stray and any(fault in _QUOTE_FAULTS or (is_tsv and fault == "open quote") for fault in best.faults):
+        others += [{"lazy_quotes": True}, {"quote": "", "lazy_quotes": False}]
+    for change in others:
+        changed = _changed(form, change)
+        if (trial := _try(changed, text)).badness < best.badness:
+            if not trial.faults:
+                return changed
+            return _by_trial(changed, options, text)
+    return with_detected(form, lazy_quotes=True) if is_tsv and not form.escape else form
+
+
+def _changed(form: Csv, change: dict[str, Any]) -> Csv:
+    form = with_detected(form, **change)
+    if form.header and ("leading" in change or "trailing" in change):  # the header gains columns without names
+        return msgspec.structs.replace(form, header=form.header if form.title_lines else ())
+    return form
+
+
+def _without(names: tuple[str, ...], name: str) -> tuple[str, ...]:
+    return tuple([one for one in names if one != name])
+
+
+def _are_comments(head: bytes, form: Csv) -> bool:
+    """Whether there are lines that begin with ``#``, and none of them but the header may be a row."""
+    lines = re.findall(rb"\n(#.*)", head)
+    delimiters = len(form.names or form.header) + form.leading - 1
+    return bool(lines) and all(
+        line.startswith(b"# ") or line.count(form.delimiter.encode()) < delimiters for line in lines
+    )
+
+
+def describe(form: Csv, *, only_detected: bool = False) -> dict[str, str | int | bool]:
+    """Returns how a form differs from plain CSV, by the names of the options."""
+    plain, found = Csv(), {}
+    for field, name in _SHOWN.items():
+        if (value := getattr(form, field)) != getattr(plain, field) and (field in form.detected or not only_detected):
+            found[name] = value
+    if form.delimiter == "\t" and "lazy_quotes" in form.detected:  # which is the default for TSV
+        found.pop("lazy_quotes", None)
+    return found
+
+
+def show_dialect(described: dict[str, str | int | bool]) -> str:
+    """Returns the same as text."""
+    return ", ".join([f"{name}={value!r}" for name, value in described.items()])
+
+
+_SHOWN = {
+    "delimiter": "delimiter", "quote": "quote", "escape": "escape", "lazy_quotes": "lazy_quotes", "comment": "comment",
+    "skip_spaces": "skip_spaces", "decimal": "decimal", "thousands": "thousands", "encoding": "encoding",
+    "skip_lines": "skip_lines", "title_lines": "lines above the header", "leading": "empty columns at the left",
+    "trailing": "empty columns at the right",
+}  # fmt: skip
