@@ -6,9 +6,8 @@ import argparse
 import contextlib
 import io
 
-from mrcore.cli.convert import add_target, check_target
 from mrcore.cli.options import add_common, add_verb
-from mrcore.cli.row_options import add_rows, rows_of
+from mrcore.cli.row_options import add_folders, add_rows, rows_of
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
@@ -43,7 +42,7 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
     what.add_argument("--right-on", action="append", default=[], metavar="COLUMN", help="and the second file so")
     what.add_argument("--how", choices=HOWS, default="inner", help="which rows also come without a partner, or alone")
     what.add_argument("--suffix", default="_right", metavar="TEXT", help="for columns whose names are taken")
-    add_target(what)
+    add_folders(what)
     add_common(parser)
 
 
@@ -60,7 +59,6 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("join needs a key: write --on COLUMN, or --left-on COLUMN --right-on COLUMN as often")
     if arguments.schema:
         raise UsageError("join takes no --schema, which has the columns of one file: write --type COLUMN=TYPE")
-    check_target(arguments)
     left, right = _tables(arguments)
     joined = Dataset(left).join(
         Dataset(right), arguments.on or None, arguments.how, left_on=arguments.left_on, right_on=arguments.right_on,

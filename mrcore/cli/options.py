@@ -6,6 +6,7 @@ import argparse
 import os
 
 from mrcore import config
+from mrcore.cli.output_options import add_output_format
 from mrcore.errors import InputError, UsageError
 
 TYPE_CHECKING = False
@@ -107,11 +108,12 @@ def add_common(parser: argparse.ArgumentParser, *, parts: bool = True, small: in
     parser.set_defaults(small=small)
     where = parser.add_argument_group("output")
     if parts:
-        what = "directory of part files, or cluster:NAME (default: standard output)"
+        what = "a file such as out.csv.gz, a directory of part files, or cluster:NAME (default: standard output)"
         where.add_argument("-o", "--output", metavar="PATH", help=what)
-        where.add_argument("--single", action="store_true", help="-o names one file, sorted as a whole")
+        where.add_argument("--single", action="store_true", help="-o is one file, whatever its name; sorted as a whole")
     else:
         where.add_argument("-o", "--output", metavar="PATH", help="a file (default: standard output)")
+    add_output_format(where)
     where.add_argument("--overwrite", action="store_true", help="replace output that is there")
     if parts:
         where.add_argument("--resume", action="store_true", help="go on with the job in -o; if it is done, do nothing")
