@@ -68,7 +68,7 @@ def add_form(group: argparse._ArgumentGroup) -> None:
     )  # fmt: skip
     group.add_argument("--delimiter", metavar="CHAR", help="between fields; tab: a TAB (detected: , ; TAB |)")
     group.add_argument("--quote", metavar="CHAR", help="around fields (default: \"; '': none)")
-    group.add_argument("--escape", metavar="CHAR", help="before a quote inside quotes (detected: \\; '': it is doubled)")
+    group.add_argument("--escape", metavar="CHAR", help="before a quote inside quotes (detected: \\; '': none)")
     group.add_argument("--comment", metavar="CHAR", help="begins lines to leave out (detected: #; '': none)")
     group.add_argument(
         "--lazy-quotes", action=argparse.BooleanOptionalAction, help='stray quotes are text, as in 5" disk (detected)'

@@ -10,7 +10,8 @@ from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import NUMBERS
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
-from mrcore.plan.properties import fields_of
+from mrcore.plan.properties import fields_of, schema_of
+from mrcore.plan.text_numbers import OF_NUMBERS, fit_aggregates, fit_order, tell_of_keys, why_text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,7 +31,6 @@ AGGREGATES: dict[type, str] = {
 }  # fmt: skip
 """The aggregates of columns, and the functions that they name."""
 
-_OF_NUMBERS = ("sum", "mean", "var", "std", "corr", "median", "quantile_cont", "approx_quantile")
 _REMEDIES = {
     "corr": "mr.corr('column', 'another')", "quantile": "mr.quantile('column', 0.95)", "top": "mr.top_k('column', 10)",
     "approx_distinct": "mr.distinct('column', approx=True)",
@@ -63,7 +63,9 @@ class Grouped(Generic[DatasetT]):
         for name in results:
             if name in self._by:
                 raise UsageError(f"two columns of one name: {name!r} is in the key: choose another for the aggregate")
-        return self._make(GroupBy(self._plan, self._by, aggregates_of(self._plan, results)))
+        tell_of_keys(self._plan, self._by)
+        rows, aggregates = aggregates_of(self._plan, results)
+        return self._make(GroupBy(rows, self._by, aggregates))
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> Dataset[dict[str, Any]]:
         """Returns whole rows: of each group those with the largest values, largest first. Groups are sorted by key.
@@ -85,17 +87,27 @@ class Grouped(Generic[DatasetT]):
         from mrcore.plan.part_nodes import Best
 
         order = order_of("top", self._plan, columns, descending)
-        return self._make(Best(self._plan, self._by, order, whole_number(count, 1, "top of")))
+        count = whole_number(count, 1, "top of")
+        return self._make(fit_order(self._plan, order, lambda rows, by: Best(rows, self._by, by, count)))
 
 
-def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[RowAggregate, ...]:
-    """Returns the aggregates that a user names for rows; errors are those of :meth:`Grouped.agg`."""
+def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
+    """Returns the rows to aggregate, and the aggregates that a user names; errors are those of :meth:`Grouped.agg`."""
+    plan, aggregates = fit_aggregates(plan, [_checked(name, aggregate) for name, aggregate in results.items()])
     columns = fields_of(plan)
     types = None if columns is None else types_of(columns)
-    return tuple([_checked(name, aggregate, types) for name, aggregate in results.items()])
+    for made, given in zip(aggregates, results.values(), strict=True):
+        for column in made.columns:
+            check_column(column, types, is_counted=made.function == "count")
+            if types is not None and types[column] == UNSEEN and made.function not in _OF_ANY_TYPE:
+                raise UsageError(f"no value of {column!r} in the first MiB: state its type, {_as_floats(column)}")
+            if types is not None and made.function in OF_NUMBERS and types[column] not in (*NUMBERS, *DECIMALS):
+                remedy = why_text((schema_of(plan) or {})[column]) or f"read them as numbers, {_as_floats(column)}"
+                raise UsageError(f"{made.name}={given!r} of values that are no numbers: {remedy}")
+    return plan, aggregates
 
 
-def _checked(name: str, aggregate: Any, types: dict[str, str] | None) -> RowAggregate:
+def _checked(name: str, aggregate: Any) -> RowAggregate:
     function = AGGREGATES.get(type(aggregate))
     if function is None:
         raise UsageError(f"{name}={aggregate!r} is no aggregate of a column: write mr.count(), mr.sum('column') or so")
@@ -107,12 +119,7 @@ def _checked(name: str, aggregate: Any, types: dict[str, str] | None) -> RowAggr
         remedy = _REMEDIES.get(made.function, f"mr.{made.function}('column')")
         raise UsageError(f"{name}={aggregate!r} of no column: write {remedy}")
     for column in made.columns:
-        check_column(column, types, is_counted=function == "count")
-        if types is not None and types[column] == UNSEEN and made.function not in _OF_ANY_TYPE:
-            raise UsageError(f"no value of {column!r} in the first MiB: state its type, {_as_floats(column)}")
-        if types is not None and made.function in _OF_NUMBERS and types[column] not in (*NUMBERS, *DECIMALS):
-            remedy = f"read them as numbers, {_as_floats(column)}"
-            raise UsageError(f"{name}={aggregate!r} of values that are no numbers: {remedy}")
+        check_column(column, None)
     return made
 
 

@@ -45,10 +45,11 @@ class RowMethods(TimeMethods[T_co]):
         """
         from mrcore.dataflow.expressions import Expr
         from mrcore.engine.row_spec import TypesOf, check_condition
+        from mrcore.plan.text_numbers import fit_expression
 
         if not isinstance(condition, Expr):
             return self._step(nodes.Apply, "filter", _function("where", condition))
-        made = condition.made
+        made = fit_expression(self._plan, condition.made)
         if (known := schema_of(self._plan)) is not None:
             check_condition(made, TypesOf(known))
         return self._step(nodes.Where, made)
@@ -82,9 +83,11 @@ class RowMethods(TimeMethods[T_co]):
 
     def _select(self, columns: tuple[tuple[str, Any], ...], *, keeps: bool) -> Dataset[Any]:
         from mrcore.engine.row_spec import columns_made
+        from mrcore.plan.text_numbers import fit_expression
 
         if not columns:
             raise UsageError("no columns: name some")
+        columns = tuple([(name, one if callable(one) else fit_expression(self._plan, one)) for name, one in columns])
         if any(callable(made) for _, made in columns):
             from mrcore.dataflow.returned_types import function_returning
             from mrcore.plan.function_columns import with_functions
@@ -111,8 +114,9 @@ class RowMethods(TimeMethods[T_co]):
             UsageError: there is no such column, or it has values of several types.
         """
         from mrcore.dataflow.grouped import order_of
+        from mrcore.plan.text_numbers import fit_order
 
-        return self._step(nodes.Order, order_of("sort_by", self._plan, columns, descending))
+        return self._step(fit_order, order_of("sort_by", self._plan, columns, descending), nodes.Order)
 
     def join(
         self, other: Dataset[Any], on: str | Sequence[str] | None = None, how: str = "inner", *,
@@ -136,14 +140,21 @@ class RowMethods(TimeMethods[T_co]):
         """
         from mrcore.dataflow.grouped import check_column, types_of
         from mrcore.plan.joins import HOWS, check_keys
+        from mrcore.plan.text_numbers import fit_columns, tell_of_keys
 
         if how not in HOWS:
             raise UsageError(f"no join {how!r}: write one of {', '.join(HOWS)}")
         keys = [(one,) if isinstance(one, str) else tuple(one) for one in ((on, on) if on else (left_on, right_on))]
         if not keys[0] or len(keys[0]) != len(keys[1]):
             raise UsageError("join() without a key: write on='column', or left_on and right_on with as many columns")
-        made = nodes.Join(self._plan, other.plan, keys[0], keys[1], how, suffix)
-        known = [fields_of(self._plan), fields_of(other.plan)]
+        sides = []
+        for rows, names, partner, partners in zip((self, other), keys, (other, self), keys[::-1], strict=True):
+            schema = schema_of(partner.plan) or {}
+            met = {name: schema[one] for name, one in zip(names, partners, strict=True) if one in schema}
+            tell_of_keys(rows.plan, names)
+            sides.append(fit_columns(rows.plan, met))
+        made = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix)
+        known = [fields_of(side) for side in sides]
         for fields, names in zip(known, keys, strict=True):
             for name in names:
                 check_column(name, None if fields is None else types_of(fields))
@@ -232,7 +243,7 @@ class RowMethods(TimeMethods[T_co]):
             raise UsageError("agg() without an aggregate: write agg(n=mr.count())")
         if not self._plan.is_bounded:
             raise UsageError("agg() of rows without an end: write window() or group_by(all=mr.lit(1)) before it")
-        return self._step(aggregate_all, aggregates_of(self._plan, results))
+        return self._of(aggregate_all(*aggregates_of(self._plan, results)))
 
     def group_by(self, *columns: str, **computed: Any) -> Grouped[Any]:
         """Groups rows by the values of columns; :meth:`Grouped.agg` then makes a row of each group, sorted by its key.

@@ -38,7 +38,7 @@ _FAULTS = {
     "unnamed": "a value in a column without a name, which is empty in the first MiB",
 }
 _FINDINGS = {
-    "empty rows": Kind("rows_empty", "rows of delimiters alone count as rows of nulls", "--drop-empty-rows leaves them out"),
+    "empty rows": Kind("rows_empty", "rows of delimiters alone are rows of nulls", "--drop-empty-rows drops them"),
     "headers": Kind("headers_repeated", "lines that repeat the header are left out", "--no-detect reads them as rows"),
     "comments": Kind("comment_lines", "comment lines below the header are left out", "--comment '' reads them as rows"),
     "markers": Kind(

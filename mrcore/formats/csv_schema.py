@@ -196,8 +196,8 @@ def find_columns(
         name, why = next(iter(found.kept_as_text.items()))
         others = ", ".join(list(found.kept_as_text)[1:6])
         note(
-            f"column {name!r} of {shown(first)} is read as text, because {why}{f' (likewise {others})' * bool(others)}: "
-            f"--type {shlex.quote(f'{name}=float')} reads it as numbers"
+            f"column {name!r} of {shown(first)} is read as text, because {why}"
+            f"{f' (likewise {others})' * bool(others)}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
         )
     return columns
 
@@ -207,9 +207,7 @@ def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
         raise InputError(f"too many columns: {shown(path)}: {len(header.names):,}, and {COLUMNS_MAX:,} is the limit")
     if header.renamed:
         names = ", ".join(header.renamed[:6])
-        note(
-            f"{shown(path)}: names that the header has twice are numbered: {names}: --skip-lines 1 --header a,b,c names all"
-        )
+        note(f"{shown(path)}: repeated names are numbered: {names}: --skip-lines 1 --header a,b,c gives others")
     if odd := next((name for name in header.names if "\ufffd" in name and name.encode() not in header.line), None):
         note(f"{shown(path)}: the header is not UTF-8: {odd!r}: name the encoding, such as --encoding cp1252")
     return header.names

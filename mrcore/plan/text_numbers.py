@@ -1,0 +1,258 @@
+"""Lets a text column stand for its numbers where a step needs numbers, and an empty column for any type.
+
+A column of numbers with gaps, such as ``9, NA, 100``, is text: copies, text operations and functions see what the file
+has. Aggregates, ordering, arithmetic and comparisons with numbers parse it first, and a note says so.
+"""
+
+from __future__ import annotations
+
+import functools
+import shlex
+from typing import NamedTuple
+
+import msgspec
+
+from mrcore.engine.expression_types import type_of_leaf, typed_call
+from mrcore.engine.expressions import IS_IN, OPERATIONS, Call, Col, Lit, columns_in, compact, fold, literals_of
+from mrcore.engine.row_spec import TypesOf
+from mrcore.errors import UsageError
+from mrcore.formats.csv_schema import number_option
+from mrcore.formats.row_form import NUMBERS
+from mrcore.kernels.csv import is_missing
+from mrcore.kernels.value import DECIMALS
+from mrcore.notes import note
+from mrcore.plan.nodes import Select
+from mrcore.plan.properties import columns_of, schema_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from mrcore.engine.expressions import Expression
+    from mrcore.engine.row_spec import RowAggregate
+    from mrcore.formats.row_form import Column
+    from mrcore.plan.nodes import Node
+
+    Order = tuple[tuple[str, bool], ...]
+
+OF_NUMBERS = ("sum", "mean", "var", "std", "corr", "median", "quantile_cont", "approx_quantile")
+"""The aggregates that take only numbers."""
+_OF_ORDER = ("min", "max", "quantile", "top")
+_COUNTS = ("count", "distinct", "approx_distinct")
+_NUMERIC = (*NUMBERS, *DECIMALS)
+
+
+def as_number(rows: Node, column: Column) -> Expression:
+    """Returns the numbers of a text column, and tells the user of its markers."""
+    if column.markers:
+        marker = column.markers[0]
+        others = f" (and {', '.join(map(repr, column.markers[1:4]))})" * (len(column.markers) > 1)
+        _tell(
+            rows, f"column {column.name!r} is used as numbers, and {marker!r}{others} as a missing value: "
+            f"--null={shlex.quote(marker)} (nulls=[{marker!r}]) makes that null in all steps",
+        )  # fmt: skip
+    value: Expression = Col(column.name)
+    for old, new in ((column.separators[1:], ""), (column.separators[:1].strip("."), ".")):
+        value = Call("replace", (value, Lit(old), Lit(new))) if old else value
+    return Call(f"parse_{column.numbers or 'float'}", (value,))
+
+
+def _may_be_numbers(column: Column) -> bool:
+    """Whether a column has numbers as text, or no values so far but markers of missing ones."""
+    are_missing = column.type == "string" and column.markers and is_missing(column.markers[0].encode())
+    return bool(column.numbers or column.unseen or are_missing)
+
+
+def why_text(column: Column) -> str:
+    """Returns the value that makes text of a column that looks like numbers, and what to do; else an empty text."""
+    if column.type != "string" or column.numbers or not column.markers:
+        return ""
+    value = column.markers[0]
+    if option := number_option(value):
+        return f"it has the value {value!r}: write {option} to read such numbers"
+    if not any(character.isdigit() for character in value):
+        return f"it has the value {value!r}: write --null={shlex.quote(value)} if that stands for a missing one"
+    if value.lstrip("+-").replace(".", "", 1).isdigit():
+        return f"it has the value {value!r}: write --type {shlex.quote(f'{column.name}=float')} to read numbers"
+    return f"it has the value {value!r}: make numbers of it with replace() and cast()"
+
+
+def _tell_of_text(rows: Node, column: Column) -> None:
+    if why := why_text(column):
+        _tell(rows, f"column {column.name!r} is compared as text, because {why}")
+
+
+def tell_of_keys(rows: Node, names: Sequence[str]) -> None:
+    """Says so if keys of floats may be different texts, behind the sample."""
+    schema = schema_of(rows) or {}
+    for column in [schema[name] for name in names if name in schema]:
+        if column.type == "float" and column.is_sampled and column.markers:
+            typed = shlex.quote(f"{column.name}=string")
+            _tell(
+                rows, f"keys of column {column.name!r} are numbers, so {column.markers[0]} equals its other spellings: "
+                f"--type {typed} keeps them apart",
+            )  # fmt: skip
+
+
+def _tell(rows: Node, text: str) -> None:
+    while rows.inputs:
+        rows = rows.inputs[0]
+    _tell_once(rows.digest, text)
+
+
+@functools.lru_cache(256)
+def _tell_once(source: bytes, text: str) -> None:
+    note(text)
+
+
+class _Typed(NamedTuple):
+    expression: Expression
+    type: str
+
+
+def fit_expression(rows: Node, expression: Expression) -> Expression:
+    """Returns an expression of rows in which columns are parsed where it needs numbers.
+
+    Raises:
+        UsageError: as of :func:`mrcore.engine.expression_types.type_of`, if it has such a column.
+    """
+    schema = schema_of(rows)
+    used = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
+    if schema is None or not any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used):
+        return expression
+    types = TypesOf(schema)
+
+    def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
+        columns = [schema[one.expression.name] if isinstance(one.expression, Col) else None for one in arguments]
+        for at in _numeric_places(call, arguments, columns):
+            column = columns[at]
+            if column is not None and _may_be_numbers(column):
+                arguments[at] = _Typed(as_number(rows, column), column.numbers or "float")
+                if call.operation == "choose":  # of coalesce()
+                    arguments[0] = arguments[0]._replace(expression=_of_numbers(arguments[0].expression, column, rows))
+            elif column is not None and (why := why_text(column)):
+                raise UsageError(f"column {column.name!r} is text, not numbers, because {why}")
+        try:
+            return _call(call.operation, arguments)
+        except UsageError:
+            if not any(column is not None and column.is_empty for column in columns):
+                raise
+        nulls = [column is not None and column.is_empty for column in columns]
+        return _call(call.operation, [_NULL if is_null else one for one, is_null in zip(arguments, nulls, strict=True)])
+
+    return compact(fold(expression, lambda leaf: _Typed(leaf, type_of_leaf(leaf, types)), of_call).expression)
+
+
+_NULL = _Typed(Lit(None), "null")
+
+
+def _call(operation: str, arguments: Sequence[_Typed]) -> _Typed:
+    call = Call(operation, tuple([one.expression for one in arguments]))
+    return _Typed(call, typed_call(call, arguments)[1])
+
+
+def _of_numbers(condition: Expression, column: Column, rows: Node) -> Expression:
+    """Returns a test whether a column is null as one of its numbers; other conditions stay."""
+    if isinstance(condition, Call) and condition.operation == "not":
+        return Call("not", (_of_numbers(condition.arguments[0], column, rows),))
+    is_test = isinstance(condition, Call) and condition.operation == "is_null"
+    is_test = is_test and isinstance(condition, Call) and condition.arguments[0] == Col(column.name)
+    return Call("is_null", (as_number(rows, column),)) if is_test else condition
+
+
+def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[Column | None]) -> list[int]:
+    """Returns the indices of the arguments that have to be numbers."""
+    if call.operation == IS_IN:
+        values = [one for one in literals_of(arguments[1].expression) if one.value is not None]
+        return [0] if values and all(type_of_leaf(one, {}) in _NUMERIC for one in values) else []
+    if call.operation in ("to_int", "to_float"):
+        return [0] if columns[0] is not None and columns[0].separators else []
+    takes = OPERATIONS[call.operation].takes
+    alike = [at for at, wanted in enumerate(takes) if wanted == "same"]
+    are_numbers = call.operation == "less" and all(column is not None and column.numbers for column in columns)
+    if not are_numbers and not any(arguments[at].type in _NUMERIC for at in alike):
+        alike = []
+    return [*alike, *[at for at, wanted in enumerate(takes) if wanted in ("number", "float", "int")]]
+
+
+def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node, tuple[RowAggregate, ...]]:
+    """Returns rows with a parsed column for each text column that aggregates read as numbers, and these aggregates."""
+    schema, made = schema_of(rows) or {}, dict[str, "Expression"]()
+
+    def column_for(function: str, name: str) -> str:
+        column = schema.get(name)
+        if column is None:
+            return name
+        needs_numbers = function in OF_NUMBERS and _may_be_numbers(column)
+        if not needs_numbers and not (column.numbers and (function in _OF_ORDER or column.markers)):
+            if function in _OF_ORDER:
+                _tell_of_text(rows, column)
+            return name
+        value, new = as_number(rows, column), f"{name} as number"
+        if function in _COUNTS:  # texts that differ stay apart
+            value, new = Call("choose", (Call("is_null", (value,)), Lit(None), Col(name))), f"{name} without gaps"
+        made[new := _unused(new, schema)] = value
+        return new
+
+    fitted = [
+        msgspec.structs.replace(
+            one, column=column_for(one.function, one.column),
+            argument=column_for("corr", one.argument) if one.function == "corr" else one.argument,
+        )
+        for one in aggregates
+    ]  # fmt: skip
+    return Select(rows, tuple(made.items()), True) if made else rows, tuple(fitted)
+
+
+def _unused(name: str, schema: Mapping[str, Column]) -> str:
+    return _unused(f"{name}_", schema) if name in schema else name
+
+
+def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> Node:
+    """Returns the node that ``make`` builds on rows and an order, in which text columns of numbers count as these."""
+    schema, made, fitted = schema_of(rows) or {}, dict[str, "Expression"](), []
+    for name, descends in order:
+        if (column := schema.get(name)) is not None and column.numbers:
+            made[name := _unused(f"{name} as number", schema)] = as_number(rows, column)
+        elif column is not None:
+            _tell_of_text(rows, column)
+        fitted.append((name, descends))
+    if not made:
+        return make(rows, order)
+    kept = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
+    return Select(make(Select(rows, tuple(made.items()), True), tuple(fitted)), kept)
+
+
+def fit_columns(rows: Node, beside: Mapping[str, Column]) -> Node:
+    """Returns rows whose columns have the types of those that they meet in a join or union, where they can.
+
+    Args:
+        beside: by the name of a column of the rows, the one that it meets.
+    """
+    made = dict[str, "Expression"]()
+    for column in columns_of(rows) or ():
+        other = beside.get(column.name)
+        if other is None or other.is_empty:
+            continue
+        if column.is_empty:
+            made[column.name] = Lit(None, other.type)
+        elif other.type in _NUMERIC and (
+            column.unseen or column.numbers == "int" or (column.numbers and column.markers)
+        ):
+            made[column.name] = as_number(rows, column)
+    return Select(rows, tuple(made.items()), True) if made else rows
+
+
+def fit_branches(branches: Sequence[Node]) -> list[Node]:
+    """Returns the branches of a union, each as of :func:`fit_columns` beside all others."""
+    beside: dict[str, Column] = {}
+    for branch in branches:
+        for column in columns_of(branch) or ():
+            known = beside.get(column.name)
+            if (
+                known is None
+                or known.is_empty
+                or (_may_be_numbers(known) and column.type in _NUMERIC and not column.is_empty)
+            ):
+                beside[column.name] = column
+    return [fit_columns(branch, beside) for branch in branches]

@@ -1,0 +1,123 @@
+"""Numbers with gaps count as numbers, keys keep their digits, and an empty column fits any type."""
+
+import pytest
+
+import mrcore as mr
+from mrcore.formats.csv_schema import SAMPLE_BYTES
+
+INLINE = mr.Inline()
+v = mr.col("v")
+FILL = ("x" * 100 + ",1.5\n") * (SAMPLE_BYTES // 100)
+
+
+@pytest.fixture
+def read(tmp_path):
+    def read(text, name="a.csv", **options):
+        (tmp_path / name).write_text(text)
+        return mr.read_csv(tmp_path / name, **options)
+
+    return read
+
+
+def column(rows, name="v"):
+    return [row[name] for row in rows.collect(INLINE)]
+
+
+@pytest.mark.parametrize("marker", ["NA", "n/a", "-", '""', "NULL", "#N/A", " ", "\\N"])
+def test_aggregates_take_the_numbers(read, capsys, marker):
+    rows = read(f"k,v\na,9\na,{marker}\na,+100\na,25\n")
+    found = rows.agg(
+        lo=mr.min("v"), hi=mr.max("v"), s=mr.sum("v"), mid=mr.quantile("v", 0.5), n=mr.count("v"), d=mr.distinct("v")
+    )
+    assert found.collect(INLINE) == [{"lo": 9, "hi": 100, "s": 134, "mid": 25, "n": 3, "d": 3}]
+    (line,) = capsys.readouterr().err.splitlines()
+    assert repr(marker.strip('"')) in line and "--null" in line
+
+
+def test_steps_on_numbers_and_on_text(read):
+    rows = read("k,v\na,9\nb,NA\nc,100\nd,25\n")
+    assert column(rows) == column(rows.map(dict)) == ["9", "NA", "100", "25"]
+    assert column(rows.where(v != "NA")) == ["9", "100", "25"]
+    assert column(rows.where(v > 10)) == column(rows.where(v.is_in([25, 100]))) == ["100", "25"]
+    assert column(rows.select(v=v * 2)) == [18, None, 200, 50]
+    assert column(rows.select(v=mr.coalesce(v, 0))) == [9, 0, 100, 25]
+    assert rows.sort_by("v").collect(INLINE)[0] == {"k": "b", "v": "NA"}
+    assert column(rows.sort_by("v", descending=True)) == ["100", "25", "9", "NA"]
+    assert column(rows.group_by(all=mr.lit(1)).top(1, "v")) == ["100"]
+    assert column(rows.select(w=v).agg(v=mr.max("w"))) == [100]
+    assert column(rows.group_by("v").agg(n=mr.count()).sort_by("v")) == ["NA", "9", "25", "100"]
+
+
+def test_a_sorted_file_is_in_the_order_of_the_numbers(read, tmp_path):
+    read("k,v\na,9\nb,NA\nc,100\n").sort_by("v").write_csv(tmp_path / "out.csv", single=True, executor=INLINE)
+    assert (tmp_path / "out.csv").read_text() == "k,v\nb,NA\na,9\nc,100\n"
+
+
+def test_gaps_in_windows_joins_and_unions(read):
+    rows = read("t,v\n2026-01-01,9\n2026-01-01,NA\n2026-01-01,100\n")
+    clean = read("t,v\n2026-01-02,9\n", "b.csv")
+    assert column(rows.with_time("t").window(mr.Tumbling("1d")).agg(v=mr.max("v"))) == [100]
+    assert column(rows.join(clean, on="v"), "t_right") == ["2026-01-02"]
+    assert column(clean.union(rows).agg(v=mr.sum("v"))) == [118]
+
+
+def test_gaps_among_decimal_commas(read):
+    assert column(read("k;v\na;1,5\nb;NA\nc;10,25\n").agg(v=mr.sum("v"))) == [11.75]
+
+
+def test_a_gap_behind_the_sample_is_null(read, capsys):
+    assert column(read(f"k,v\n{FILL}a,NA\nb,+7\n").agg(v=mr.max("v"))) == [7.0]
+    assert "'NA' in column v" in capsys.readouterr().err
+    with pytest.raises(mr.BadRecordError, match="--null=NA"):
+        read(f"k,v\n{FILL}a,NA\n", detect=False).agg(v=mr.max("v")).collect(INLINE)
+
+
+def test_other_text_behind_the_sample_is_an_error(read):
+    with pytest.raises(mr.MrcoreError, match="soon"):
+        read(f"k,v\na,NA\n{FILL}a,soon\n").agg(v=mr.max("v")).collect(INLINE)
+
+
+@pytest.mark.parametrize(("value", "options", "total"), [("soon", {"nulls": ["soon"]}, 9), ('"1,200"', {"thousands": ","}, 1209)])
+def test_text_that_looks_like_numbers_is_named(read, capsys, value, options, total):
+    text, option = f"k,v\na,9\nb,{value}\n", "--" + next(iter(options)).removesuffix("s")
+    read(text).agg(v=mr.min("v"))
+    err = capsys.readouterr().err
+    assert "compared as text" in err and value.strip('"') in err and option in err
+    for fails in (lambda rows: rows.agg(v=mr.sum("v")), lambda rows: rows.where(v > 1)):
+        with pytest.raises(mr.UsageError, match=option):
+            fails(read(text))
+    assert column(read(text, **options).agg(v=mr.sum("v"))) == [total]
+
+
+@pytest.mark.parametrize("keys", [
+    ["3.1", "3.10", "3.9"], ["12345678901234567890", "12345678901234567891"], ["0.5", "9007199254740993"],
+    ["12000", "12E3"], ["1700000000.123456789", "1700000000.123456790"],
+])  # fmt: skip
+def test_keys_that_parsing_would_merge_stay_apart(read, capsys, keys):
+    text = "k,v\n" + "".join([f"a,{key}\n" for key in keys])
+    assert column(read(text)) == column(read(text).group_by("v").agg(n=mr.count())) == keys
+    assert "column 'v'" in capsys.readouterr().err
+    assert column(read(text, types={"v": float})) == [float(key) for key in keys]
+
+
+def test_prices_stay_numbers(read, capsys):
+    assert column(read("v\n1.50\n2.5\n10.00\n10\n")) == [1.5, 2.5, 10.0, 10.0]
+    assert column(read("v\n1.50\n1.5\n").agg(v=mr.sum("v"))) == [3.0]
+
+
+def test_digits_lost_behind_the_sample_are_told(read, capsys):
+    read(f"k,v\n{FILL}a,1.50\n").group_by("v").agg(n=mr.count()).collect(INLINE)
+    assert "'1.50' in column v" in capsys.readouterr().err
+    read(f"k,v\na,3.10\n{FILL}a,3.1\n").group_by("v").agg(n=mr.count())
+    assert "3.10 equals its other spellings" in capsys.readouterr().err
+
+
+def test_an_empty_column_fits_any_type(read):
+    left, empty = read("k,v\nann,1\n"), read("k,v\n", "b.csv")
+    assert left.join(empty, on="k", how="left").collect(INLINE) == [{"k": "ann", "v": 1, "v_right": None}]
+    assert column(empty.join(left, on="k", how="outer"), "k") == ["ann"]
+    assert column(empty.union(left).where(mr.col("k") == "ann")) == [1]
+    nulls = read("k,v\na,\n", "c.csv")
+    assert column(nulls.where((v == "x") | v.contains("y") | (v > 1))) == []
+    assert column(nulls.select(v=mr.coalesce(v, "none"))) == ["none"]
+    assert column(read("k,v\na,NA\n", "d.csv").agg(v=mr.sum("v"))) == [None]
