@@ -429,7 +429,7 @@ static mr_csv_fault read_number_apart(mr_csv *csv, const row_list *rows, uint32_
         return MR_CSV_ZEROS_FIRST;
     int64_t value = 0;
     mr_status status = kind_of(column->type) == OTHERS
-                           ? mr_value_parse(column->type, plain, &value)
+                           ? mr_value_read(column, plain, &value)
                            : parse(plain, column->type == MR_TYPE_INT, 0, (uint64_t *)&value);
     if (status == MR_OK) {
         column->numbers[row] = (uint64_t)value;

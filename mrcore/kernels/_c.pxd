@@ -312,6 +312,7 @@ cdef extern from "mr_column.h" nogil:
         uint8_t *null
         uint64_t *numbers
         mr_string *strings
+        const char *format
 
 cdef extern from "mr_rows.h" nogil:
     const uint32_t MR_ROWS_SKIP
@@ -429,6 +430,10 @@ cdef extern from "mr_value.h" nogil:
     size_t mr_decimal_format(int64_t units, unsigned scale, uint8_t *out)
     int mr_type_is_counted(mr_type type)
     mr_status mr_value_parse(mr_type type, mr_string text, int64_t *value)
+    ctypedef enum mr_time_kind:
+        MR_TIME_TIMESTAMP
+    mr_status mr_time_parse(const uint8_t *at, size_t len, const char *format, mr_time_kind kind, int64_t *value)
+    mr_status mr_time_parse_spelled(const uint8_t *at, size_t len, char first, mr_time_kind kind, int64_t *value)
 
 cdef extern from "mr_windows.h" nogil:
     const int64_t MR_TIME_NONE
