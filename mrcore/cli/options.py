@@ -7,6 +7,7 @@ import os
 
 from mrcore import config
 from mrcore.cli.output_options import add_output_format
+from mrcore.cli.input_options import add_all_files, add_hive_partitioning
 from mrcore.errors import InputError, UsageError
 
 TYPE_CHECKING = False
@@ -89,6 +90,7 @@ def add_form(group: argparse._ArgumentGroup) -> None:
         "--duplicates", choices=("error", "last"), default="error",
         help="of a key that an object of JSON has twice, the last value, or an error",
     )
+    add_hive_partitioning(group)
 
 
 def add_selection(what: argparse._ArgumentGroup) -> None:
@@ -152,10 +154,11 @@ def add_common(parser: argparse.ArgumentParser, *, parts: bool = True, small: in
 
 
 def add_compression(group: argparse._ArgumentGroup) -> None:
-    """Adds the option that says whether to unpack files."""
+    """Adds the options that say which files of folders to read, and whether to unpack them."""
+    add_all_files(group)
     group.add_argument(
         "--compression", choices=("auto", "none"), default="auto",
-        help="auto: unpack compressed files; none: take their bytes as they are",
+        help="auto: unpack compressed files, decode UTF-16, refuse binary formats; none: take all bytes as they are",
     )  # fmt: skip
 
 

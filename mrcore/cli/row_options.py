@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import add_form
 from mrcore.errors import UsageError
 
@@ -51,7 +52,8 @@ def rows_of(arguments: argparse.Namespace) -> Table:
     """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say."""
     from mrcore.formats.csv_dialect import CsvOptions
     from mrcore.formats.row_form import Arrow, Parquet
-    from mrcore.plan.tables import columnar_table, csv_table, format_of, json_table
+    from mrcore.formats.table_formats import format_of
+    from mrcore.plan.tables import columnar_table, csv_table, json_table
 
     types = {}
     for given in arguments.type:
@@ -59,7 +61,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         if not name:
             raise UsageError(f"--type {given}: write COLUMN=TYPE, such as amount=float")
         types[name] = kind
-    paths, raw = tuple(arguments.paths), arguments.compression == "none"
+    paths, raw = input_paths(arguments, is_table=True), arguments.compression == "none"
     form = arguments.format or format_of(paths, raw=raw)
     if form != "csv" and (given := csv_options_in(arguments)):
         raise UsageError(f"{given[0]} is for CSV, which these files are not")

@@ -12,6 +12,7 @@ from typing import Any, TypeVar, overload
 from mrcore import config
 from mrcore.dataflow.arguments import Path, paths_of, types_of
 from mrcore.errors import UsageError
+from mrcore.formats.paths import table_paths, text_paths
 from mrcore.runtime.workers.early import start_early, start_for
 
 TYPE_CHECKING = False
@@ -28,12 +29,16 @@ T = TypeVar("T")
 
 @overload
 def read_text(
-    paths: Path | Iterable[Path], *, encoding: None = None, compression: str = "auto", follow: bool = False
+    paths: Path | Iterable[Path], *, encoding: None = None, compression: str = "auto", follow: bool = False,
+    all_files: bool = False,
 ) -> Dataset[bytes]: ...
 @overload
-def read_text(paths: Path | Iterable[Path], *, encoding: str, compression: str = "auto") -> Dataset[str]: ...
 def read_text(
-    paths: Path | Iterable[Path], *, encoding: str | None = None, compression: str = "auto", follow: bool = False
+    paths: Path | Iterable[Path], *, encoding: str, compression: str = "auto", all_files: bool = False
+) -> Dataset[str]: ...
+def read_text(
+    paths: Path | Iterable[Path], *, encoding: str | None = None, compression: str = "auto", follow: bool = False,
+    all_files: bool = False,
 ) -> Dataset[Any]:
     """Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
 
@@ -41,8 +46,10 @@ def read_text(
         paths: a file, a folder with its subfolders, a glob pattern, ``-`` for standard input, or a list of these.
         encoding: of the text. With it, lines, words and n-grams are str; without it, they are bytes, which need not be
             valid UTF-8.
-        compression: ``"auto"`` unpacks compressed files; ``"none"`` reads their bytes as they are.
+        compression: ``"auto"`` unpacks compressed files, reads text with a byte order mark of UTF-16 or UTF-32 as
+            UTF-8, and refuses formats such as Parquet and PDF; ``"none"`` reads all bytes as they are.
         follow: the files grow, and new ones come: ``words().count().changes()`` says what has changed.
+        all_files: in folders and patterns, also read bookkeeping such as ``.git``, ``_temporary`` and ``*.crc``.
 
     Raises:
         UsageError: a path or ``compression`` is invalid, or the encoding is unknown or does not end lines with the byte
@@ -57,7 +64,7 @@ def read_text(
 
     if follow:
         from mrcore.plan.time_nodes import FollowedScan as Scan
-    return _dataset(Scan(paths_of(paths), encoding, is_raw(compression)))
+    return _dataset(Scan(text_paths(paths_of(paths), all_files=all_files), encoding, is_raw(compression)))
 
 
 def read_csv(
@@ -68,6 +75,7 @@ def read_csv(
     skip_spaces: bool | None = None, decimal: str | None = None, thousands: str | None = None,
     drop_empty_rows: bool = False, detect: bool = True,
     compression: str = "auto", follow: bool = False,
+    all_files: bool = False, hive_partitioning: bool | None = None,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns a dataset of the rows of CSV files: dicts of their values, by the names of the columns.
 
@@ -102,12 +110,15 @@ def read_csv(
         compression: as for :func:`read_text`.
         follow: the files grow, and new ones come. Such a dataset never ends: it needs a ``window()`` and an end that
             writes, with ``state=``.
+        all_files: in folders and patterns, also read READMEs, and names that begin with ``.`` or ``_``.
+        hive_partitioning: which folders ``name=value`` are columns. None: those below a folder that is named, and those
+            in a pattern; True: all in the paths; False: none.
 
     Raises:
         UsageError: an argument is invalid.
         InputError: a file cannot be read, is empty, or has other columns.
     """
-    found = paths_of(paths)
+    found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for(found, config.SMALL_INPUT, rows=True)
     from mrcore.formats.compressed import is_raw
     from mrcore.formats.csv_dialect import CsvOptions
@@ -126,6 +137,7 @@ def read_csv(
 def read_jsonl(
     paths: Path | Iterable[Path], *, types: Mapping[str, str | type] | None = None, schema: Schema | None = None,
     duplicates: str = "error", compression: str = "auto", follow: bool = False,
+    all_files: bool = False, hive_partitioning: bool | None = None,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of JSON lines: dicts, one for the object in each line. Empty lines are left out.
 
@@ -144,13 +156,13 @@ def read_jsonl(
         schema: as for :func:`read_csv`. ``user.name`` is a value in an object.
         duplicates: what an object with a key twice is: an ``error``, or ``last`` to take the last value.
         compression: as for :func:`read_text`.
-        follow: as for :func:`read_csv`.
+        follow, all_files, hive_partitioning: as for :func:`read_csv`.
 
     Raises:
         UsageError: an argument is invalid.
         InputError: a file cannot be read.
     """
-    found = paths_of(paths)
+    found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for(found, config.SMALL_INPUT, rows=True)
     from mrcore.formats.compressed import is_raw
     from mrcore.plan.tables import json_table
@@ -162,7 +174,8 @@ def read_jsonl(
 
 
 def read_parquet(
-    paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False
+    paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
+    all_files: bool = False, hive_partitioning: bool | None = None,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Parquet files: dicts of their values, by the names of the columns.
 
@@ -173,6 +186,7 @@ def read_parquet(
         schema: as for :func:`read_csv`; the types are those that the files have. Ints may be ``float`` or ``string``,
             and ``string`` and ``binary`` may each be the other.
         follow: new files come, of which each is read when it is complete. Else as for :func:`read_csv`.
+        all_files, hive_partitioning: as for :func:`read_csv`.
 
     Raises:
         UsageError: pyarrow is missing.
@@ -180,11 +194,13 @@ def read_parquet(
     """
     from mrcore.formats.row_form import Parquet
 
-    return _columnar(paths_of(paths), Parquet(), schema, follow=follow)
+    found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    return _columnar(found, Parquet(), schema, follow=follow)
 
 
 def read_ipc(
-    paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False
+    paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
+    all_files: bool = False, hive_partitioning: bool | None = None,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Arrow files, which are also called Feather, and of streams in files.
 
@@ -192,7 +208,8 @@ def read_ipc(
     """
     from mrcore.formats.row_form import Arrow
 
-    return _columnar(paths_of(paths), Arrow(), schema, follow=follow)
+    found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    return _columnar(found, Arrow(), schema, follow=follow)
 
 
 def _columnar(

@@ -7,21 +7,18 @@ import os
 import msgspec
 
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.formats.arrow_ipc import MAGIC, STREAM
-from mrcore.formats.compressed import has_packed_name
+from mrcore.formats.content import check_rows_are_text
 from mrcore.formats.csv_dialect import CsvOptions, stated_form
-from mrcore.formats.csv_header import HEADER_BYTES
 from mrcore.formats.csv_schema import find_columns, find_dialect
-from mrcore.formats.decompression import open_head
 from mrcore.formats.inputs import EXPANSION, find_inputs
 from mrcore.formats.json_schema import find_json_columns, stated_json_columns
-from mrcore.formats.row_form import BOM, Arrow, Column, JsonLines, Parquet
+from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet
 from mrcore.formats.schema import read_schema
 from mrcore.formats.table_ends import has_table_end
-from mrcore.plan.folder_columns import find_folder_columns
+from mrcore.plan.folder_columns import beside_folders, find_folder_columns, may_have_folder_columns
 from mrcore.plan.nodes import Table
 from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import host_and_place, read_at
+from mrcore.storage.remote_files import host_and_place
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,10 +31,6 @@ if TYPE_CHECKING:
     FindColumns: TypeAlias = Callable[[Sequence[Input], "Parquet | Arrow"], tuple[Column, ...]]
 
 DUPLICATES = ("error", "last")
-FORMATS = {
-    b".csv": "csv", b".tsv": "csv", b".txt": "csv", b".jsonl": "jsonl", b".ndjson": "jsonl", b".json": "jsonl",
-    b".parquet": "parquet", b".pq": "parquet", b".arrow": "arrow", b".feather": "arrow", b".ipc": "arrow",
-}  # fmt: skip
 
 
 def csv_table(
@@ -69,7 +62,7 @@ def csv_table(
         form = msgspec.structs.replace(form, names=())
     folders = _folders(paths, inputs, types, stated)
     own = {name: kind for name, kind in types.items() if name not in folders}
-    columns = _beside(folders, stated or find_columns(inputs, form, own, may_grow=may_grow))
+    columns = beside_folders(folders, stated or find_columns(inputs, form, own, may_grow=may_grow))
     if (encoding := form.encoding) and (binary := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(f"binary column {binary[0]!r} in text of {encoding}, which is decoded: state it as string")
     return Table(paths, form, columns, raw, size=_text_bytes(inputs))
@@ -78,6 +71,7 @@ def csv_table(
 def _find(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[Input]:
     """Returns the files to look at. Those that may grow need not stay as they are."""
     inputs = find_inputs(paths, raw=raw, look=True)
+    check_rows_are_text(inputs)
     return [one._replace(state=None) for one in inputs] if may_grow else inputs
 
 
@@ -88,16 +82,10 @@ def _folders(
     if not stated:
         return {column.name: column for column in find_folder_columns(paths, inputs, types)}
     kinds = {column.name: column.type for column in stated}
-    names = [os.fsdecode(name) for path in paths if os.path.isdir(path) for name in os.listdir(path)]
-    if not any("=" in name for name in names) and not any(host_and_place(os.fsencode(path)) for path in paths):
+    if not may_have_folder_columns(paths):
         return {}
     found = find_folder_columns(paths, find_inputs(paths), kinds)
     return {column.name: column for column in found if column.name in kinds}
-
-
-def _beside(folders: Mapping[str, Column], columns: Sequence[Column]) -> tuple[Column, ...]:
-    """Returns the columns of files, and behind them those that folders stand for, which count if a file has both."""
-    return (*[column for column in columns if column.name not in folders], *folders.values())
 
 
 def _stated(schema: Given | None, types: Mapping[str, str], *, is_json: bool = False) -> tuple[Column, ...]:
@@ -125,12 +113,12 @@ def json_table(
         raise UsageError("duplicates='last' is for files that do not grow")
     if stated := _stated(schema, types, is_json=True):
         columns, inner = stated_json_columns(stated)
-        found = _beside(_folders(paths, [], types, columns), columns)
+        found = beside_folders(_folders(paths, [], types, columns), columns)
         return Table(paths, JsonLines(True, keeps_last), found, raw, inner)
     inputs = _find(paths, raw=raw, may_grow=may_grow)
     folders = _folders(paths, inputs, types, ())
     columns, inner = find_json_columns(inputs, {name: kind for name, kind in types.items() if name not in folders})
-    return Table(paths, JsonLines(False, keeps_last), _beside(folders, columns), raw, inner, size=_text_bytes(inputs))
+    return Table(paths, JsonLines(False, keeps_last), beside_folders(folders, columns), raw, inner, size=_text_bytes(inputs))
 
 
 def columnar_table(
@@ -148,13 +136,13 @@ def columnar_table(
         raise UsageError(f"{kind} on the disk of a worker: {shown(there)}: put it where all machines see it")
     columns = _without_paths(_stated(schema, {}, is_json=True))
     if columns:
-        return Table(paths, form, _beside(_folders(paths, [], {}, columns), columns))
+        return Table(paths, form, beside_folders(_folders(paths, [], {}, columns), columns))
     inputs = find_inputs(paths)
     if may_grow:
         inputs = [source._replace(state=None) for source in inputs if _has_end(source)]
         if not inputs:
             raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
-    columns = _beside(_folders(paths, inputs, {}, ()), find(inputs, form))
+    columns = beside_folders(_folders(paths, inputs, {}, ()), find(inputs, form))
     size = _text_bytes(inputs)
     return Table(paths, form, columns, size=size * EXPANSION if size and isinstance(form, Parquet) else size)
 
@@ -167,30 +155,3 @@ def _has_end(source: Input) -> bool:
 def _text_bytes(inputs: Sequence[Input]) -> int | None:
     """Returns about how many bytes of text the inputs have; None if one of them is a stream."""
     return None if any(source.is_stream for source in inputs) else sum(source.bytes for source in inputs)
-
-
-def _format_of(source: Input) -> str:
-    name = os.path.splitext(source.path)[0] if source.packing and has_packed_name(source.path) else source.path
-    known = FORMATS.get(os.path.splitext(name)[1].lower())
-    if known is not None or source.size == 0:
-        return known or "csv"
-    with open_head(source, 1) as text:
-        head = read_at(text.fd, HEADER_BYTES, 0).removeprefix(BOM).lstrip()
-    marks = {b"PAR1": "parquet", MAGIC: "arrow", STREAM: "arrow", b"{": "jsonl"}
-    return next((form for mark, form in marks.items() if head.startswith(mark)), "csv")
-
-
-def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
-    """Returns the format of files: ``csv``, ``jsonl``, ``parquet`` or ``arrow``. Names decide, else the first bytes.
-
-    Raises:
-        UsageError: there are files of both.
-        InputError: a path leads to no file.
-    """
-    found: dict[str, bytes] = {}
-    for source in find_inputs(paths, raw=raw, look=True):
-        found.setdefault(_format_of(source), source.path)
-    if len(found) > 1:
-        names = ", ".join([shown(path) for path in found.values()])
-        raise UsageError(f"files of several formats: {names}: read them apart, or name --format")
-    return next(iter(found), "csv")
