@@ -56,25 +56,25 @@ def rows_of(arguments: argparse.Namespace) -> Table:
     from mrcore.plan.tables import columnar_table, csv_table, json_table
 
     types = {}
-    for given in arguments.type:
-        name, _, kind = given.rpartition("=")
+    for one in arguments.type:
+        name, _, kind = one.rpartition("=")
         if not name:
-            raise UsageError(f"--type {given}: write COLUMN=TYPE, such as amount=float")
+            raise UsageError(f"--type {one}: write COLUMN=TYPE, such as amount=float")
         types[name] = kind
     paths, raw = input_paths(arguments, is_table=True), arguments.compression == "none"
     form = arguments.format or format_of(paths, raw=raw)
-    if form != "csv" and (given := csv_options_in(arguments)):
+    given = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
+    if form != "csv" and given:
         raise UsageError(f"{given[0]} is for CSV, which these files are not")
     if form != "jsonl" and arguments.duplicates != "error":
         raise UsageError("--duplicates is for JSON lines, which these files are not")
     if form == "jsonl":
-        return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates)
+        return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates, nulls=arguments.null)
     if form in ("parquet", "arrow"):
-        if types:
-            raise UsageError("--type is for CSV and JSON: these files say what types they have")
         from mrcore.runtime.workers.asking import find_columns
 
-        return columnar_table(paths, Arrow() if form == "arrow" else Parquet(), find_columns, arguments.schema)
+        columnar = Arrow() if form == "arrow" else Parquet()
+        return columnar_table(paths, columnar, find_columns, arguments.schema, types=types)
     if arguments.no_header and arguments.header is not None:
         raise UsageError("--no-header beside --header: that option says so already: leave one out")
     header = False if arguments.no_header else None if arguments.header is None else tuple(arguments.header.split(","))

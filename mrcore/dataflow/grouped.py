@@ -150,11 +150,12 @@ def types_of(columns: Iterable[Column]) -> dict[str, str]:
     return {one.name: UNSEEN if one.unseen else one.type for one in columns if not one.name.startswith(HIDDEN)}
 
 
-def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = False) -> None:
+def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = False, is_key: bool = False) -> None:
     """Checks that a column exists and has values of one type, as far as columns are known.
 
     Args:
         is_counted: the values of the column are only counted.
+        is_key: they are only compared for equality, so they may have several types.
 
     Raises:
         UsageError: it does not. The error names the columns that there are.
@@ -168,6 +169,8 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
         raise UsageError(f"no column {name!r}{did_you_mean(name, types)}: {known}")
     if types[name] == "json" and not is_counted:
         inner = next((f"name a value in them, as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
+        if is_key and not inner:
+            return
         raise UsageError(f"no plain values in column {name!r}: {inner}state a type, such as string, if it is JSON")
 
 

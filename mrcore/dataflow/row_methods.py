@@ -221,7 +221,7 @@ class RowMethods(TimeMethods[T_co]):
 
         self._refuse_estimate()
         known = fields_of(self._plan)
-        check_column(name, None if known is None else types_of(known))
+        check_column(name, None if known is None else types_of(known), is_key=True)
         return self._step(nodes.Apply, "flat_map", ColumnOf(name))
 
     def agg(self, **results: Any) -> Dataset[dict[str, Any]]:
@@ -270,7 +270,7 @@ class RowMethods(TimeMethods[T_co]):
             raise UsageError(f"group_by{columns!r}: name each column once, and at least one")
         types = None if known is None else types_of(known)
         for name in columns:
-            check_column(name, types)
+            check_column(name, types, is_key=True)
         return Grouped(self._plan, columns, self._of)
 
 

@@ -138,6 +138,7 @@ def read_jsonl(
     paths: Path | Iterable[Path], *, types: Mapping[str, str | type] | None = None, schema: Schema | None = None,
     duplicates: str = "error", compression: str = "auto", follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None,
+    nulls: Sequence[str] = (),
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of JSON lines: dicts, one for the object in each line. Empty lines are left out.
 
@@ -168,8 +169,9 @@ def read_jsonl(
     from mrcore.plan.tables import json_table
 
     table = json_table(
-        found, types_of(types), is_raw(compression), _given(schema), may_grow=follow, duplicates=duplicates
-    )
+        found, types_of(types), is_raw(compression), _given(schema), may_grow=follow, duplicates=duplicates,
+        nulls=(nulls,) if isinstance(nulls, str) else nulls,
+    )  # fmt: skip
     return _table(table, types, schema, follow=follow)
 
 

@@ -70,7 +70,7 @@ class RowReader:
         self.skipped = self.rows = self.pruned = 0
         self._passed = 0  # lines of JSON in the span before the buffer; of CSV, the rows that were read before the span
         self.batch = None  # as :class:`mrcore.engine.parquet_rows.ParquetReader` has it
-        self._files = JsonRows(source) if isinstance(source.form, JsonLines) else CsvRows(source, source.form)
+        self._files = JsonRows(source, memory) if isinstance(source.form, JsonLines) else CsvRows(source, source.form)
         self.columns: Columns = self._files.columns
         self._names = tuple([column.name for column in source.columns])
         self._buffer = bytearray(WINDOW)

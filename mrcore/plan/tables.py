@@ -11,10 +11,11 @@ from mrcore.formats.content import check_rows_are_text
 from mrcore.formats.csv_dialect import CsvOptions, stated_form
 from mrcore.formats.csv_schema import find_columns, find_dialect
 from mrcore.formats.inputs import EXPANSION, find_inputs
-from mrcore.formats.json_schema import find_json_columns, stated_json_columns
+from mrcore.formats.json_schema import find_json_columns, names_documents, stated_json_columns
 from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet
 from mrcore.formats.schema import read_schema
 from mrcore.formats.table_ends import has_table_end
+from mrcore.notes import note
 from mrcore.plan.folder_columns import beside_folders, find_folder_columns, may_have_folder_columns
 from mrcore.plan.nodes import Table
 from mrcore.storage.mapped import open_input
@@ -103,38 +104,43 @@ def _without_paths(columns: Sequence[Column]) -> tuple[Column, ...]:
 
 def json_table(
     paths: tuple[str | bytes, ...], types: Mapping[str, str], raw: bool, schema: Given | None = None, *,
-    may_grow: bool = False, duplicates: str = "error",
+    may_grow: bool = False, duplicates: str = "error", nulls: Sequence[str] = (),
 ) -> Table:  # fmt: skip
-    """Returns the rows of JSON lines; see :func:`mrcore.read_jsonl`."""
+    """Returns the rows of JSON; see :func:`mrcore.read_jsonl`."""
     if duplicates not in DUPLICATES:
         raise UsageError(f"duplicates={duplicates!r}: write {' or '.join(DUPLICATES)}")
     keeps_last = duplicates == "last"
     if may_grow and keeps_last:
         raise UsageError("duplicates='last' is for files that do not grow")
     if stated := _stated(schema, types, is_json=True):
-        columns, inner = stated_json_columns(stated)
-        found = beside_folders(_folders(paths, [], types, columns), columns)
-        return Table(paths, JsonLines(True, keeps_last), found, raw, inner)
+        found = stated_json_columns(stated)
+        form = JsonLines(True, keeps_last, tuple(nulls), not may_grow and names_documents(paths, raw=raw))
+        columns = beside_folders(_folders(paths, [], types, found.columns), found.columns)
+        return Table(paths, form, columns, raw, found.inner)
     inputs = _find(paths, raw=raw, may_grow=may_grow)
     folders = _folders(paths, inputs, types, ())
-    columns, inner = find_json_columns(inputs, {name: kind for name, kind in types.items() if name not in folders})
-    return Table(paths, JsonLines(False, keeps_last), beside_folders(folders, columns), raw, inner, size=_text_bytes(inputs))
+    found = find_json_columns(inputs, {name: kind for name, kind in types.items() if name not in folders}, nulls)
+    for text in found.notes:
+        note(text)
+    form = JsonLines(False, keeps_last, tuple(nulls), found.has_documents)
+    return Table(paths, form, beside_folders(folders, found.columns), raw, found.inner, size=_text_bytes(inputs))
 
 
 def columnar_table(
     paths: tuple[str | bytes, ...], form: Parquet | Arrow, find: FindColumns, schema: Given | None = None, *,
-    may_grow: bool = False,
+    may_grow: bool = False, types: Mapping[str, str] | None = None,
 ) -> Table:  # fmt: skip
     """Returns the rows of Parquet or Arrow files; see :func:`mrcore.read_parquet` and :func:`mrcore.read_ipc`.
 
     Args:
         find: returns the columns of files, as :func:`mrcore.formats.parquet.find_table_columns` does.
         may_grow: somebody writes files. Those that are not complete say nothing yet.
+        types: of partition columns, as the user states them.
     """
     if there := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
         kind = "Parquet" if isinstance(form, Parquet) else "Arrow"
         raise UsageError(f"{kind} on the disk of a worker: {shown(there)}: put it where all machines see it")
-    columns = _without_paths(_stated(schema, {}, is_json=True))
+    columns = _without_paths(_stated(schema, types or {}, is_json=True))
     if columns:
         return Table(paths, form, beside_folders(_folders(paths, [], {}, columns), columns))
     inputs = find_inputs(paths)
@@ -142,7 +148,10 @@ def columnar_table(
         inputs = [source._replace(state=None) for source in inputs if _has_end(source)]
         if not inputs:
             raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
-    columns = beside_folders(_folders(paths, inputs, {}, ()), find(inputs, form))
+    folders = _folders(paths, inputs, types or {}, ())
+    if other := next((name for name in types or () if name not in folders), None):
+        raise UsageError(f"--type is for CSV, JSON and partition columns: these files say what type {other!r} has")
+    columns = beside_folders(folders, find(inputs, form))
     size = _text_bytes(inputs)
     return Table(paths, form, columns, size=size * EXPANSION if size and isinstance(form, Parquet) else size)
 

@@ -38,7 +38,7 @@ class RowFormat:
     def __init__(self, source: RowSource, memory: int) -> None:
         assert isinstance(source.form, Csv | JsonLines)
         self.form, self._source, self._memory = source.form, source, memory
-        self._files = JsonRows(source) if isinstance(source.form, JsonLines) else CsvRows(source, source.form)
+        self._files = JsonRows(source, memory) if isinstance(source.form, JsonLines) else CsvRows(source, source.form)
         self.columns, self.skipped = self._files.columns, 0
         self.buffer = bytearray(WINDOW)
 

@@ -29,8 +29,7 @@ def test_of_two_types_in_a_union_they_may_be_anything(rows, tmp_path):
     (tmp_path / "b.jsonl").write_text('{"k": 3, "u": {"n": 5}}\n')
     both = rows.union(mr.read_jsonl(tmp_path / "b.jsonl"))
     assert [row["u.n"] for row in both.select("u.n").collect(HERE)] == ["a", "b", 5]
-    with pytest.raises(mr.UsageError, match=r"no plain values in column 'u\.n'"):
-        both.group_by("u.n")
+    assert counts(both, "u.n") == [(5, 1), ("a", 1), ("b", 1)]
 
 
 def test_behind_a_join_by_the_new_names(rows):

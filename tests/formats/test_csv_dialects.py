@@ -146,14 +146,14 @@ def _written(rng, dialect):
 @pytest.mark.parametrize("split", [23, 700])
 def test_any_split_gives_the_same_rows(read, dialect, split):
     text, rows = _written(random.Random(split), dialect)
-    table, executor = read(text).where(mr.col("n") >= 0), mr.Inline(split=split)
+    table, executor = read(text).where(mr.col("n") >= 0), mr.Local(workers=0, split=split)
     assert [tuple(row.values()) for row in table.group_by("n").agg(t=mr.max("t")).collect(executor)] == rows
     assert [tuple(row.values()) for row in table.collect(executor)] == rows
 
 
 def test_stray_quotes_behind_the_sample_of_tsv_swallow_no_rows(read):
     text = "n\tt\n" + f"0\t{LONG}\n" * MANY + '1\t"So it\n2\tgoes\n3\ton."\n4\t"a ""b"""\n5\t"last\n'
-    rows = read(text, "a.tsv").where(mr.col("n") > 0).collect(mr.Inline(split=300_000))
+    rows = read(text, "a.tsv").where(mr.col("n") > 0).collect(mr.Local(workers=0, split=300_000))
     assert [row["t"] for row in rows] == ['"So it', "goes", 'on."', 'a "b"', '"last']
 
 
