@@ -6,8 +6,8 @@ import argparse
 import os
 
 from mrcore import config
-from mrcore.cli.output_options import add_output_format
 from mrcore.cli.input_options import add_all_files, add_hive_partitioning
+from mrcore.cli.output_options import add_output_format
 from mrcore.errors import InputError, UsageError
 
 TYPE_CHECKING = False

@@ -11,7 +11,7 @@ from mrcore.formats.row_form import NUMBERS
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import fields_of, schema_of
-from mrcore.plan.text_numbers import OF_NUMBERS, fit_aggregates, fit_order, tell_of_keys, why_text
+from mrcore.plan.text_numbers import OF_NUMBERS, PARSED, fit_aggregates, fit_order, tell_of_keys, why_text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -97,8 +97,9 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
     columns = fields_of(plan)
     types = None if columns is None else types_of(columns)
     for made, given in zip(aggregates, results.values(), strict=True):
-        for column in made.columns:
-            check_column(column, types, is_counted=made.function == "count")
+        for column in [name for name in made.columns if not name.startswith(PARSED)]:
+            is_counted, is_key = made.function == "count", made.function in _OF_ANY_TYPE
+            check_column(column, types, is_counted=is_counted, is_key=is_key)
             if types is not None and types[column] == UNSEEN and made.function not in _OF_ANY_TYPE:
                 raise UsageError(f"no value of {column!r} in the first MiB: state its type, {_as_floats(column)}")
             if types is not None and made.function in OF_NUMBERS and types[column] not in (*NUMBERS, *DECIMALS):

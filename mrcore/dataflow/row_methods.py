@@ -157,7 +157,7 @@ class RowMethods(TimeMethods[T_co]):
         known = [fields_of(side) for side in sides]
         for fields, names in zip(known, keys, strict=True):
             for name in names:
-                check_column(name, None if fields is None else types_of(fields))
+                check_column(name, None if fields is None else types_of(fields), is_key=True)
         if known[0] is not None and known[1] is not None:
             check_keys({one.name: one.type for one in known[0]}, {one.name: one.type for one in known[1]}, made)
             fields_of(made)

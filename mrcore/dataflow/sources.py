@@ -137,15 +137,16 @@ def read_csv(
 def read_jsonl(
     paths: Path | Iterable[Path], *, types: Mapping[str, str | type] | None = None, schema: Schema | None = None,
     duplicates: str = "error", compression: str = "auto", follow: bool = False,
-    all_files: bool = False, hive_partitioning: bool | None = None,
-    nulls: Sequence[str] = (),
+    all_files: bool = False, hive_partitioning: bool | None = None, nulls: Sequence[str] = (),
 ) -> Dataset[dict[str, Any]]:
-    """Returns a dataset of the rows of JSON lines: dicts, one for the object in each line. Empty lines are left out.
+    """Returns a dataset of the rows of JSON: a dict for each object.
 
-    It looks at the first MiB of each file at once, to learn columns and types. A column has the type of its first value
-    that is not null; ints and floats together are floats. A later value of another type ends the job, and the error
-    says how to go on. A key that a line lacks is None in its row. A key that is first seen behind the first MiB is only
-    in the rows that have it.
+    A file has an object in each line, or an array of objects, or objects over several lines. Empty lines are left out.
+
+    It looks at the first MiB of each file at once, to learn columns and types. Ints and floats together are floats, and
+    a key with values of several types is of type ``json``. A later value of another type ends a job that reads its key,
+    and the error says how to go on. A key that a line lacks is None in its row. A key that is first seen behind the
+    first MiB is only in the rows that have it.
 
     Values inside objects are columns for :meth:`Dataset.group_by`, which names them by their path: ``user.name``.
 
@@ -156,6 +157,7 @@ def read_jsonl(
             type ``json`` takes values of any type.
         schema: as for :func:`read_csv`. ``user.name`` is a value in an object.
         duplicates: what an object with a key twice is: an ``error``, or ``last`` to take the last value.
+        nulls: strings, numbers or words that stand for null, such as ``"NA"``, ``"-999"`` or ``"NaN"``.
         compression: as for :func:`read_text`.
         follow, all_files, hive_partitioning: as for :func:`read_csv`.
 

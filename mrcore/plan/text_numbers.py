@@ -14,7 +14,7 @@ import msgspec
 
 from mrcore.engine.expression_types import type_of_leaf, typed_call
 from mrcore.engine.expressions import IS_IN, OPERATIONS, Call, Col, Lit, columns_in, compact, fold, literals_of
-from mrcore.engine.row_spec import TypesOf
+from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError
 from mrcore.formats.csv_schema import number_option
 from mrcore.formats.row_form import NUMBERS
@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 
 OF_NUMBERS = ("sum", "mean", "var", "std", "corr", "median", "quantile_cont", "approx_quantile")
 """The aggregates that take only numbers."""
+PARSED = f"{HIDDEN}parsed "
+"""Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
 _OF_ORDER = ("min", "max", "quantile", "top")
 _COUNTS = ("count", "distinct", "approx_distinct")
 _NUMERIC = (*NUMBERS, *DECIMALS)
@@ -188,10 +190,10 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
             if function in _OF_ORDER:
                 _tell_of_text(rows, column)
             return name
-        value, new = as_number(rows, column), f"{name} as number"
+        value, new = as_number(rows, column), f"{PARSED}number{HIDDEN}{name}"
         if function in _COUNTS:  # texts that differ stay apart
-            value, new = Call("choose", (Call("is_null", (value,)), Lit(None), Col(name))), f"{name} without gaps"
-        made[new := _unused(new, schema)] = value
+            value, new = Call("choose", (Call("is_null", (value,)), Lit(None), Col(name))), f"{PARSED}text{HIDDEN}{name}"
+        made[new] = value
         return new
 
     fitted = [

@@ -77,7 +77,9 @@ def test_other_text_behind_the_sample_is_an_error(read):
         read(f"k,v\na,NA\n{FILL}a,soon\n").agg(v=mr.max("v")).collect(INLINE)
 
 
-@pytest.mark.parametrize(("value", "options", "total"), [("soon", {"nulls": ["soon"]}, 9), ('"1,200"', {"thousands": ","}, 1209)])
+@pytest.mark.parametrize(("value", "options", "total"), [
+    ("soon", {"nulls": ["soon"]}, 9), ('"1,200"', {"thousands": ","}, 1209),
+])  # fmt: skip
 def test_text_that_looks_like_numbers_is_named(read, capsys, value, options, total):
     text, option = f"k,v\na,9\nb,{value}\n", "--" + next(iter(options)).removesuffix("s")
     read(text).agg(v=mr.min("v"))

@@ -161,7 +161,7 @@ def test_a_stream_reads_a_dialect(tmp_path):
     (tmp_path / "in").mkdir()
     (tmp_path / "in" / "a.csv").write_text('Report\n\nk;v;w\na;1,5;x\n# a " note\nk;v;w\nb 5";2\n')
     rows = mr.read_csv(tmp_path / "in", follow=True, fill=True)
-    rows.write_jsonl(tmp_path / "out", state=tmp_path / "state").drain()
+    mr.submit([rows.write_jsonl(tmp_path / "out", run=False)], state=tmp_path / "state").drain()
     assert mr.read_jsonl(tmp_path / "out").collect(INLINE) == [
         {"k": "a", "v": 1.5, "w": "x"}, {"k": 'b 5"', "v": 2.0, "w": None}
     ]  # fmt: skip
