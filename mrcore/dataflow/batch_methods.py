@@ -72,8 +72,8 @@ def _of_rows(
     plan: nodes.Node, function: Callable[..., Any], columns: tuple[Column, ...], rows: int, schema: Any
 ) -> nodes.Node:
     from mrcore.engine.program import BatchFunction
-    from mrcore.formats.arrow_arrays import schema_of
     from mrcore.formats.arrow_library import import_pyarrow
+    from mrcore.formats.arrow_types import schema_of
     from mrcore.formats.record_batches import columns_made, columns_stated
     from mrcore.plan.known_columns import without_others
 

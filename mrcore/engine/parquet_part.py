@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.csv_pieces import CsvPieces
 from mrcore.formats.arrow_ipc import writer_of
+from mrcore.formats.table_writer import cell_type
 from mrcore.kernels.arrow import buffers_of
 from mrcore.storage.partfile import PartWriter
 
@@ -26,7 +27,7 @@ class ParquetPart:
     def __enter__(self) -> ParquetPart:
         self._file.__enter__()
         self._parquet = writer_of(self._form)(self._file.write, self._names)
-        self._pieces = CsvPieces(["string" if column.type == "json" else column.type for column in self._names])
+        self._pieces = CsvPieces([cell_type(column) for column in self._names])
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:

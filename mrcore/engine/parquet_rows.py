@@ -15,11 +15,15 @@ from mrcore.engine.expressions import columns_in
 from mrcore.engine.pruning import may_be_true
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import InputError, shown
+from mrcore.formats.arrow_arrays import native_type
 from mrcore.formats.arrow_ipc import open_table
-from mrcore.formats.row_form import Arrow, Columnar, Parquet
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import has_own_type, output_type, type_of_array
+from mrcore.formats.row_form import PLAIN_TYPES, Arrow, Column, Columnar, Parquet
 from mrcore.kernels.arrow import ArrowReader
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.hash import drawn
+from mrcore.kernels.value import dicts_of
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 
@@ -28,10 +32,26 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.arrow_ipc import ArrowFile
     from mrcore.formats.column_ranges import Range
-    from mrcore.formats.parquet import ParquetFile, RowGroup
+    from mrcore.formats.parquet import RowGroup, TableFile
     from mrcore.formats.row_form import TableForm
+
+
+class _TableColumns(Columns):
+    """Columns whose rows have the objects that pyarrow makes. Native code has text of these, which lacks their types.
+
+    Attributes:
+        objects: returns the values of such columns in the present rows, by their indices.
+    """
+
+    objects: Callable[[], dict[int, list[Any]]]
+
+    def dicts(self, names: tuple[Any, ...], start: int = 0, stop: int | None = None) -> list[dict[Any, Any]]:
+        """See :meth:`mrcore.kernels.columns.Columns.dicts`."""
+        objects = self.objects()
+        values = [objects[index] if index in objects else self.values(index) for index in range(len(names))]
+        return dicts_of(names, values)[start:stop]
+
 
 class ParquetReader:
     """Reads the spans of a source; see :class:`mrcore.engine.row_reader.RowReader`, whose members it has.
@@ -44,19 +64,34 @@ class ParquetReader:
         assert isinstance(source.form, Columnar)
         self._wanted, self._progress, self._is_whole = source.columns, progress, source.whole
         self._form, self._where, self._sample = source.form, source.where, source.sample
-        self._conditioned = {name for condition in source.where for name in columns_in(condition)}
-        self.columns = Columns([column.type for column in source.columns])
+        conditioned = {name for condition in source.where for name in columns_in(condition)}
+        self._conditioned = [column for column in source.columns if column.name in conditioned]
+        self._names = tuple([column.name for column in source.columns])
+        types = [native_type(column.type) for column in source.columns]
+        self.columns = _TableColumns(types) if "json" in types else Columns(types)
+        if isinstance(self.columns, _TableColumns):
+            self.columns.objects = self._objects
         self._reader = ArrowReader(self.columns)
-        self._batch: Batch = None
+        self._file: TableFile
+        self._arrays = list[Any]()  # of the columns, in the last record batch
         self._first_row = 0  # of the batch, in its file
         self._numbers: Sequence[int] = ()  # of the rows of the batch, in their file
         self.skipped = self.rows = self.pruned = 0
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """Returns the rows of the last batch, and the number of each in the file."""
-        if self._is_whole:
-            return self._batch.to_pylist(), list(self._numbers)
-        return self.columns.dicts(tuple([column.name for column in self._wanted])), list(self.places())
+        if not self._is_whole:
+            return self.columns.dicts(self._names), list(self.places())
+        rows = dicts_of(self._names, list(map(self._file.objects_of, self._arrays, self._wanted)))
+        return rows if self._names else [{} for _ in self._numbers], list(self._numbers)
+
+    def _objects(self) -> dict[int, list[Any]]:
+        found, rows = {}, self.columns.rows
+        for index, (array, column) in enumerate(zip(self._arrays, self._wanted, strict=True)):
+            if column.type not in PLAIN_TYPES:
+                (stated,) = self._file.as_stated([array.slice(self._reader.at - rows, rows)], [column])
+                found[index] = self._file.objects_of(stated, column)
+        return found
 
     def places(self) -> Sequence[int]:
         """Returns the number of each row of the last batch in its file."""
@@ -65,7 +100,7 @@ class ParquetReader:
     @property
     def batch(self) -> Batch | None:
         """The last record batch, if whole rows are wanted."""
-        return self._batch if self._is_whole else None
+        return import_pyarrow().RecordBatch.from_arrays(self._arrays, self._names) if self._is_whole else None
 
     @property
     def begin(self) -> int:
@@ -102,30 +137,27 @@ class ParquetReader:
             for group in groups[:: -(-len(groups) // row_groups) or 1]:
                 yield from itertools.islice(self._read(file, group, path), 2)
 
-    def _read(self, file: ParquetFile | ArrowFile, group: RowGroup, path: bytes) -> Iterator[Columns]:
-        self._first_row = group.first_row
-        names = [column.name for column in self._wanted] or list(file.types)[:1]  # without any, rows are only counted
-        for batch in file.batches(group, names, coded=not self._is_whole):
-            rows, self._batch = batch.num_rows, batch
-            self._numbers = range(self._first_row, self._first_row + rows)
-            if self._sample is not None:
-                kept = drawn(self._numbers, self._sample.salt(path), self._sample.fraction)
-                self._batch = file.take(batch, kept)
-                self._numbers = [self._numbers[row] for row in kept]
-            if self._is_whole:
-                self._batch = file.as_stated(self._batch, self._wanted)
-                self.rows += self._batch.num_rows
-                yield self.columns
-            else:
-                self._reader.begin(self._batch.num_rows, *file.buffers_of(self._batch, self._wanted))
-                yield from self._columns(path)
-            self._first_row += rows
+    def _read(self, file: TableFile, group: RowGroup, path: bytes) -> Iterator[Columns]:
+        first_row = group.first_row
+        for batch in file.batches(group, file.paths_of(self._wanted), coded=not self._is_whole):
+            yield from self.take(file, batch, first_row, path)
+            first_row += batch.num_rows
 
-    def take(self, file: ParquetFile | ArrowFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
+    def take(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
         """Yields :attr:`columns` for the rows of a record batch, of which the first has this number in its file."""
+        self._file, self._first_row, kept = file, first_row, None
         self._numbers = range(first_row, first_row + batch.num_rows)
-        self._reader.begin(batch.num_rows, *file.buffers_of(batch, self._wanted))
-        yield from self._columns(path)
+        if self._sample is not None:
+            kept = drawn(self._numbers, self._sample.salt(path), self._sample.fraction)
+            self._numbers = [self._numbers[row] for row in kept]
+        self._arrays = file.columns_of(batch, self._wanted, kept)
+        if self._is_whole:
+            self._arrays = file.as_stated(self._arrays, self._wanted)
+            self.rows += len(self._numbers)
+            yield self.columns
+        else:
+            self._reader.begin(len(self._numbers), *file.buffers_of(self._arrays, self._wanted))
+            yield from self._columns(path)
 
     def _is_wanted(self, ranges: dict[str, Range]) -> bool:
         return all(may_be_true(condition, ranges) for condition in self._where)
@@ -142,9 +174,10 @@ class ParquetReader:
             if kind == "string":
                 what = f"text that is not UTF-8: {place}: state the type binary for the column, in a schema"
             elif kind in ("date", "timestamp"):
-                what = f"a time outside of the years 1 to 9999: {place}: write null or another time there"
+                what = f"a time outside of the years 1 to 9999: {place}: leave the column out with select()"
             else:
-                what = f"a decimal of more than 18 digits: {place}: write the column as floats, or with fewer places"
+                wide = kind.replace("(", "(38,")
+                what = f"a decimal of more than 18 digits: {place}: state its type as {wide} or float, in a schema"
             raise InputError(what) from None
 
 
@@ -152,8 +185,10 @@ def read_table_rows(path: bytes, table: TableForm) -> Iterator[dict[str, Any]]:
     """Yields the rows of a file that a job wrote."""
     size = os.path.getsize(path)
     form = Arrow() if table.form == "arrow" else Parquet()
-    reader = ParquetReader(RowSource((), form, table.columns, whole=True))
-    objects = [column.name for column in table.columns if column.type == "json"]  # as text
+    types = import_pyarrow().types
+    columns = tuple([Column(one.name, type_of_array(types, output_type(one))) for one in table.columns])
+    reader = ParquetReader(RowSource((), form, columns, whole=True))
+    objects = [one.name for one in table.columns if one.type == "json" and not has_own_type(one)]  # as text
     for _ in reader.batches(Span(path, 0, size, size, raw=True)):
         for row in reader.rows_at()[0]:
             row.update({name: _value_of(row[name]) for name in objects if row[name] is not None})

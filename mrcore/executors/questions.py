@@ -31,6 +31,7 @@ class Question(msgspec.Struct, frozen=True):
         modules: of mrcore, which the job will need; they are loaded before the clones are made.
         clones: for each clone that the worker should make, the mark in its environment. Two descriptors for each come
             with the message: the clone's end of a socket pair, and the page for the record at work.
+        stated: the columns of the user's schema, if there is one.
     """
 
     form: Parquet | Arrow | None = None
@@ -38,6 +39,7 @@ class Question(msgspec.Struct, frozen=True):
     keys: bytes = b""
     modules: tuple[str, ...] = ()
     clones: tuple[str, ...] = ()
+    stated: tuple[Column, ...] = ()
 
     @property
     def is_asked(self) -> bool:
@@ -74,11 +76,11 @@ def answer(question: Question) -> bytes:
 
 def _find_columns(question: Question) -> tuple[Column, ...]:
     from mrcore.formats.arrow_ipc import open_table
-    from mrcore.formats.parquet import find_table_columns
+    from mrcore.formats.table_columns import find_table_columns
 
     assert question.form is not None
     inputs = [Input(path, size, state=state) for path, size, state in question.files]
-    return find_table_columns(inputs, functools.partial(open_table, question.form))
+    return find_table_columns(inputs, functools.partial(open_table, question.form), question.stated)
 
 
 def _find_keys(wanted: bytes) -> tuple[bytes, ...]:

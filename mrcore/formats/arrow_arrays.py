@@ -1,4 +1,4 @@
-"""Arrays of pyarrow as columns of rows, and back: their types, and where their values are."""
+"""Arrays of pyarrow as columns of rows, and back: their values, and where these are."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from typing import Any
 
 from mrcore.errors import UsageError
 from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import DECIMAL_DIGITS, arrow_type, changed, schema_of, type_of_array, without_views
+from mrcore.formats.csv_header import text_of
 from mrcore.formats.json_text import json_of
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.kernels.arrow import LAYOUTS
 from mrcore.kernels.value import DECIMALS
 
@@ -18,7 +21,6 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
 
 SIZE_BYTES = 4  # of an offset in Arrow
-DECIMAL_DIGITS = 19  # of an int64
 
 Batch = Any  # pyarrow.RecordBatch; its types are not published
 
@@ -41,16 +43,19 @@ def _coded_buffers(array: Any) -> tuple[int, ...]:
     return array.indices.offset, valid, starts + SIZE_BYTES * texts.offset, text, codes, len(texts)
 
 
-def arrow_type(kind: str) -> Any:
-    """Returns the type of a column's values as pyarrow has it. Values that may be anything are text."""
+def native_type(kind: str) -> str:
+    """Returns the type as which native code has a column: wide values are text, as those of type ``json`` are."""
+    return kind if kind in PLAIN_TYPES else "json"
+
+
+def decoded(array: Any) -> Any:
+    """Returns the values of an array that may be a dictionary."""
     arrow = import_pyarrow()
-    if kind in DECIMALS:
-        return arrow.decimal128(DECIMAL_DIGITS, DECIMALS.index(kind))
-    types = {
-        "int": arrow.int64, "float": arrow.float64, "bool": arrow.bool_, "date": arrow.date32,
-        "timestamp": lambda: arrow.timestamp("us"), "binary": arrow.binary,
-    }  # fmt: skip
-    return types.get(kind, arrow.string)()
+    if not arrow.types.is_dictionary(array.type):
+        return array
+    if isinstance(array, arrow.ChunkedArray):
+        return arrow.chunked_array(map(decoded, array.chunks), without_views(array.type))
+    return array.dictionary.cast(without_views(array.type)).take(array.indices)
 
 
 def typed_array(array: Any, kind: str) -> Any:
@@ -59,22 +64,66 @@ def typed_array(array: Any, kind: str) -> Any:
     Raises:
         pyarrow.ArrowInvalid: a value does not fit.
     """
-    arrow = import_pyarrow()
+    arrow, wanted = import_pyarrow(), arrow_type(kind)
+    if kind == "json" or array.type == wanted:
+        return array
+    if array.null_count == len(array):
+        return arrow.nulls(len(array), wanted)
+    array = decoded(array)
     if arrow.types.is_timestamp(array.type) and array.type.unit == "ns":
         from pyarrow import compute  # which takes a while
 
-        array = compute.floor_temporal(array, unit="microsecond")
-    if kind == "json" or array.type == arrow_type(kind):
-        return array
-    return array.cast(arrow_type(kind), safe=kind != "float")  # the nearest float is right for a large int
+        # Without the zone, because pyarrow would round the local time, which clocks have twice in autumn.
+        array = compute.floor_temporal(array.cast(arrow.timestamp("ns")), unit="microsecond")
+    elif array.type == arrow.uuid() and kind == "string":
+        return wide_text(array)
+    elif arrow.types.is_integer(array.type) and arrow.types.is_decimal(wanted):  # else the type must fit all ints
+        array = array.cast(arrow.decimal128(20, 0))
+    elif arrow.types.is_decimal(array.type) and kind == "float":  # its own cast does not give the nearest float
+        array = array.cast(arrow.string())
+    return array.cast(wanted, safe=kind != "float")  # the nearest float is right for a large int
+
+
+def objects_of(array: Any) -> tuple[list[Any], bool]:
+    """Returns the values of an array as Python objects, and whether nanoseconds were cut off for that.
+
+    Raises:
+        ValueError, OverflowError: Python has no such value.
+    """
+    if "[ns" not in str(array.type):
+        return array.to_pylist(), False
+    arrow = import_pyarrow()
+
+    def coarser(leaf: Any) -> Any:
+        if arrow.types.is_timestamp(leaf) and leaf.unit == "ns":
+            return arrow.timestamp("us", leaf.tz)
+        return {"time64[ns]": arrow.time64("us"), "duration[ns]": arrow.duration("us")}.get(str(leaf), leaf)
+
+    coarse = array.cast(changed(array.type, coarser), safe=False)
+    is_cut = not coarse.cast(changed(array.type)).equals(array.cast(changed(array.type)))
+    try:
+        return array.to_pylist(), is_cut and "time64[ns]" in str(array.type)
+    except ValueError:  # only pandas has objects with nanoseconds
+        return coarse.to_pylist(), is_cut
 
 
 def json_array(array: Any) -> Any:
     """Returns the values of a column of type ``json`` as text. Strings are such text already."""
     arrow = import_pyarrow()
     if type_of_array(arrow.types, array.type) == "string":
-        return array.cast(arrow.string())
-    return arrow.array([json_of(value) for value in array.to_pylist()], arrow.string())
+        return decoded(array).cast(arrow.string())
+    return arrow.array([json_of(value) for value in objects_of(array)[0]], arrow.string())
+
+
+def wide_text(array: Any) -> Any:
+    """Returns the values of a column of a wide type as text."""
+    arrow = import_pyarrow()
+    return arrow.array([None if value is None else text_of(value) for value in array.to_pylist()], arrow.string())
+
+
+def native_array(array: Any, kind: str) -> Any:
+    """Returns an array of :func:`typed_array` as native code takes it."""
+    return json_array(array) if kind == "json" else wide_text(array) if kind in WIDE_TYPES else array
 
 
 def addresses_of(arrays: list[Any]) -> list[tuple[int, ...]]:
@@ -118,14 +167,14 @@ def batch_of(rows: int, columns: Sequence[tuple[bytes | None, bytes, bytes | Non
         if arrow.types.is_date32(field.type):  # days are ints of 64 bits here
             days = arrow.Array.from_buffers(arrow.int64(), rows, buffers)
             made.append(days.cast(arrow.int32()).cast(field.type))
+        elif text is not None and field.type not in (arrow.string(), arrow.binary()):  # of a wide type
+            from mrcore.formats.stored_arrays import array_of, value_of_text
+
+            texts = arrow.Array.from_buffers(arrow.string(), rows, buffers).to_pylist()
+            made.append(array_of([one and value_of_text(one, field.type) for one in texts], field.type))
         else:
             made.append(arrow.Array.from_buffers(field.type, rows, buffers))
     return arrow.RecordBatch.from_arrays(made, schema=schema)
-
-
-def schema_of(columns: Sequence[Column]) -> Any:
-    """Returns the schema of rows as pyarrow has it."""
-    return import_pyarrow().schema([(column.name, arrow_type(column.type)) for column in columns])
 
 
 def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -> Any:
@@ -135,7 +184,7 @@ def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -
         UsageError: the values of a column have no type in common.
     """
     arrow = import_pyarrow()
-    if columns is not None and all(column.type != "json" for column in columns):
+    if columns is not None and all(column.type in PLAIN_TYPES for column in columns):
         return arrow.Table.from_pylist(rows, schema=schema_of(columns))
     arrays = {}
     for name in dict.fromkeys(name for row in rows for name in row):
@@ -145,22 +194,3 @@ def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -
             remedy = f"give it one type, as with_columns({name}=mr.col({name!r}).cast(str)) does before a union"
             raise UsageError(f"values without a common type: column {name!r}: {error}: {remedy}") from None
     return arrow.table(arrays)
-
-
-def type_of_array(types: Any, kind: Any) -> str:
-    """Returns the type of a column. Native code does not know ``json``, which stands for all others."""
-    if types.is_dictionary(kind):
-        kind = kind.value_type
-    if types.is_integer(kind):
-        return "int"
-    if types.is_floating(kind):
-        return "float"
-    if types.is_boolean(kind):
-        return "bool"
-    if types.is_date(kind) or types.is_timestamp(kind):
-        return "date" if types.is_date(kind) else "timestamp"
-    if types.is_decimal(kind) and 0 <= kind.scale < len(DECIMALS):
-        return str(DECIMALS[kind.scale])
-    if str(kind) in ("binary", "large_binary", "binary_view") or types.is_fixed_size_binary(kind):
-        return "binary"
-    return "string" if str(kind) in ("string", "large_string", "string_view") else "json"

@@ -24,10 +24,9 @@ from mrcore.formats.table_writer import ParquetWriter, TableWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
     from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.column_ranges import Range
     from mrcore.formats.row_form import Columnar
 
 MAGIC = b"ARROW1"
@@ -48,14 +47,14 @@ class ArrowFile(TableFile):
         self._is_stream = os.pread(fd, len(MAGIC), 0) != MAGIC
         self._is_old = os.pread(fd, 4, 0 if self._is_stream else 8) != b"\xff" * 4  # of 2019 or before
         self._file = self._try(lambda: self._open(None))
-        self._schema = self._file.schema
+        self.schema = self._file.schema
 
     def _open(self, columns: Sequence[str] | None) -> Any:
         """Returns what reads some columns, or all of them."""
         arrow, place = self._arrow, f"/proc/self/fd/{self._fd}"
         source = arrow.memory_map(place) if self._size > MAP_BYTES else arrow.OSFile(place)
         # Before version 25, pyarrow cannot choose columns of old files.
-        fields = None if columns is None or self._is_old else [self._schema.get_field_index(name) for name in columns]
+        fields = None if columns is None or self._is_old else [self.schema.get_field_index(name) for name in columns]
         options = arrow.ipc.IpcReadOptions(
             ensure_alignment=arrow.lib.Alignment.DataTypeSpecific, use_threads=False, included_fields=fields
         )
@@ -66,12 +65,9 @@ class ArrowFile(TableFile):
         """The record batches, in their order; of a stream, one that stands for all of them."""
         return [RowGroup(0, 0, 0)] if self._is_stream else self._try(lambda: _record_batches(self._fd, self._size))
 
-    def ranges(self, group: RowGroup, names: Collection[str]) -> dict[str, Range]:
-        """Returns nothing, because the format has no statistics."""
-        return {}
-
-    def batches(self, group: RowGroup, columns: Sequence[str], *, coded: bool = False) -> Iterator[Batch]:
+    def batches(self, group: RowGroup, paths: Sequence[tuple[str, ...]], *, coded: bool = False) -> Iterator[Batch]:
         """Yields the rows of a record batch, in smaller ones. They have what the file has, whatever ``coded`` says."""
+        columns = list(dict.fromkeys(path[0] for path in paths))
         file = self._try(lambda: self._open(columns))
         if self._is_stream:
             while (batch := self._try(lambda: next(file, None))) is not None:

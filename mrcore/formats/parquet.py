@@ -2,31 +2,42 @@
 
 from __future__ import annotations
 
+import functools
 import os
 from typing import Any, NamedTuple
 
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
-from mrcore.formats.arrow_arrays import addresses_of, is_as_stated, json_array, schema_of, type_of_array, typed_array
+from mrcore.findings import Kind, report
+from mrcore.formats.arrow_arrays import addresses_of, decoded, is_as_stated, native_array, objects_of, typed_array
 from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.column_ranges import range_of
-from mrcore.storage.mapped import FileState, open_input, state_of
+from mrcore.formats.arrow_types import STORED, output_type, schema_of, type_of_array, without_views
+from mrcore.formats.column_ranges import counts_of, range_of, sorts_decimals
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_DECIMALS
+from mrcore.kernels.value import DECIMALS
+from mrcore.storage.mapped import FileState, state_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
     from mrcore.formats.arrow_arrays import Batch
     from mrcore.formats.column_ranges import Range
-    from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import Column
+
+    Path = tuple[str, ...]
 
 MEMORY = 96 << 20  # bytes that pyarrow takes with its buffers, for row groups of the usual size
 SIZE_BYTES = 4  # of the size before each string
 BATCH_ROWS = 1 << 16
 BATCH_BYTES = 32 << 20  # of rows that are so long that fewer of them make a batch
 BUFFER = 1 << 12  # with one, pyarrow opens columns without reading them
-_BECOMES = (("int", "float"), ("int", "string"), ("binary", "string"), ("string", "binary"))
-"""Types that may be read as another one."""
+_DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
+_BECOMES = {
+    "int": ("float", "string", "uint64", *_DECIMALS), "binary": ("string",), "string": ("binary",),
+    "date": ("timestamp",), "uuid": ("string", "binary"), **dict.fromkeys(_DECIMALS, ("float", *_DECIMALS)),
+}  # fmt: skip
+"""As which other types a column may be read."""
+_WIDER = {"int": "uint64", **dict(zip(DECIMALS, WIDE_DECIMALS, strict=False))}
 
 
 class RowGroup(NamedTuple):
@@ -49,7 +60,7 @@ class _Footer(NamedTuple):
     state: FileState
     metadata: Any
     schema: Any
-    leaves: list[tuple[str, str]]
+    leaves: list[tuple[str, str, str]]
     row_groups: list[RowGroup]  # empty until they are asked for
 
 
@@ -65,7 +76,7 @@ class TableFile:
 
     kind = "Parquet"  # for errors
     errors: tuple[type[Exception], ...] = ()  # that a damaged file causes, beside those of pyarrow
-    _schema: Any  # of its columns, as pyarrow has it
+    schema: Any  # of its columns, as pyarrow has it
 
     def __init__(self, path: bytes) -> None:
         self._arrow, self._path = import_pyarrow(), path
@@ -80,6 +91,23 @@ class TableFile:
         return InputError(f"not {self.kind}, or damaged: {shown(self._path)}: {reason}: write the file anew")
 
     @property
+    def row_groups(self) -> list[RowGroup]:
+        """The row groups, in their order."""
+        raise NotImplementedError
+
+    def ranges(self, group: RowGroup, columns: Sequence[Column]) -> dict[str, Range]:
+        """Returns what the file says of the values in a row group, by the names of the columns."""
+        return {}
+
+    def batches(self, group: RowGroup, paths: Sequence[Path], *, coded: bool = False) -> Iterator[Batch]:
+        """Yields the rows of a row group in record batches, with at least these columns and fields of structs.
+
+        Args:
+            coded: columns of few different strings may be dictionaries, as they are in the file, which saves time.
+        """
+        raise NotImplementedError
+
+    @functools.cached_property
     def types(self) -> dict[str, str]:
         """The types of the columns, as of :class:`mrcore.formats.row_form.Column`.
 
@@ -87,85 +115,168 @@ class TableFile:
             InputError: two columns have one name.
         """
         found: dict[str, str] = {}
-        for field in self._schema:
+        for field in self.schema:
             if field.name in found:
                 raise InputError(f"two columns of one name: {shown(self._path)}: {field.name!r}: rename one")
             found[field.name] = type_of_array(self._arrow.types, field.type)
         return found
 
-    @property
-    def untyped(self) -> dict[str, None]:
-        """The names of columns that have nulls alone and no type, as pandas writes them. They fit every type."""
-        return {field.name: None for field in self._schema if self._arrow.types.is_null(field.type)}
+    def _type_at(self, path: Path) -> Any:
+        """Returns the type of a column, or of a field of a struct; None if the file has none."""
+        kind = self.schema.field(path[0]).type if path[0] in self.types else None
+        for name in path[1:]:
+            index = kind.get_field_index(name) if kind is not None and self._arrow.types.is_struct(kind) else -1
+            kind = None if index < 0 else kind.field(index).type
+        return kind
+
+    def path_of(self, column: Column) -> Path:
+        """Returns where the file has a column; an empty path if it lacks it. A name with a point comes first."""
+        paths = (column.path,) if column.path else ((column.name,), tuple(column.name.split(".")))
+        return next((path for path in paths if self._type_at(path) is not None), ())
+
+    def paths_of(self, columns: Sequence[Column]) -> list[Path]:
+        """Returns what must be read for columns: at least one, by which rows are counted."""
+        paths = dict.fromkeys(filter(None, map(self.path_of, columns))) or {(name,): None for name in [*self.types][:1]}
+        return [path for path in paths if not any(path[:size] in paths for size in range(1, len(path)))]
+
+    def _arrays(self, group: RowGroup, path: Path) -> Iterator[Any]:
+        return (_array_at(batch, path) for batch in self.batches(group, [path]))
+
+    def is_null(self, path: Path) -> bool:
+        """Whether a column has no value, so that it fits every type."""
+        return all(one.null_count == len(one) for group in self.row_groups for one in self._arrays(group, path))
+
+    def magnitudes(self, path: Path) -> Iterator[tuple[int, int]]:
+        """Yields for parts of a column of ints or decimals how many units its values have at most, and their number."""
+        for group in self.row_groups:
+            yield from self._magnitudes(group, path)
+
+    def _magnitudes(self, group: RowGroup, path: Path) -> Iterator[tuple[int, int]]:
+        from pyarrow import compute  # which takes a while
+
+        for array in map(decoded, self._arrays(group, path)):
+            ends = [end.as_integer_ratio() for end in compute.min_max(array).as_py().values() if end is not None]
+            unit = 10 ** getattr(array.type, "scale", 0)
+            yield max([abs(above) * unit // below for above, below in ends], default=0), len(array)
 
     def schema_given(self, columns: Sequence[Column]) -> Any:
         """Returns the schema of columns as pyarrow has it; those of type ``json`` keep their types of this file."""
-        stored = {field.name: field for field in self._schema if field.name not in self.untyped}
-        pairs = zip(columns, schema_of(columns), strict=True)
-        fields = [stored.get(column.name, field) if column.type == "json" else field for column, field in pairs]
+        fields = list(schema_of(columns))
+        for index, column in enumerate(columns):
+            if column.type == "json":
+                stored = self._type_at(self.path_of(column) or (column.name,))
+                is_typed = stored is not None and not self._arrow.types.is_null(stored)
+                fields[index] = fields[index].with_type(stored if is_typed else output_type(column))
         return self._arrow.schema(fields)
 
     def check(self, columns: Sequence[Column]) -> None:
         """Checks that the file has these columns, as far as a type is known.
 
         Raises:
-            InputError: it lacks one, or has it with another type.
+            InputError: it lacks one that is not optional, or has it with another type.
         """
-        types, untyped = self.types, self.untyped
         for column in columns:
-            known = types.get(column.name)
-            if known is None:
-                near = did_you_mean(column.name, types)
-                raise InputError(
-                    f"no column {column.name!r}: {shown(self._path)}{near}: its columns are {', '.join(types)}"
-                )
-            if known != column.type != "json" and (known, column.type) not in _BECOMES and column.name not in untyped:
-                what = f"{shown(self._path)}: {column.name!r} is {known}, not {column.type}"
+            path, name = self.path_of(column), ".".join(column.path) or column.name
+            if not path and not column.optional:
+                known = f"{did_you_mean(name, self.types)}: its columns are {', '.join(self.types)}"
+                raise InputError(f"no column {name!r}: {shown(self._path)}{known}")
+            if not path:
+                report(Kind("columns_missing", f"column {name!r} is null in files that lack it"), 0, shown(self._path))
+            if not path or column.type == "json" or column.arrow.startswith(STORED):
+                continue
+            known = type_of_array(self._arrow.types, self._type_at(path))
+            if column.type not in (known, *_BECOMES.get(known, ())) and not self.is_null(path):
+                what = f"{shown(self._path)}: {name!r} is {known}, not {column.type}"
                 raise InputError(f"a column of another type: {what}: state the type that it has")
 
-    def as_stated(self, batch: Batch, columns: Sequence[Column]) -> Batch:
-        """Returns a batch whose columns have the stated types, as functions get it.
+    def columns_of(self, batch: Batch, columns: Sequence[Column], rows: Sequence[int] | None = None) -> list[Any]:
+        """Returns the arrays of columns as the file has them, or only some of their rows."""
+        arrow, paths = self._arrow, map(self.path_of, columns)
+        arrays = [_array_at(batch, path) if path else arrow.nulls(batch.num_rows) for path in paths]
+        if rows is None:
+            return arrays
+        taken = arrow.array(rows, arrow.int64())
+        return [one.cast(without_views(one.type)).take(taken) for one in map(decoded, arrays)]
+
+    def as_stated(self, arrays: Sequence[Any], columns: Sequence[Column]) -> list[Any]:
+        """Returns arrays with the stated types, as functions get them.
 
         Timestamps are in UTC then, without a zone and without nanoseconds.
 
         Raises:
             BadRecordError: a value does not fit the column's type.
         """
-        for column in columns:
-            index = batch.schema.get_field_index(column.name)
-            found = batch.schema.types[index]
-            is_other = (type_of_array(self._arrow.types, found), column.type) in _BECOMES
-            is_other |= self._arrow.types.is_null(found) and column.type != "json"
-            if is_other or (column.type == "timestamp" and found != self._arrow.timestamp("us")):
-                batch = batch.set_column(index, column.name, self._typed(batch.column(index), column))
-        return batch
+        made = []
+        for array, column in zip(arrays, columns, strict=True):
+            is_same = column.type == type_of_array(self._arrow.types, array.type) != "timestamp"
+            is_same = (is_same or column.type == "json") and not column.arrow.startswith(STORED)
+            made.append(array if is_same else self._typed(array, column, columns))
+        return made
 
-    def _typed(self, array: Any, column: Column) -> Any:
+    def _typed(self, array: Any, column: Column, columns: Sequence[Column]) -> Any:
         try:
-            return typed_array(array, column.type)
-        except self._arrow.ArrowInvalid as error:
-            place = f"{shown(self._path)}, column {column.name}"
-            raise BadRecordError(f"a value that does not fit type {column.type}: {place}: {error}") from error
+            if column.arrow.startswith(STORED):
+                from mrcore.formats.stored_arrays import stored_array
 
-    def take(self, batch: Batch, rows: Sequence[int]) -> Batch:
-        """Returns some rows of a batch."""
-        return batch.take(self._arrow.array(rows, self._arrow.int64()))
+                return stored_array(decoded(array), output_type(column))
+            made = typed_array(array, column.type)
+        except self._arrow.ArrowException as error:
+            kind = output_type(column) if column.arrow.startswith(STORED) else column.type
+            place = f"{shown(self._path)}, column {'.'.join(column.path) or column.name}"
+            remedy = _WIDER.get(column.type, "")
+            remedy = remedy and f": state its type as {remedy} or float, in a schema"
+            raise BadRecordError(f"a value that does not fit type {kind}: {place}: {error}{remedy}") from error
+        if getattr(array.type, "unit", "") == "ns" and column.type == "timestamp":
+            path = column.path or (column.name,)
+            is_kept = any(one.path == path and one.arrow.startswith(STORED) for one in columns)
+            if not is_kept and not made.cast(array.type).equals(array):
+                self._report_cut(column)
+        return made
 
-    def buffers_of(self, batch: Batch, columns: Sequence[Column]) -> tuple[list[tuple[int, ...]], object]:
-        """Returns where the values of columns are, and what owns them, for :class:`mrcore.kernels.arrow.ArrowReader`.
+    def _report_cut(self, column: Column) -> None:
+        advice = "only Parquet and Arrow output keeps them, unless rows pass a function or are grouped"
+        report(Kind("times_cut", f"nanoseconds of column {column.name!r} are cut off", advice), 0, shown(self._path))
+
+    def objects_of(self, array: Any, column: Column) -> list[Any]:
+        """Returns the values of an array of :meth:`as_stated` as Python objects.
+
+        Raises:
+            InputError: Python has no such value.
+        """
+        place = f"{shown(self._path)}, column {column.name}"
+        try:
+            values, is_cut = objects_of(array)
+        except UnicodeDecodeError as error:
+            what = f"text that is not UTF-8: {place}: {error.object[:60]!r}"
+            raise InputError(f"{what}: state the type binary for the column, in a schema") from None
+        except (ValueError, OverflowError, self._arrow.ArrowException) as error:
+            what = "a time outside of the years 1 to 9999" if isinstance(error, OverflowError) else str(error)
+            raise InputError(f"{what}: {place}: leave the column out with select(), or with a schema") from None
+        if is_cut:
+            self._report_cut(column)
+        return values
+
+    def buffers_of(self, arrays: Sequence[Any], columns: Sequence[Column]) -> tuple[list[tuple[int, ...]], object]:
+        """Returns where the values of arrays are, and what owns them, for :class:`mrcore.kernels.arrow.ArrowReader`.
 
         Raises:
             BadRecordError: a number does not fit the column's type.
         """
         arrow, made = self._arrow, []
-        for column in columns:
-            array = batch.column(batch.schema.get_field_index(column.name))
-            if column.type == "json":
-                array = json_array(array)
-            elif not is_as_stated(arrow, array.type, column.type):
-                array = self._typed(array, column)
-            made.append(array)
+        for array, column in zip(arrays, columns, strict=True):
+            if arrow.types.is_dictionary(array.type) and array.dictionary.null_count:
+                array = decoded(array)
+            if column.arrow.startswith(STORED) or not is_as_stated(arrow, array.type, column.type):
+                array = self._typed(array, column, columns)
+            made.append(native_array(array, column.type))
         return addresses_of(made), made
+
+
+def _array_at(batch: Batch, path: Path) -> Any:
+    array = batch.column(batch.schema.get_field_index(path[0]))
+    for name in path[1:]:
+        array = array.flatten()[array.type.get_field_index(name)]  # which is null where the struct is
+    return array
 
 
 class ParquetFile(TableFile):
@@ -189,20 +300,22 @@ class ParquetFile(TableFile):
             _last = _Footer(state, self._file.metadata, schema, leaves, [])
         else:
             self._file = self._open(metadata=_last.metadata)
-        self._schema, self._leaves, self._row_groups = _last.schema, _last.leaves, _last.row_groups
+        self.schema, self._leaves, self._row_groups = _last.schema, _last.leaves, _last.row_groups
         self._coded: dict[tuple[str, ...], Any] = {}
         self._opener: Any = None
 
     def _open(self, **options: Any) -> Any:
-        how = {"pre_buffer": False, "memory_map": False, "page_checksum_verification": True, **options}
-        return self._try(lambda: self._arrow.parquet.ParquetFile(self._place, **how))
+        # In nanoseconds, the timestamps of Spark, Hive and Impala would wrap around outside of the years 1677 to 2262.
+        how = {"pre_buffer": False, "memory_map": False, "coerce_int96_timestamp_unit": "us", **options}
+        return self._try(lambda: self._arrow.parquet.ParquetFile(self._place, page_checksum_verification=True, **how))
 
-    def _read_schema(self) -> tuple[Any, list[tuple[str, str]]]:
-        """Returns the types of the columns, and name and type of what is stored; inside of objects it has no name."""
+    def _read_schema(self) -> tuple[Any, list[tuple[str, str, str]]]:
+        """Returns the types of the columns, and name, type and path of what is stored; if nested, it has no name."""
         stored = self._file.schema
         leaves = [stored.column(index) for index in range(len(stored))]
-        names = [leaf.name if leaf.name == leaf.path else "" for leaf in leaves]
-        return self._file.schema_arrow, [(name, leaf.physical_type) for name, leaf in zip(names, leaves, strict=True)]
+        named = [leaf.name if leaf.name == leaf.path and not leaf.max_repetition_level else "" for leaf in leaves]
+        found = [(name, leaf.physical_type, leaf.path) for name, leaf in zip(named, leaves, strict=True)]
+        return self._file.schema_arrow, found
 
     @property
     def row_groups(self) -> list[RowGroup]:
@@ -218,8 +331,9 @@ class ParquetFile(TableFile):
         self._row_groups += found
         return self._row_groups
 
-    def _chunks_of(self, group: RowGroup, names: Collection[str]) -> dict[str, Any]:
-        found = {index: name for index, (name, _) in enumerate(self._leaves) if name and name in names}
+    def _chunks_of(self, group: RowGroup, names: Sequence[str]) -> dict[str, Any]:
+        wanted = dict.fromkeys(names)
+        found = {index: name for index, (name, _, _) in enumerate(self._leaves) if name and name in wanted}
         return dict(zip(found.values(), self._chunks(group.number, list(found)), strict=True))
 
     def _chunks(self, number: int, columns: list[int]) -> list[Any]:
@@ -240,17 +354,26 @@ class ParquetFile(TableFile):
                 raise self._damaged(f"{chunk.physical_type} in column {chunk.path_in_schema!r}")
         return found
 
-    def ranges(self, group: RowGroup, names: Collection[str]) -> dict[str, Range]:
-        """Returns what the file says of the values in a row group, by the names of the columns."""
-        types = self.types
-        return {name: range_of(one, types[name]) for name, one in self._chunks_of(group, names).items()}
+    def ranges(self, group: RowGroup, columns: Sequence[Column]) -> dict[str, Range]:
+        """See :meth:`TableFile.ranges`."""
+        kinds = {one.name: one.type for one in columns if one.type in PLAIN_TYPES and self.path_of(one) == (one.name,)}
+        writer, chunks = self._file.metadata.created_by, self._chunks_of(group, list(kinds))
+        return {name: range_of(one, self.types[name], kinds[name], writer) for name, one in chunks.items()}
 
-    def batches(self, group: RowGroup, columns: Sequence[str], *, coded: bool = False) -> Iterator[Batch]:
-        """Yields the rows of a row group in record batches.
+    def _magnitudes(self, group: RowGroup, path: Path) -> Iterator[tuple[int, int]]:
+        found = [index for index, (_, _, dotted) in enumerate(self._leaves) if dotted == ".".join(path)]
+        chunk = self._chunks(group.number, found)[0] if len(found) == 1 else None
+        writer = self._file.metadata.created_by
+        if chunk is not None and (chunk.physical_type.startswith("INT") or sorts_decimals(writer)):
+            ends = counts_of(chunk.statistics, is_signed=not self._arrow.types.is_uint64(self._type_at(path)))
+            if ends is not None:
+                yield max(map(abs, ends)), chunk.num_values
+                return
+        yield from super()._magnitudes(group, path)
 
-        Args:
-            coded: columns of few different strings may be dictionaries, as they are in the file, which saves time.
-        """
+    def batches(self, group: RowGroup, paths: Sequence[Path], *, coded: bool = False) -> Iterator[Batch]:
+        """See :meth:`TableFile.batches`."""
+        columns = [".".join(path) for path in paths]
         file, names = self._file, self._repeated(group, columns) if coded else ()
         if names:
             if names not in self._coded:
@@ -266,7 +389,9 @@ class ParquetFile(TableFile):
         whole = self._file.metadata.row_group(group.number)
         if whole.total_byte_size * BATCH_ROWS <= BATCH_BYTES * whole.num_rows:
             return BATCH_ROWS
-        size = sum([chunk.total_uncompressed_size for chunk in self._chunks_of(group, columns).values()])
+        wanted = dict.fromkeys(name.partition(".")[0] for name in columns)
+        read = [index for index, (_, _, path) in enumerate(self._leaves) if path.partition(".")[0] in wanted]
+        size = sum([chunk.total_uncompressed_size for chunk in self._chunks(group.number, read)])
         return max(1, min(BATCH_ROWS, BATCH_BYTES * whole.num_rows // max(1, size)))
 
     def _repeated(self, group: RowGroup, columns: Sequence[str]) -> tuple[str, ...]:
@@ -274,47 +399,7 @@ class ParquetFile(TableFile):
         found = []
         for name, chunk in self._chunks_of(group, columns).items():
             if chunk.physical_type == "BYTE_ARRAY" and chunk.has_dictionary_page:
-                kind = type_of_array(self._arrow.types, self._schema.field(name).type)
-                if kind in ("string", "binary") and chunk.total_uncompressed_size < SIZE_BYTES * chunk.num_values:
+                is_small = chunk.total_uncompressed_size < SIZE_BYTES * chunk.num_values
+                if self.types[name] in ("string", "binary") and is_small:
                     found.append(name)
         return tuple(found)
-
-
-def find_table_columns(
-    inputs: Sequence[Input], open_file: Callable[[int, bytes], TableFile] = ParquetFile
-) -> tuple[Column, ...]:
-    """Returns the columns of files, which are the same in all; a column of ints and floats is of floats.
-
-    Args:
-        open_file: takes a descriptor and the path of a file.
-
-    Raises:
-        InputError: a file cannot be read, or has other columns than the first.
-        UsageError: pyarrow is missing.
-    """
-    from mrcore.formats.row_form import NUMBERS, Column
-
-    known: dict[str, str] = {}
-    untyped: dict[str, None] = {}  # columns that had no type in any file so far
-    for source in inputs:
-        if source.size is None:
-            raise InputError(f"rows of pyarrow from a pipe: {shown(source.path)}: write them to a file first")
-        with open_input(source.path, source.state) as fd:
-            file = open_file(fd, source.path)
-            types, unknown = file.types, file.untyped
-        if not known:
-            known, untyped = types, unknown
-        for name in {**known, **types}:
-            now, then = types.get(name), known.get(name)
-            if now and name in untyped:
-                known[name] = now
-                if name not in unknown:
-                    del untyped[name]
-                continue
-            if now == then or (then and name in unknown):
-                continue
-            if now not in NUMBERS or then not in NUMBERS:
-                what = f"{name!r} is {now or 'missing'} in {shown(source.path)} and {then or 'missing'}"
-                raise InputError(f"files with other columns: {what} in {shown(inputs[0].path)}: read them apart")
-            known[name] = "float"
-    return tuple([Column(name, kind) for name, kind in known.items()])

@@ -5,10 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.errors import UsageError
-from mrcore.formats.arrow_arrays import schema_of, type_of_array, typed_array
+from mrcore.formats.arrow_arrays import typed_array
 from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, name_of, schema_of, type_of_array
 from mrcore.formats.json_text import json_of
-from mrcore.formats.row_form import Column, check_type
+from mrcore.formats.row_form import WIDE_DECIMALS, Column, check_type
+from mrcore.formats.stored_arrays import array_of
+from mrcore.formats.table_columns import WIDE_PLACES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -99,7 +102,16 @@ def _columns_of(schema: Any) -> tuple[Column, ...]:
     names = [field.name for field in schema]
     if len(set(names)) < len(names) or not names:
         raise UsageError(f"map_batches(): the function returns columns {names}: give each a name of its own")
-    return tuple([Column(field.name, type_of_array(import_pyarrow().types, field.type)) for field in schema])
+    return tuple(map(_column_of, schema))
+
+
+def _column_of(field: Any) -> Column:
+    types, found = import_pyarrow().types, field.type
+    kind = type_of_array(types, found)
+    if types.is_decimal(found) and DECIMAL_DIGITS < found.precision <= WIDE_DIGITS and found.scale >= WIDE_PLACES:
+        kind = WIDE_DECIMALS[found.scale]
+    is_vague = ": null" in str(found)  # a list without values says nothing of them
+    return Column(field.name, kind, arrow="" if is_vague else name_of(found, kind))
 
 
 def batch_of_rows(rows: list[dict[str, Any]], columns: Sequence[Column]) -> Batch:
@@ -110,4 +122,6 @@ def batch_of_rows(rows: list[dict[str, Any]], columns: Sequence[Column]) -> Batc
         for row in rows:
             for name in anything:
                 row[name] = json_of(row[name])
-    return import_pyarrow().RecordBatch.from_pylist(rows, schema=schema_of(columns))
+    schema = schema_of(columns)
+    arrays = [array_of([row.get(field.name) for row in rows], field.type) for field in schema]
+    return import_pyarrow().RecordBatch.from_arrays(arrays, schema=schema)

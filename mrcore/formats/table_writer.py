@@ -5,8 +5,11 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from mrcore.formats.arrow_arrays import batch_of, schema_of
+from mrcore.formats.arrow_arrays import batch_of
 from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import arrow_type, output_schema, output_type, type_of_array, without_views
+from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.formats.stored_arrays import output_array
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -16,6 +19,13 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
 
 GROUP_ROWS = 1 << 17  # of a row group that is written
+GROUP_BYTES = 32 << 20  # about, because a group is in memory until it is complete
+STEP_ROWS = 1 << 10  # a group of long rows has a multiple of so many
+
+
+def cell_type(column: Column) -> str:
+    """Returns the type in which a writer takes a column: bytes, if native code has no type for it."""
+    return column.type if column.type in PLAIN_TYPES else "binary"
 
 
 class _Target:
@@ -67,25 +77,50 @@ class TableWriter:
 
     def __init__(self, write: Callable[[bytes], None], columns: tuple[Column, ...]) -> None:
         self._arrow, self._target = import_pyarrow(), _Target(write)
-        self._schema = schema_of(columns)
+        self._columns, self._schema = columns, output_schema(columns)
+        self._given = self._arrow.schema([(column.name, arrow_type(cell_type(column))) for column in columns])
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
         self._batches: list[Batch] = []
-        self._rows = 0
+        self._rows = self._held = 0  # of these batches: their rows, and about their bytes
+        self._measured = self._size = 0  # their first rows whose exact size is known, and that size
 
     def add(self, rows: int, columns: Sequence[tuple[bytes | None, bytes, bytes | None]]) -> None:
         """Appends rows.
 
         Args:
-            columns: their buffers, as :func:`mrcore.kernels.arrow.buffers_of` returns them.
+            columns: their buffers, as :func:`mrcore.kernels.arrow.buffers_of` returns them, of :func:`cell_type`.
         """
-        self.add_batch(batch_of(rows, columns, self._schema))
+        batch = batch_of(rows, columns, self._given)
+        if self._given != self._schema or any(column.type not in PLAIN_TYPES for column in self._columns):
+            arrays = list(map(output_array, batch.columns, self._columns, self._schema.types))
+            batch = self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema)
+        self.add_batch(batch)
 
     def add_batch(self, batch: Batch) -> None:
-        """Appends rows that have the columns already."""
-        self._batches.append(batch)
+        """Appends rows that have the columns already, perhaps in the types with which Parquet gives them back."""
+        self._batches.append(batch if batch.schema == self._schema else batch.cast(self._schema))
         self._rows += batch.num_rows
-        while self._rows >= self.group_rows:
-            self._write(self.group_rows)
+        self._held += batch.nbytes
+        while rows := self._group_end():
+            self._write(rows)
+
+    def _group_end(self) -> int:
+        """Returns how many rows the next group has, if it is complete; else 0.
+
+        That must not depend on the batches in which the rows came, as their ``nbytes`` does.
+        """
+        arrow, most = self._arrow, min(self._rows, self.group_rows)
+        if self._held >= GROUP_BYTES // 2:
+            table = arrow.Table.from_batches(self._batches, self._schema)
+            plain = arrow.schema([field.with_type(without_views(field.type)) for field in self._schema])
+            while self._measured + STEP_ROWS <= most:
+                step = table.slice(self._measured, STEP_ROWS)
+                step = (step if plain == self._schema else step.cast(plain)).combine_chunks()
+                self._size += sum(map(arrow.ipc.get_record_batch_size, step.to_batches()))
+                self._measured += STEP_ROWS
+                if self._size >= GROUP_BYTES:
+                    return self._measured
+        return most if most == self.group_rows else 0
 
     def abandon(self) -> None:
         """Lets go of a file that is not wanted any more."""
@@ -97,6 +132,7 @@ class TableWriter:
         table = self._arrow.Table.from_batches(self._batches, self._schema)
         self._write_group(table.slice(0, rows))
         self._batches, self._rows = table.slice(rows).to_batches(), self._rows - rows
+        self._held, self._measured, self._size = sum([batch.nbytes for batch in self._batches]), 0, 0
 
     def close(self) -> None:
         """Writes what is left, and the end of the file."""
@@ -117,12 +153,17 @@ class ParquetWriter(TableWriter):
 
     def _open(self, file: Any) -> Any:
         # A dictionary of numbers takes more time than it saves, and mostly more space, too.
-        types = self._arrow.string(), self._arrow.binary()
-        texts = [field.name for field in self._schema if field.type in types]
-        return self._arrow.parquet.ParquetWriter(
-            file, self._schema, compression="zstd", compression_level=1, write_page_checksum=True,
+        arrow = self._arrow
+        self._written = arrow.schema([(column.name, output_type(column)) for column in self._columns])
+        texts = [one.name for one in self._written if type_of_array(arrow.types, one.type) in ("string", "binary")]
+        return arrow.parquet.ParquetWriter(
+            file, self._written, compression="zstd", compression_level=1, write_page_checksum=True,
             use_dictionary=texts or False,
         )  # fmt: skip
 
     def _write_group(self, table: Any) -> None:
+        for index, field in enumerate(self._written):
+            if self._arrow.types.is_dictionary(field.type):
+                coded = table.column(index).combine_chunks().dictionary_encode()
+                table = table.set_column(index, field, coded.cast(field.type))
         self._file.write_table(table, row_group_size=GROUP_ROWS)

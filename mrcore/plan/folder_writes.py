@@ -7,6 +7,7 @@ writes one file at a time. Rows that were sorted before stay sorted in their fol
 from __future__ import annotations
 
 from mrcore.errors import UsageError, did_you_mean
+from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.plan.nodes import Node, Order, Write
 
 TYPE_CHECKING = False
@@ -34,7 +35,7 @@ def write_in_folders(
     for name in by:
         if name not in known:
             raise UsageError(f"no column {name!r}{did_you_mean(name, known)}: there are {', '.join(known)}")
-        if known[name].type == "json":
+        if known[name].type not in PLAIN_TYPES:
             raise UsageError(f"folders of column {name!r}, which has no plain values: state its type")
         if known[name].type == "binary":
             raise UsageError(f"folders of column {name!r}, which has bytes: make text of them, with cast(str)")

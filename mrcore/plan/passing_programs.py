@@ -5,11 +5,12 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine import row_spec
-from mrcore.engine.expressions import Col
+from mrcore.engine.expressions import Col, is_native
 from mrcore.engine.fingerprint import fingerprint_of
 from mrcore.engine.row_spec import NUMBER, RowStep, columns_after, is_native_step, prune
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
+from mrcore.formats.row_form import Columnar
 from mrcore.plan.clocks import leave_out_repeats
 from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, Write, walk
 from mrcore.plan.pair_programs import FORMS
@@ -50,7 +51,9 @@ def passing_code(end: Node) -> StreamCode:
         UsageError: it has a step that such streams do not have.
     """
     has_time = any(isinstance(node, Clocked) or (isinstance(node, EventTime) and node.clock.ids) for node in walk(end))
-    if not has_time and isinstance(end, Write) and not end.single and (calls_functions(end) or not _has_rows(end)):
+    is_written = isinstance(end, Write) and not end.single
+    if not has_time and is_written and (calls_functions(end) or not _has_rows(end) or _has_objects(end)):
+        assert isinstance(end, Write)
         return _python_code(end)
     end = check_end(leave_out_repeats(end))
     plan = state_columns(end).inputs[0]
@@ -95,6 +98,17 @@ def idle_of(steps: tuple[RowStep, ...]) -> int | None:
 
 def _has_rows(end: Node) -> bool:
     return isinstance(source_of(end), Table)
+
+
+def _has_objects(end: Node) -> bool:
+    """Whether rows of Parquet or Arrow have values that only Python can write or compute with."""
+    source = source_of(end)
+    if not isinstance(source, Table) or not isinstance(source.form, Columnar) or not isinstance(end, Write):
+        return False
+    steps = [node for node in walk(state_columns(end)) if isinstance(node, Where | Select)]
+    made = [node.condition for node in steps if isinstance(node, Where)]
+    made += [one for node in steps if isinstance(node, Select) for _, one in node.columns]
+    return not can_be_left(end.columns) or not all(map(is_native, made))
 
 
 def _python_code(end: Write) -> StreamCode:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import datetime
 import functools
 import heapq
 import itertools
+import json
+import pickle
 from decimal import Context, Decimal, localcontext
 from fractions import Fraction
 from typing import Any
@@ -18,10 +21,12 @@ from mrcore.engine.moments import Corr, Std, Var
 from mrcore.engine.pickling import dumps, loads
 from mrcore.engine.python_output import literal
 from mrcore.engine.value_aggregates import Distinct, Quantile, plain, rank
+from mrcore.engine.wide_values import key_of
+from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
 from mrcore.formats.csv_header import encode_row
 from mrcore.formats.json_text import json_encoder, text_in_json
+from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.codec import decode_values, encode_values
-from mrcore.kernels.columns import encode_key
 from mrcore.kernels.groups import Values
 from mrcore.kernels.output import escape
 from mrcore.kernels.value import counted
@@ -61,7 +66,7 @@ class KeyOfRow:
 
     def __call__(self, row: dict[str, Any]) -> bytes:
         values = [value_of_column(row, name) for name in self.by]
-        return encode_key([*values, None])[:-1] if self.apart else encode_key(values)
+        return key_of([*values, None])[:-1] if self.apart else key_of(values)
 
 
 def value_of_column(row: dict[str, Any], name: str) -> Any:
@@ -71,6 +76,9 @@ def value_of_column(row: dict[str, Any], name: str) -> Any:
     found: Any = row
     for key in name.split("."):
         found = found.get(key) if isinstance(found, dict) else None
+    if isinstance(found, datetime.datetime):  # in a struct of Parquet; a column has it in UTC, without nanoseconds
+        found = found if found.tzinfo is None else found.astimezone(datetime.UTC)
+        return datetime.datetime.combine(found.date(), found.time())
     return found
 
 
@@ -150,7 +158,7 @@ class SortKey:
 
     def __call__(self, row: dict[str, Any]) -> bytes:
         # Behind each value stands a null, so that a text that begins like another one ends before it.
-        parts = [(encode_key([value_of_column(row, name), None]), descends) for name, descends in self.by]
+        parts = [(key_of([value_of_column(row, name), None]), descends) for name, descends in self.by]
         return b"".join([part.translate(_INVERTED) if descends else part for part, descends in parts])
 
 
@@ -202,6 +210,25 @@ class CsvLine:
         return encode_row([row[name] for name in self.names], self.delimiter)
 
 
+class TableLine(CsvLine):
+    """Returns a row as a line for a writer of Parquet or Arrow; see :mod:`mrcore.formats.stored_arrays`."""
+
+    def __init__(self, columns: tuple[Column, ...]) -> None:
+        super().__init__(tuple([column.name for column in columns]))
+        self.texts = [column.name for column in columns if column.arrow == TEXT]
+        typed = [one for one in columns if has_own_type(one) or (one.type != "json" and one.arrow != PLAIN)]
+        typed += [one for one in columns if one.arrow == PLAIN and not is_text_if_plain(one.type)]
+        self.pickled = [column.name for column in typed if column.type not in PLAIN_TYPES]
+
+    def __call__(self, row: dict[str, Any]) -> bytes:
+        cells = {name: pickle.dumps(row[name]) for name in self.pickled if row[name] is not None}
+        cells |= {name: _exact_text(row[name]).encode() for name in self.texts if row[name] is not None}
+        return super().__call__(row | cells if cells else row)
+
+
+_exact_text = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=text_in_json).encode
+
+
 def line_of(form: str, columns: tuple[Column, ...]) -> Callable[[Any], bytes]:
     """Returns the function that makes a line of an element; ``columns`` are those of rows, if they are known.
 
@@ -209,6 +236,8 @@ def line_of(form: str, columns: tuple[Column, ...]) -> Callable[[Any], bytes]:
     """
     if form in ("elements", "pairs"):
         return _line_of_pair if form == "pairs" else _line_of_object
+    if form in ("parquet", "arrow") and any(column.type not in PLAIN_TYPES for column in columns):
+        return TableLine(columns)
     if form != "jsonl":
         return CsvLine(tuple([column.name for column in columns]), b"\t" if form == "tabs" else b",")
     return json_row if columns else json_line
@@ -245,6 +274,8 @@ def _decoded(value: bytes) -> str:
 def _text_of(of_bytes: Callable[[bytes], str], value: Any) -> str:
     if isinstance(value, bytes):
         return of_bytes(value)
+    if type(value).__name__ == "UUID":
+        return str(value)
     raise TypeError(f"JSON has no {type(value).__name__}: {value!r}: make it a str or a number")
 
 
@@ -334,17 +365,22 @@ def result_of_nothing(function: str) -> Any:
 
 
 class RowOfGroup(Several):
-    """Makes a row of a group: the columns of its key, and the aggregates. Nulls count as rows and nothing else."""
+    """Makes a row of a group: the columns of its key, and the aggregates. Nulls count as rows and nothing else.
+
+    Args:
+        wide: the columns whose sums may have more than 64 bits.
+    """
 
     def __init__(
-        self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], shown: tuple[str, ...] = ()
+        self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], shown: tuple[str, ...] = (),
+        wide: tuple[str, ...] = (),
     ) -> None:  # fmt: skip
-        self.by, self.aggregates, self.shown = by, aggregates, shown
+        self.by, self.aggregates, self.shown, self.wide = by, aggregates, shown, wide
         self._makers = [_MAKERS[one.function](one.argument) for one in aggregates]
         self._keeps_values = has_series(tuple([one for one in aggregates if not one.function.startswith("approx_")]))
 
     def __reduce__(self) -> tuple[type[RowOfGroup], tuple[Any, ...]]:
-        return RowOfGroup, (self.by, self.aggregates, self.shown)
+        return RowOfGroup, (self.by, self.aggregates, self.shown, *[self.wide] * bool(self.wide))
 
     def fold(self, rows: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
         """Yields states, each with the values of the key and what each aggregate stores.
@@ -383,7 +419,8 @@ class RowOfGroup(Several):
         for index, (one, maker) in enumerate(zip(self.aggregates, self._makers, strict=True), 1):
             stored = [value for state in held for value in state[index]]
             made[one.name] = found = maker.result(stored) if stored else result_of_nothing(one.function)
-            if (type(found) is int and abs(found) > INT_MAX) or (type(found) is Decimal and counted(found) is None):
+            is_large = (type(found) is int and abs(found) > INT_MAX) or (type(found) is Decimal and not counted(found))
+            if is_large and one.column not in self.wide:
                 raise OverflowError(f"a sum left the range of int64: {one.name}: read its column as floats")
         return made
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from mrcore.engine.expressions import INT_MAX
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.formats.row_form import Column, check_type
+from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
 from mrcore.kernels.number import parse_float, parse_int
 from mrcore.kernels.value import DECIMALS, counted, read_value
 
@@ -216,7 +216,7 @@ def _taker_of(kind: str) -> tuple[type, Callable[[Any], Any]]:
     """
     if kind in DECIMALS:
         return object, functools.partial(_decimal, kind)
-    return _TAKES[kind]
+    return _TAKES["json" if kind in WIDE_TYPES else kind]
 
 
 _TAKES: dict[str, tuple[type, Callable[[Any], Any]]] = {

@@ -6,7 +6,7 @@ import msgspec
 
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
-from mrcore.formats.row_form import Columnar
+from mrcore.formats.row_form import JsonLines
 from mrcore.plan.functions import alone
 from mrcore.plan.lower import lower
 from mrcore.plan.nodes import Apply, Batches, Collect, Node, Scan, Table, Write, walk
@@ -34,12 +34,16 @@ def calls_functions(plan: Node) -> bool:
 
 def check_source(form: RowForm, columns: tuple[Column, ...]) -> None:
     """Checks that streams can read these files."""
+    if isinstance(form, JsonLines) and form.has_documents:
+        raise UsageError(
+            "a stream reads JSON with an object in each line, but a file has an array, or objects over several lines: "
+            "read it without follow=True, or convert it with mrcore convert --to jsonl"
+        )
     if form.encoding:
-        raise UsageError("a stream reads text in UTF-8: convert other files as they come")
-    if isinstance(form, Columnar) and (objects := [column.name for column in columns if column.type == "json"]):
-        raise UsageError(f"a stream has no objects of Parquet or Arrow: leave out {objects[0]!r} with select()")
-    if any(column.in_path for column in columns):
-        raise UsageError("a stream has no columns of folder names: name the files by a pattern, such as 'logs/*/*.csv'")
+        raise UsageError(
+            "a stream reads text in UTF-8, or in UTF-16 with a byte order mark: leave out encoding=, and convert other "
+            "files as they come"
+        )
 
 
 def source_of(plan: Node) -> Scan | Table:

@@ -118,9 +118,8 @@ class FollowedTables(FollowedFile["Columns"]):
         table.check(self._source.columns)
         groups = [group for group in table.row_groups if group.first_row <= self._offset]
         if groups:
-            names = [column.name for column in self._source.columns] or list(table.types)[:1]
             first = groups[-1].first_row
-            for batch in table.batches(groups[-1], names, coded=True):
+            for batch in table.batches(groups[-1], table.paths_of(self._source.columns), coded=True):
                 yield table, batch, first
                 first += batch.num_rows
         self._is_read = len(groups) == len(table.row_groups)

@@ -56,7 +56,7 @@ def test_json_has_times_of_day_and_durations_as_text(tmp_path):
     assert (tmp_path / "out").read_text() == '{"at":"12:30:00","long":"0:01:30"}\n'
 
 
-def test_a_time_of_day_is_read_back_from_a_result_as_text(tmp_path):
+def test_a_time_of_day_is_read_back_from_a_result(tmp_path):
     parquet.write_table(pa.table({"t": [datetime.time(1, 2)], "l": [[1]]}), tmp_path / "t.parquet")
     result = mr.read_parquet(tmp_path / "t.parquet").write_parquet(tmp_path / "out")
-    assert list(result.read()) == [{"t": "01:02:00", "l": [1]}]
+    assert list(result.read()) == [{"t": datetime.time(1, 2), "l": [1]}]

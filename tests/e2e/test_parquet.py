@@ -157,7 +157,9 @@ def test_damaged_files_and_values_that_do_not_fit(shell, folder):
     shell.write("text.parquet", b"k,v\n1,2\n")
     assert shell.run(*what, "text.parquet").failed(3, "not Parquet, or damaged: text.parquet")
     pq.write_table(pa.table({"k": pa.array([1 << 63], pa.uint64()), "v": [1]}), "large.parquet")
-    assert shell.run(*what, "large.parquet").failed(3, "a value that does not fit type int: large.parquet, column k")
+    narrow = shell.run(*what, "--schema", "k int, v int", "large.parquet")
+    assert narrow.failed(3, "a value that does not fit type int: large.parquet, column k")
+    assert shell.run(*what, "--schema", "k uint64, v int", "large.parquet").out == b"k,count_v\n%d,1\n" % (1 << 63)
     odd = pa.array([b"a", b"\xff"], pa.binary()).view(pa.string())
     pq.write_table(pa.table({"k": odd, "v": [1, 2]}), "odd.parquet")
     assert shell.run(*what, "odd.parquet").failed(3, "text that is not UTF-8: odd.parquet, row 2, column k")
@@ -193,8 +195,8 @@ def test_rows_are_written_with_their_types(folder, executor):
     wanted = [row for row in rows if row["n"] % 2]
     assert list(result.read()) == wanted
     table = pa.concat_tables(map(pq.read_table, result.outputs))
-    assert [str(kind) for kind in table.schema.types] == ["string", "double", "int64", "bool", "string"]
-    assert [{**row, "o": json.loads(row["o"])} for row in table.to_pylist()] == wanted
+    assert [str(kind) for kind in table.schema.types[:4]] == ["string", "double", "int64", "bool"]
+    assert table.to_pylist() == wanted
 
     groups = read.group_by("k").agg(s=mr.sum("v"), m=mr.max("n"), f=mr.first("b"))
     result = groups.write_parquet("groups", reducers=2, executor=executor)

@@ -112,10 +112,6 @@ def test_columns_are_checked_as_in_a_batch_job(folder):
     parquet.write_table(arrow.table({"at": ["x"], "user": ["y"], "v": [1]}), folder / "b.parquet")
     with pytest.raises(mr.InputError, match=r"column of another type: .*b\.parquet: 'at' is string, not timestamp"):
         running.drain()
-    parquet.write_table(arrow.table({"at": [1], "tags": [["x"]]}), folder.parent / "lists.parquet")
-    rows = mr.read_parquet(folder.parent / "lists.parquet", follow=True).filter(bool).with_time("at", unit="s")
-    with pytest.raises(mr.UsageError, match=r"no objects of Parquet or Arrow: leave out 'tags'"):
-        rows.window(mr.Tumbling("1s")).agg(n=mr.count()).write_csv(folder / "out", state=folder / "s")
 
 
 def test_values_that_look_like_the_end_of_a_stream_of_arrow(folder):

@@ -6,11 +6,13 @@ and after it.
 
 from __future__ import annotations
 
+from mrcore.plan.nodes import Write, rebuild, walk
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.plan.rewrite.column_values import group_values
 from mrcore.plan.rewrite.early_conditions import place_conditions
 from mrcore.plan.rewrite.first_sides import choose_first_sides
 from mrcore.plan.rewrite.held_sides import hold_small_sides
+from mrcore.plan.rewrite.json_columns import key_json_values
 from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
 from mrcore.plan.rewrite.row_counts import count_rows
 from mrcore.plan.rewrite.rules import RULES, forget_times, share
@@ -30,9 +32,23 @@ def prepare(plan: Node, memory: int | None = None, workers: int | None = None) -
     Args:
         memory, workers: bytes and processes that the user allows the job; None: the user did not say.
     """
-    plan = place_conditions(type_expressions(group_values(forget_times(plan))))
+    plan = keep_types(plan)
+    plan = place_conditions(type_expressions(key_json_values(group_values(forget_times(plan)))))
     plan = state_columns(leave_out_columns(count_rows(plan)))
     return rewrite(use_caches(choose_first_sides(hold_small_sides(plan, memory, workers))))
+
+
+def keep_types(plan: Node) -> Node:
+    """Returns the plan with the types of its Parquet and Arrow output; see :mod:`mrcore.plan.rewrite.output_types`."""
+
+    def is_table(node: Node) -> bool:
+        return isinstance(node, Write) and node.format in ("parquet", "arrow")
+
+    if not any(map(is_table, walk(plan))):
+        return plan
+    from mrcore.plan.rewrite.output_types import with_output_types
+
+    return rebuild(plan, lambda node: with_output_types(node) if isinstance(node, Write) and is_table(node) else node)
 
 
 def rewrite(plan: Node) -> Node:

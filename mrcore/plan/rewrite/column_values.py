@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from mrcore.engine.expressions import INT_MAX, Call, Col, Lit
 from mrcore.engine.row_spec import HIDDEN, RowAggregate
+from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import (
     Apply,
@@ -56,7 +57,7 @@ def _behind_values(node: Node, values: Apply, name: str) -> Node:
     is_native = isinstance(before_steps(rows), Table | Join | GroupBy | RowBatches)
     if not is_native and known.get(name) in ("int", "string", None):  # functions can do that, too
         return node
-    if isinstance(node, Size) and known.get(name, "json") != "json":
+    if isinstance(node, Size) and known.get(name) in PLAIN_TYPES:
         return node.reading((_without_nulls(rows, name),))
     if known.get(name) not in _TYPES:
         return node

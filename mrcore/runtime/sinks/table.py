@@ -4,8 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.formats.arrow_arrays import schema_of
+from msgspec.structs import replace
+
+from mrcore.engine.expressions import Col
 from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import PLAIN, has_own_type, output_schema
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
+from mrcore.plan.nodes import Select, Write
+from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.runtime.sinks.single import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.workdir import WorkDir, temporary
@@ -16,8 +22,23 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import TaskResult
     from mrcore.formats.row_form import Column
+    from mrcore.plan.nodes import Node
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
+
+
+def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Write | None:
+    """Returns the end that writes rows for a :class:`TableSink`; None if pyarrow must find types for their objects.
+
+    Timestamps are plain, because a zone would make other Python values of them.
+    """
+    objects = [column for column in columns if column.type not in PLAIN_TYPES or column.unseen or not column.name]
+    if any(plain_types or not (column.type in WIDE_TYPES or has_own_type(column)) for column in objects):
+        return None
+    named = Select(rows, tuple([(column.name, Col(column.name)) for column in columns]))
+    columns = [replace(one, arrow=PLAIN) if plain_types or one.type == "timestamp" else one for one in columns]
+    end = with_output_types(Write(named, "arrow", True, None, tuple(columns)))
+    return None if any(one.type == "json" and not has_own_type(one) for one in end.columns) else end
 
 
 class TableSink(Unresumed):
@@ -31,7 +52,7 @@ class TableSink(Unresumed):
     spelling = PYTHON
 
     def __init__(self, columns: Sequence[Column]) -> None:
-        self._arrow, self._schema = import_pyarrow(), schema_of(columns)
+        self._arrow, self._schema = import_pyarrow(), output_schema(columns)
         self._parts: list[Any] = []
 
     @property

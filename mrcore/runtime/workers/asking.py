@@ -42,20 +42,25 @@ _LATER = (
 """Modules that a job needs. They are loaded until the answer is there."""
 
 
-def find_columns(inputs: Sequence[Input], form: Parquet | Arrow) -> tuple[Column, ...]:
-    """Returns the columns of files; see :func:`mrcore.formats.parquet.find_table_columns`, which says what it raises.
+def find_columns(
+    inputs: Sequence[Input], form: Parquet | Arrow, stated: tuple[Column, ...] | None = None
+) -> tuple[Column, ...]:
+    """Returns the columns of files; see :func:`mrcore.formats.table_columns.find_table_columns`.
 
     This process looks itself if it has pyarrow already, or if it is a worker.
     """
+    if stated is None:
+        return tuple([column for column in find_columns(inputs, form, ()) if not column.path])
     if _may_ask():
         processes = min(resources.cores(), 1 + sum(source.size or 0 for source in inputs) // WORKER_BYTES)
-        question = Question(form, tuple([(source.path, source.size, source.state) for source in inputs]))
+        files = tuple([(source.path, source.size, source.state) for source in inputs])
+        question = Question(form, files, stated=stated)
         if found := _ask(processes, question, _LATER):
             return found.columns
     from mrcore.formats.arrow_ipc import open_table
-    from mrcore.formats.parquet import find_table_columns
+    from mrcore.formats.table_columns import find_table_columns
 
-    return find_table_columns(inputs, functools.partial(open_table, form))
+    return find_table_columns(inputs, functools.partial(open_table, form), stated)
 
 
 def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:

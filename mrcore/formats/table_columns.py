@@ -1,0 +1,176 @@
+"""Decides the columns of Parquet and Arrow files, which may have gained or lost some, or have widened a type."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from mrcore.errors import InputError, shown
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type, holds, name_of, type_of_array
+from mrcore.formats.row_form import WIDE_DECIMALS, Column
+from mrcore.kernels.value import DECIMALS
+from mrcore.storage.mapped import open_input
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from mrcore.formats.inputs import Input
+    from mrcore.formats.parquet import TableFile
+
+    Path = tuple[str, ...]
+
+INT_MAX = (1 << 63) - 1
+WIDE_PLACES = 12
+"""With so many places, 64 bits end at 9 million, which ordinary sums and bounds of a condition exceed."""
+
+
+class _Files(NamedTuple):
+    """Files with one schema."""
+
+    fields: dict[Path, Any]  # the types of the columns, and of the fields of structs
+    inputs: list[Input]
+
+
+def find_table_columns(
+    inputs: Sequence[Input], open_file: Callable[[int, bytes], TableFile], stated: Sequence[Column] = ()
+) -> tuple[Column, ...]:
+    """Returns the columns that any of the files has, and behind them the fields of structs, which have a ``path``.
+
+    Args:
+        open_file: takes a descriptor and the path of a file.
+        stated: the columns of a schema. Then these are returned, as far as the files have them, with what those tell.
+
+    Raises:
+        InputError: a file cannot be read or has no column of the first, or a column has types that do not go together.
+        UsageError: pyarrow is missing.
+    """
+    look, schemas = _Look(open_file), dict[Any, _Files]()
+    for source in inputs:
+        if source.size is None:
+            raise InputError(f"rows of pyarrow from a pipe: {shown(source.path)}: write them to a file first")
+        with open_input(source.path, source.state) as fd:
+            file = open_file(fd, source.path)
+            key = tuple(zip(file.types, file.schema.types, strict=True))
+            if key not in schemas:
+                schemas[key] = _Files(dict(_fields_of(file.schema, ())), [])
+            schemas[key].inputs.append(source)
+    groups = [files for files in schemas.values() if files.fields]
+    paths = dict.fromkeys(path for files in groups for path in files.fields)
+    if stated:
+        kinds = {column.name: column.type for column in stated}
+        named = {".".join(path): path for path in sorted(paths, key=len, reverse=True)}
+        kinds = {path[0]: "json" for name, path in named.items() if name in kinds} | kinds
+        return tuple([look.stated(named[name], kind, groups) for name, kind in kinds.items() if name in named])
+    for files in groups[1:]:
+        if files.fields.keys().isdisjoint(groups[0].fields):
+            names = f"{shown(files.inputs[0].path)} and {shown(groups[0].inputs[0].path)}"
+            raise InputError(f"files with other columns: {names} have none in common: read them apart")
+    found = [look.column(path, [one for one in groups if path in one.fields], len(schemas)) for path in paths]
+    whole = {column.name: column for column in found if not column.path}  # a name with a point comes before a path
+    return (*whole.values(), *[column for column in found if column.name not in whole])
+
+
+def columns_and_inner(
+    stated: Sequence[Column], found: Sequence[Column]
+) -> tuple[tuple[Column, ...], tuple[Column, ...]]:
+    """Returns the columns of rows, and the fields of their structs.
+
+    Args:
+        stated: the columns of a schema, if there is one. A struct with a field in it is a column, as in JSON.
+        found: by :func:`find_table_columns`; none if the files were not looked at.
+    """
+    known, names = {column.name: column for column in found}, {one.name: one.type for one in stated}
+    made = {} if stated else known
+    for column in stated:
+        is_inner = len(column.path) > 1 and names.get(column.path[0]) == "json"
+        column = known.get(column.name) or replace(column, path=column.path * is_inner)
+        if column.path and column.path[0] in known:
+            made.setdefault(column.path[0], known[column.path[0]])
+        made[column.name] = column
+    return tuple([one for one in made.values() if not one.path]), tuple([one for one in made.values() if one.path])
+
+
+def _fields_of(fields: Any, above: Path) -> Iterator[tuple[Path, Any]]:
+    is_struct = import_pyarrow().types.is_struct
+    for field in fields:
+        yield (*above, field.name), field.type
+        if is_struct(field.type):
+            yield from _fields_of(field.type, (*above, field.name))
+
+
+class _Look:
+    """Decides single columns. Where their types do not tell enough, it looks into the files."""
+
+    def __init__(self, open_file: Callable[[int, bytes], TableFile]) -> None:
+        self._open_file, self._arrow = open_file, import_pyarrow()
+
+    def _opened(self, files: _Files) -> Iterator[TableFile]:
+        for source in files.inputs:
+            with open_input(source.path, source.state) as fd:
+                yield self._open_file(fd, source.path)
+
+    def column(self, path: Path, groups: list[_Files], schemas: int) -> Column:
+        """Returns a column, given the files that have it, and how many schemas there are."""
+        name, types, is_inner = ".".join(path), self._arrow.types, len(path) > 1
+        optional = len(groups) < schemas or is_inner
+        groups = [files for files in groups if not types.is_null(files.fields[path])]
+        if not groups:
+            return Column(name, "string", unseen=True, path=path * is_inner, arrow="null", optional=optional)
+        if len({type_of_array(types, files.fields[path]) for files in groups}) > 1:
+            filled = [files for files in groups if not all(file.is_null(path) for file in self._opened(files))]
+            groups = filled or groups[:1]
+        kinds = {type_of_array(types, files.fields[path]): files.inputs[0] for files in reversed(groups)}
+        kind = _common(list(kinds)) or "json" * is_inner
+        if not kind:
+            (now, here), *_, (then, there) = kinds.items()
+            what = f"{name!r} is {now} in {shown(here.path)} and {then} in {shown(there.path)}"
+            remedy = "read them apart, or name the columns that you need, and their types, with --schema or schema="
+            raise InputError(f"files with other columns: {what}: {remedy}")
+        kind = self._widened(kind, path, groups)
+        common = common_type([files.fields[path] for files in groups])
+        return Column(name, kind, path=path * is_inner, arrow=name_of(common, kind), optional=optional)
+
+    def stated(self, path: Path, kind: str, groups: list[_Files]) -> Column:
+        """Returns a column whose type the user states. In output it keeps that of the files, if it is such a one."""
+        found, is_inner = [files.fields[path] for files in groups if path in files.fields], len(path) > 1
+        common = common_type(found)
+        is_kept = common is not None and holds(common, kind) and not self._arrow.types.is_null(common)
+        optional = len(found) < len(groups) or is_inner
+        arrow = name_of(common, kind) if is_kept else ""
+        return Column(".".join(path), kind, path=path * is_inner, arrow=arrow, optional=optional)
+
+    def _widened(self, kind: str, path: Path, groups: list[_Files]) -> str:
+        """Returns the type of a column of ints or decimals: a wide one if 64 bits may not do for it."""
+        types, found = self._arrow.types, [files.fields[path] for files in groups]
+        digits = max([one.precision for one in found if types.is_decimal(one)], default=0)
+        if kind == "int":
+            groups = [files for files in groups if types.is_uint64(files.fields[path])]
+        elif kind not in DECIMALS or digits < DECIMAL_DIGITS:
+            return kind
+        places = 0 if kind == "int" else DECIMALS.index(kind)
+        if places >= WIDE_PLACES and DECIMAL_DIGITS < digits <= WIDE_DIGITS:
+            return WIDE_DECIMALS[places]
+        largest = total = 0
+        for files in groups:
+            scale = getattr(files.fields[path], "scale", 0)
+            for file in self._opened(files):
+                for magnitude, rows in file.magnitudes(path):
+                    units = magnitude * 10 ** (places - scale)
+                    largest, total = max(largest, units), total + units * rows
+        is_summed = places and digits > DECIMAL_DIGITS  # numbers without places are mostly ids
+        if (total if is_summed else largest) <= INT_MAX:
+            return kind
+        return "uint64" if kind == "int" else WIDE_DECIMALS[places] if largest < 10**WIDE_DIGITS else "json"
+
+
+def _common(kinds: list[str]) -> str:
+    """Returns the type that all of these can be read as; empty if there is none."""
+    if len(kinds) == 1:
+        return kinds[0]
+    if all(kind in ("date", "timestamp") for kind in kinds):
+        return "timestamp"
+    order = ("int", *DECIMALS, *WIDE_DECIMALS, "float")
+    return max(kinds, key=order.index) if all(kind in order for kind in kinds) else ""
