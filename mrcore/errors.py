@@ -6,6 +6,8 @@ Its ``exit_code`` is the exit status that the command ``mrcore`` has for it.
 
 from __future__ import annotations
 
+from mrcore.terminal import escape_controls
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -15,6 +17,9 @@ class MrcoreError(Exception):
     """Base class of all errors of mrcore. An error of this class itself means that the job failed."""
 
     exit_code = 1
+
+    def __str__(self) -> str:
+        return escape_controls(super().__str__())  # it may quote data, and a traceback goes to a terminal
 
 
 class UsageError(MrcoreError, ValueError):

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 _EXAMPLES = """\
   mrcore aggregate --by country --agg count,sum:amount,mean:amount sales.csv
   mrcore aggregate --by country --by year --agg n=count --agg best=max:amount -o out/ sales/
+  mrcore aggregate --by country --agg count -o countries.parquet sales.csv
   mrcore aggregate --by page --agg median:ms,p95=quantile:ms:0.95,distinct:user,top:ms:3 visits.csv
 """
 _RESULTS = """\

@@ -25,7 +25,7 @@ USELESS = {  # options that a stream does not have, and their defaults
     "reducers": None, "split": None, "tmp_limit": None, "max_attempts": 4, "skip_bad": 0, "skipped": None,
     "speculation": "auto", "task_timeout": 0, "dry_run": False, "field": None, "compression": "auto",
     "executor": "local", "detach": False, "coordinator": None, "token_file": None,
-    "replicas": None, "hedge": None, "verify_tasks": None,
+    "replicas": None, "hedge": None, "verify_tasks": None, "to": None, "plain_types": False,
 }  # fmt: skip
 
 
@@ -92,15 +92,21 @@ def _sink_of(keys: KeyExtraction, text: Scan, arguments: argparse.Namespace) -> 
     from mrcore.dataflow.sink import Sink, in_memory
     from mrcore.plan.nodes import Counting, Group, Tokens, Write
     from mrcore.plan.time_nodes import Changes
+    from mrcore.runtime.sinks.names import target_of
+    from mrcore.runtime.sinks.spelling import COMMAND
     from mrcore.runtime.streams.printed import PrintedEnd
     from mrcore.windowing.times import parse_duration
 
     counts = Group(Tokens(text, keys), Counting(arguments.min_count))
-    end = Write(Changes(counts, parse_duration(arguments.every or "1s", "--every", least=1)), "tsv")
+    target = target_of(b"", COMMAND, compression=arguments.output_compression, is_stream=True)
+    text_options = target.text_options("tsv", escape_formulas=arguments.escape_formulas)
+    end = Write(Changes(counts, parse_duration(arguments.every or "1s", "--every", least=1)), "tsv", text=text_options)
     if arguments.output is not None:
         return Sink(end, place_at(arguments.output, single=False, overwrite=False, resume=False))
+    if target.compression:
+        raise UsageError("--output-compression with --follow: it is for part files: name a directory with -o")
     check_open()
-    return Sink(end, in_memory, PrintedEnd())
+    return Sink(end, in_memory, PrintedEnd(is_raw=arguments.raw_control_chars))
 
 
 def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> None:

@@ -6,11 +6,14 @@ import argparse
 import os
 from functools import partial
 
+from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import check_streams, options_of, settle_output
 from mrcore.cli.output import check_open, write_note, write_out
 from mrcore.errors import UsageError, shown
-from mrcore.plan.nodes import Collect, End, Node, Scan, Size, Sort, Write
+from mrcore.plan.nodes import Collect, End, Node, Scan, Size, Sort
 from mrcore.plan.options import check_reducers
+from mrcore.runtime.sinks.names import TABLES, target_of
+from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.remote_files import dataset_of
 
 TYPE_CHECKING = False
@@ -19,6 +22,9 @@ if TYPE_CHECKING:
     from mrcore.plan.stages import StageGraph
     from mrcore.runtime.results import JobResult
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.sinks.names import Target
+
+_COLUMNS = {"wordcount": ("word", "count"), "top": ("word", "count"), "ngrams": ("ngram", "count")}
 
 
 def text_of(arguments: argparse.Namespace) -> Scan:
@@ -29,7 +35,7 @@ def text_of(arguments: argparse.Namespace) -> Scan:
         return column_of(arguments)
     if arguments.format or csv_options_in(arguments) or arguments.duplicates != "error":
         raise UsageError("how files hold rows, but no column: name the one that holds the text with --field")
-    return Scan(tuple(arguments.paths), raw=arguments.compression == "none")
+    return Scan(input_paths(arguments, is_table=False), raw=arguments.compression == "none")
 
 
 def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -64,20 +70,54 @@ def graph_for(elements: Node, arguments: argparse.Namespace, sink: Sink | None, 
 
 def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) -> End:
     from mrcore.plan.properties import columns_of
+    from mrcore.plan.writes import write_of
 
     if isinstance(elements, Size):
+        if arguments.to is not None:
+            raise UsageError(f"--to {arguments.to} of a single number: leave it out")
         return elements
     if sink is None:
         return Collect(elements)
+    target: Target = arguments.target
+    form, by = arguments.to, tuple(getattr(arguments, "partition_by", ()))
+    if by and sink.ordered:
+        raise UsageError("--partition-by without a directory: name it with -o, without --single")
+    if columns_of(elements) is None:
+        elements, form = _of_pairs(elements, arguments, target)
     columns = columns_of(elements)
-    form = getattr(arguments, "to", "tsv" if columns is None else "csv")
-    if by := getattr(arguments, "partition_by", None):
-        from mrcore.plan.folder_writes import write_in_folders
+    if columns is not None:
+        form = "tabs" if form == "tsv" else form or target.format or "csv"
+    text = target.text_options(form, escape_formulas=arguments.escape_formulas)
+    if form in TABLES:
+        _refuse_terminal(sink, form.capitalize())
+    return write_of(
+        elements, form, columns or (), single=sink.ordered, reducers=arguments.reducers, by=by, text=text,
+        plain_types=arguments.plain_types,
+    )  # fmt: skip
 
-        if sink.ordered:
-            raise UsageError("--partition-by without a directory: name it with -o, without --single")
-        return write_in_folders(elements, form, arguments.reducers, columns or (), tuple(by))
-    return Write(elements, form, sink.ordered, arguments.reducers, columns or ())
+
+def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
+    """Returns what is written of pairs, and its format. Counts become rows if a format of rows is asked for."""
+    names = _COLUMNS.get(arguments.verb)
+    form = arguments.to or (target.format if names and target.format in TABLES else "")
+    if not form:
+        other = "--to jsonl" if names is None else "--to " + target.format
+        target.check_pairs(f"choose with --to tsv or {other}")
+    if form in ("", "tsv") or (names is None and form == "jsonl"):
+        return pairs, form or "tsv"
+    if names is None:
+        remedy = "write --to tsv or --to jsonl" + ", or return rows, as named() makes them" * (arguments.verb == "run")
+        raise UsageError(f"--to {form} of pairs, which have no columns: {remedy}")
+    from mrcore.dataflow.dataset import Dataset
+
+    return Dataset[object](pairs).named(*names).plan, form
+
+
+def _refuse_terminal(sink: Sink, what: str) -> None:
+    from mrcore.runtime.sinks.single import DescriptorSink
+
+    if isinstance(sink, DescriptorSink) and os.isatty(sink.fd):
+        raise UsageError(f"{what} is no text: standard output is a terminal: name a file with -o")
 
 
 def perform(
@@ -115,25 +155,41 @@ def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, r
 
 
 def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
-    """Returns where the result goes: by default to the descriptor ``stdout``. None: into the report."""
-    from mrcore.runtime.sinks.single import DescriptorSink, single_sink
+    """Returns where the result goes: by default to the descriptor ``stdout``. None: into the report.
 
-    if arguments.output is None:
-        return None if arguments.json else DescriptorSink(stdout)
-    path = os.fsencode(arguments.output)
+    It sets ``arguments.target``, and ``arguments.single`` if the name of the output says so.
+    """
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink, single_sink
+
+    path = os.fsencode(arguments.output or "")
+    single, resume = getattr(arguments, "single", True), getattr(arguments, "resume", False)
+    spelling = COMMAND if "resume" in arguments else COMMAND._replace(single="")  # some verbs write no parts
+    target = arguments.target = target_of(
+        path, spelling, single=single, resume=resume, compression=arguments.output_compression,
+        is_partitioned=bool(getattr(arguments, "partition_by", ())),
+    )  # fmt: skip
+    arguments.single, overwrite = target.single, arguments.overwrite
+    if arguments.output is None and arguments.json:
+        return None
     if (dataset := dataset_of(path)) is not None:
         from mrcore.runtime.sinks.dataset import dataset_sink
-        from mrcore.runtime.sinks.spelling import COMMAND
 
-        single, resume = getattr(arguments, "single", True), getattr(arguments, "resume", False)
         return dataset_sink(
-            dataset, single=single, overwrite=arguments.overwrite, resume=resume, spelling=COMMAND, note=write_note
+            dataset, single=single, overwrite=overwrite, resume=resume, spelling=spelling, note=write_note
         )
-    if getattr(arguments, "single", True):
-        return single_sink(path, overwrite=arguments.overwrite, stdout=stdout, inherited=True)
-    from mrcore.runtime.sinks.directory import DirectorySink
+    if path and not target.single:
+        from mrcore.runtime.sinks.directory import DirectorySink
 
-    return DirectorySink(path, overwrite=arguments.overwrite, resume=arguments.resume)
+        return DirectorySink(path, overwrite=overwrite, resume=resume)
+    sink: FileSink | DescriptorSink = DescriptorSink(stdout)
+    if path:
+        sink = single_sink(path, overwrite=overwrite, stdout=stdout, inherited=True, spelling=spelling)
+    sink.compression = target.compression
+    if isinstance(sink, DescriptorSink):
+        sink.is_raw = arguments.raw_control_chars
+    if target.compression:
+        _refuse_terminal(sink, f"{target.compression} data")
+    return sink
 
 
 def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobResult) -> None:

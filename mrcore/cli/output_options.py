@@ -7,6 +7,17 @@ import argparse
 
 def add_output_format(group: argparse._ActionsContainer) -> None:
     """Adds all of them."""
+    group.add_argument(
+        "--to", choices=("csv", "tsv", "jsonl", "parquet", "arrow"),
+        help="the format (default: for rows what the name of the file says, else csv; tsv for counts and pairs)",
+    )  # fmt: skip
+    group.add_argument(
+        "--plain-types", action="store_true",
+        help="write Parquet and Arrow with int64, double, timestamps without a zone and JSON text, instead of the "
+        "types of the input",
+    )  # fmt: skip
+    add_output_compression(group)
+    add_escape_formulas(group)
     add_raw_control_chars(group)
 
 

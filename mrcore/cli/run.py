@@ -10,6 +10,7 @@ import sys
 from typing import NamedTuple
 
 from mrcore.cli.early_workers import start_workers
+from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import add_common, add_verb, check_streams, options_of, settle_output
 from mrcore.cli.output import check_open
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
@@ -68,7 +69,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         check_open()
     with prints_are_notes() as stdout:
         job = load_job(arguments)
-        options, sink = options_of(arguments)._replace(task=job.resources), sink_of(arguments, stdout)
+        sink = sink_of(arguments, stdout)
+        options = options_of(arguments)._replace(task=job.resources)
         graph = graph_for(job.plan, arguments, sink, job.name)
         result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
     report(graph, options, arguments, result)
@@ -141,15 +143,17 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
     from mrcore.dataflow.mapreduce import MapReduce
     from mrcore.plan.nodes import Verify
     from mrcore.plan.properties import element_type
-    from mrcore.plan.rewrite.raw_texts import raw
+    from mrcore.plan.rewrite.raw_texts import all_files, raw
 
     def is_default(value: object) -> bool:
         return isinstance(value, type) and issubclass(value, MapReduce)
 
-    job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, tuple(arguments.paths)))
+    paths = input_paths(arguments, is_table=False)
+    job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, paths))
     if (kind := element_type(job.plan)) in ("bytes", "str"):
         raise UsageError(f"{job.name} makes {kind}, and pairs are written: return a dataset of pairs (key, value)")
     plan = raw(job.plan) if arguments.compression == "none" else job.plan
+    plan = all_files(plan) if getattr(arguments, "all_files", False) else plan
     if arguments.combiner == "off":  # then there is nothing to verify
         from mrcore.plan.without_combiners import without_combiners
 
@@ -157,7 +161,7 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
     return job._replace(plan=Verify(plan) if arguments.verify else plan)
 
 
-def _job_of(made: object, name: str, inputs: tuple[str, ...]) -> LoadedJob:
+def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...]) -> LoadedJob:
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.mapreduce import MapReduce, plan_of, resources_of
     from mrcore.plan.options import TaskResources

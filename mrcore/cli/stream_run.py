@@ -8,6 +8,7 @@ import os
 import sys
 
 from mrcore.cli.output import write_note
+from mrcore.cli.output_options import add_escape_formulas, add_output_compression
 from mrcore.errors import UsageError, shown
 
 TYPE_CHECKING = False
@@ -50,6 +51,8 @@ def add_run(actions: argparse._SubParsersAction[argparse.ArgumentParser]) -> Non
     parser.add_argument(
         "--format", choices=("csv", "tsv", "jsonl"), help="of the files there (default: csv; tsv for counts)"
     )  # fmt: skip
+    add_escape_formulas(parser)
+    add_output_compression(parser)
     parser.add_argument("--drain", action="store_true", help="read what is there, close all windows, and end for good")
     parser.add_argument("-j", "--workers", type=int, metavar="N", help="processes that read the files (default: 1)")
     parser.add_argument("--memory", metavar="SIZE", help="that it may hold, with all processes (default: 256 MiB)")
@@ -107,6 +110,9 @@ def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
     if isinstance(made, Sink):
         if arguments.output is not None:
             raise UsageError(f"{name} says itself where its rows go: leave -o away, or return a dataset")
+        if arguments.escape_formulas or arguments.output_compression != "auto":
+            remedy = "leave out the option, and pass escape_formulas= or compression= there"
+            raise UsageError(f"{name} says itself how its rows are written: {remedy}")
     elif not isinstance(made, Dataset):
         what = f"{name} returned {type(made).__name__}"
         raise UsageError(f"{what}: return a dataset, or an end of one that was called with run=False")
@@ -114,8 +120,14 @@ def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
         raise UsageError("no place for the rows: name a directory with -o")
     else:
         form = arguments.format or ("tsv" if columns_of(made.plan) is None else "csv")
-        write = made.write_csv if form == "csv" else made.write_tsv if form == "tsv" else made.write_jsonl
-        made = write(arguments.output, run=False)
+        compression, escapes = arguments.output_compression, arguments.escape_formulas
+        if form != "jsonl":
+            write = made.write_csv if form == "csv" else made.write_tsv
+            made = write(arguments.output, run=False, compression=compression, escape_formulas=escapes)
+        elif escapes:
+            raise UsageError("--escape-formulas with jsonl: it is for CSV and TSV: leave it out")
+        else:
+            made = made.write_jsonl(arguments.output, run=False, compression=compression)
     if made.end.is_bounded:
         raise UsageError(f"{name} reads files that end: read them with follow=True, or use 'mrcore run'")
     return made

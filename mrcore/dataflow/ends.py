@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 import os
-from typing import Any, Generic, Literal, TypeVar, overload
+from typing import Any, Generic, Literal, NamedTuple, TypeVar, overload
 
 from mrcore.dataflow.arguments import Path
 from mrcore.dataflow.executors import Executor, options_of
@@ -20,7 +20,7 @@ from mrcore.plan.properties import columns_of, element_type
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Mapping, Sequence
     from typing import TypedDict
 
     from typing_extensions import Unpack
@@ -42,9 +42,28 @@ if TYPE_CHECKING:
         single: bool
         overwrite: bool
         resume: bool
+        compression: str
+
+    class WrittenCells(Written, total=False):
+        """The same for CSV and TSV."""
+
+        escape_formulas: bool
 
 
 T_co = TypeVar("T_co", covariant=True)
+
+
+class Writing(NamedTuple):
+    """The arguments of the methods that write, which :meth:`Ends.write_tsv` and its like describe."""
+
+    reducers: int | None
+    single: bool
+    overwrite: bool
+    resume: bool
+    compression: str = "auto"
+    escape_formulas: bool = False
+    partition_by: str | Sequence[str] = ()
+    plain_types: bool = False
 
 
 def _check_bounded(plan: nodes.Node) -> None:
@@ -144,40 +163,44 @@ class Ends(Generic[T_co]):
     def write_text(
         self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
         overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: Literal[True] = True,
+        compression: str = "auto",
     ) -> Result[T_co]: ...  # fmt: skip
     @overload
     def write_text(self, path: Path, *, run: Literal[False], **how: Unpack[Written]) -> Sink: ...
     def write_text(
         self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
         overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: bool = True,
+        compression: str = "auto",
     ) -> Result[T_co] | Sink:  # fmt: skip
         """Writes each element as a line. Arguments, result and errors are those of :meth:`write_tsv`."""
-        end = self._end(nodes.Write, "text", single, reducers)
-        place = place_at(path, single=single, overwrite=overwrite, resume=resume)
-        return self._finish(end, executor, split, place, run=run)
+        sink = self._sink("write_text", "text", path, Writing(reducers, single, overwrite, resume, compression))
+        return self._finish(sink.end, executor, split, sink.place, run=run)
 
     @overload
     def write_tsv(
         self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
         overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: Literal[True] = True,
+        compression: str = "auto", escape_formulas: bool = False,
     ) -> Result[T_co]: ...  # fmt: skip
     @overload
-    def write_tsv(self, path: Path, *, run: Literal[False], **how: Unpack[Written]) -> Sink: ...
+    def write_tsv(self, path: Path, *, run: Literal[False], **how: Unpack[WrittenCells]) -> Sink: ...
     @overload
     def write_tsv(
-        self, path: Path, *, state: Path, executor: Executor | None = None, **stream: Unpack[StreamOptions]
-    ) -> StreamResult: ...
+        self, path: Path, *, state: Path, executor: Executor | None = None, compression: str = "auto",
+        escape_formulas: bool = False, **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...  # fmt: skip
     def write_tsv(
         self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
         overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: bool = True,
-        **stream: Any,
+        compression: str = "auto", escape_formulas: bool = False, **stream: Any,
     ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
         """Writes pairs as lines ``key TAB value``, or rows with TAB between their values, as :meth:`write_csv` does.
 
         ``read()`` of the result gives the pairs or rows back.
 
         Args:
-            path: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or, with ``single``, a file.
+            path: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or a file, with ``single`` or
+                with a name such as ``out.tsv`` or ``out.gz``.
             reducers: number of part files after a shuffle; by default one per 256 MiB of input, in powers of two.
             split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
             single: write one file, in the order of :meth:`collect`.
@@ -185,6 +208,10 @@ class Ends(Generic[T_co]):
             resume: continue an interrupted job in ``path``, if there is one; see :func:`mrcore.run`.
             executor: as for :meth:`collect`.
             run: as for :meth:`collect`. With False, give ``split`` and ``executor`` to :func:`mrcore.run` instead.
+            compression: ``"gzip"``, ``"zstd"``, ``"bzip2"``, ``"xz"``, ``"lz4"`` or ``"none"``. With ``"auto"``, a file
+                has what its name says, and part files are plain.
+            escape_formulas: put ``'`` before text that a spreadsheet would run as a formula, which begins with ``=``,
+                ``+``, ``-``, ``@``, TAB or CR. Negative numbers stay as they are.
             stream: as for :meth:`write_csv`.
 
         Raises:
@@ -192,15 +219,13 @@ class Ends(Generic[T_co]):
             UserCodeError: as for :meth:`collect`, or an element is not a pair.
             SerializationError: as for :meth:`collect`.
         """
-        end = self._tsv("write_tsv", reducers, single=single)
-        place = place_at(path, single=single, overwrite=overwrite, resume=resume)
-        if run and (stream or not end.is_bounded):
-            return run_stream(Sink(end, place), executor, stream)
-        return self._finish(end, executor, split, place, run=run)
+        how = Writing(reducers, single, overwrite, resume, compression, escape_formulas)
+        return self._write(self._sink("write_tsv", "tsv", path, how), executor, split, stream, run=run)
 
     def run(
         self, path: Path | None = None, *, reducers: int | None = None, split: int | str | None = None,
         single: bool = False, overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        compression: str = "auto",
     ) -> JobResult:  # fmt: skip
         """Runs the job to its end. The arguments are those of :meth:`submit`.
 
@@ -209,13 +234,14 @@ class Ends(Generic[T_co]):
         """
         from mrcore.dataflow.starting import run_now
 
-        more = {"single": single, "overwrite": overwrite, "resume": resume}
-        return run_now(self._job("run", path, reducers, split, executor, **more))[0]
+        how = Writing(reducers, single, overwrite, resume, compression)
+        return run_now(self._job("run", path, how, split, executor))[0]
 
     @overload
     def submit(
         self, path: Path | None = None, *, reducers: int | None = None, split: int | str | None = None,
         single: bool = False, overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        compression: str = "auto",
     ) -> JobHandle[JobResult]: ...  # fmt: skip
     @overload
     def submit(
@@ -227,14 +253,14 @@ class Ends(Generic[T_co]):
     def submit(
         self, path: Path | View | ForEachEpoch | None = None, *, reducers: int | None = None,
         split: int | str | None = None, single: bool = False, overwrite: bool = False, resume: bool = False,
-        executor: Executor | None = None, run: bool = True, **stream: Any,
+        executor: Executor | None = None, run: bool = True, compression: str = "auto", **stream: Any,
     ) -> JobHandle[JobResult] | StreamHandle | Sink:  # fmt: skip
         """Starts the job and returns at once; ``handle.wait()`` returns its result.
 
         Args:
-            path: where to write pairs or rows, as :meth:`write_tsv` does with the same arguments. None: the elements
-                stay in memory, and ``handle.wait().read()`` gives them. A dataset that never ends goes to a
-                :class:`mrcore.View` or :class:`mrcore.ForEachEpoch`.
+            path: where to write pairs or rows, as :meth:`write_tsv` does with the same arguments; a file of rows
+                has the format that its name says. None: the elements stay in memory, and ``handle.wait().read()`` gives
+                them. A dataset that never ends goes to a :class:`mrcore.View` or :class:`mrcore.ForEachEpoch`.
             run: as for :meth:`collect`, for ends of datasets that never end.
             stream: as for :meth:`write_csv`.
 
@@ -249,22 +275,20 @@ class Ends(Generic[T_co]):
             return submit_to(path, self._plan, executor, stream, run=run)
         if stream or not run:
             raise TypeError(f"submit() got an unexpected keyword argument {min(stream, default='run')!r}")
-        more = {"single": single, "overwrite": overwrite, "resume": resume}
-        return start(self._job("submit", path, reducers, split, executor, **more), lambda results: results[0])
+        how = Writing(reducers, single, overwrite, resume, compression)
+        return start(self._job("submit", path, how, split, executor), lambda results: results[0])
 
     def _job(
-        self, name: str, path: Path | None, reducers: int | None, split: int | str | None, executor: Executor | None, *,
-        single: bool, overwrite: bool, resume: bool,
-    ) -> Job:  # fmt: skip
+        self, name: str, path: Path | None, how: Writing, split: int | str | None, executor: Executor | None
+    ) -> Job:
         """Returns the job that the method ``name`` runs."""
         from mrcore.plan.lower import graph_of
-        from mrcore.runtime.sinks.places import sink_at
 
         _check_bounded(self._plan)
         options, end, place = options_of(executor, parse_split(split)), self._end(nodes.Collect, None), None
         if path is not None:
-            place = sink_at(path, single=single, overwrite=overwrite, resume=resume)
-            end = self._tsv(name, reducers, single=single)
+            sink = self._sink(name, "", path, how)
+            end, place = sink.end, sink.place()
         return graph_of(end, memory=options.memory, workers=options.workers), options, [place]
 
     def explain(self, executor: Executor | None = None) -> str:
@@ -282,11 +306,55 @@ class Ends(Generic[T_co]):
         self._refuse_estimate()
         return kind(self._plan, *fields)
 
-    def _tsv(self, name: str, reducers: int | None, *, single: bool) -> nodes.End:
-        """Returns the end of the method ``name``, which writes pairs or rows with TAB between their parts."""
-        self._need_pairs(name)
-        columns = columns_of(self._plan)
-        return self._end(nodes.Write, "tsv" if columns is None else "tabs", single, reducers, columns or ())
+    def _sink(self, name: str, form: str, path: Path, how: Writing) -> Sink:
+        """Returns the end of the method ``name``, with its place.
+
+        Args:
+            form: as of :class:`mrcore.plan.nodes.Write`; ``tsv`` is for rows, too. Empty: the name of the file says it.
+        """
+        from mrcore.plan.writes import write_of
+        from mrcore.runtime.sinks.names import target_of
+        from mrcore.runtime.sinks.places import output_path
+        from mrcore.runtime.sinks.spelling import PYTHON
+
+        self._refuse_estimate()
+        by = (how.partition_by,) if isinstance(how.partition_by, str) and how.partition_by else tuple(how.partition_by)
+        columns = None if form == "text" else columns_of(self._plan)
+        if form in ("", "tsv"):
+            self._need_pairs(name)
+        elif columns is None and (by or form not in ("text", "jsonl")):
+            raise self._no_columns(name)
+        if by and how.single:
+            raise UsageError("partition_by with single=True: name a directory, which then has several files")
+        target = target_of(
+            output_path(path), PYTHON, single=how.single, resume=how.resume, compression=how.compression,
+            is_partitioned=bool(by), is_stream=not self._plan.is_bounded,
+        )  # fmt: skip
+        if not form and columns is None:
+            target.check_pairs("call named() for rows, or write_tsv() for such lines")
+        if form in ("", "tsv"):
+            form = "tsv" if columns is None else "tabs" if form else target.format or "tabs"
+        end = write_of(
+            self._plan, form, columns or (), single=target.single, reducers=how.reducers, by=by,
+            text=target.text_options(form, escape_formulas=how.escape_formulas), plain_types=how.plain_types,
+        )  # fmt: skip
+        return Sink(end, place_at(path, single=target.single, overwrite=how.overwrite, resume=target.resume))
+
+    def _write(
+        self, sink: Sink, executor: Executor | None, split: int | str | None, stream: Mapping[str, Any], *, run: bool
+    ) -> JobResult | Sink | StreamResult:
+        if run and (stream or not sink.end.is_bounded):
+            return run_stream(sink, executor, stream)
+        return self._finish(sink.end, executor, split, sink.place, run=run)
+
+    def _no_columns(self, name: str) -> UsageError:
+        from mrcore.plan.unions import difference
+
+        if reason := difference(self._plan):
+            return UsageError(f"{name}() of rows with several sorts of columns: {reason}")
+        return UsageError(
+            f"{name}() of what has no columns, or came out of map(): call it on rows as they were read or grouped"
+        )
 
     def _refuse_estimate(self) -> None:
         if isinstance(self._plan, nodes.Distinct) and self._plan.approx:

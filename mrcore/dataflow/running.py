@@ -11,10 +11,13 @@ from mrcore.dataflow.sink import Sink
 from mrcore.dataflow.starting import run_now, start
 from mrcore.errors import UsageError
 from mrcore.formats.compressed import is_raw
+from mrcore.formats.paths import text_paths
 from mrcore.plan.lower import graph_of
 from mrcore.plan.nodes import Collect, Verify, Write, ends_of
 from mrcore.plan.options import check_reducers, parse_split
-from mrcore.runtime.sinks.places import sink_at
+from mrcore.runtime.sinks.names import target_of
+from mrcore.runtime.sinks.places import output_path, sink_at
+from mrcore.runtime.sinks.spelling import PYTHON
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -42,11 +45,13 @@ class RunOptions(TypedDict, total=False):
     resume: bool
     verify: bool
     compression: str
+    all_files: bool
     max_attempts: int | None
     skip_bad: int | None
     speculation: str | None
     timeout: float | None
     resources: Mapping[str, Any] | None
+    output_compression: str
 
 
 @overload
@@ -67,18 +72,20 @@ def run(
     resume: bool = False,
     verify: bool = False,
     compression: str = "auto",
+    all_files: bool = False,
     max_attempts: int | None = None,
     skip_bad: int | None = None,
     speculation: str | None = None,
     timeout: float | None = None,
     resources: Mapping[str, Any] | None = None,
+    output_compression: str = "auto",
 ) -> JobResult: ...
 def run(
     job: Any, inputs: Any = None, output: Path | None = None, *, reducers: int | None = None,
     executor: Executor | None = None, split: int | str | None = None, single: bool = False, overwrite: bool = False,
     resume: bool = False, verify: bool = False, compression: str = "auto", max_attempts: int | None = None,
     skip_bad: int | None = None, speculation: str | None = None, timeout: float | None = None,
-    resources: Mapping[str, Any] | None = None,
+    resources: Mapping[str, Any] | None = None, output_compression: str = "auto", all_files: bool = False,
 ) -> Any:  # fmt: skip
     """Runs a job to its end: a class with ``map`` and ``reduce``, or several ends of datasets together.
 
@@ -87,8 +94,8 @@ def run(
             ``run=False``: what they share is computed once, and their outputs appear together or not at all. A list
             takes no other arguments than ``executor`` and ``split``.
         inputs: files, folders, glob patterns, or ``-`` for standard input.
-        output: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or, with ``single``, a file. None:
-            the pairs stay in memory, and ``result.read()`` gives them.
+        output: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or a file, with ``single`` or with
+            a name such as ``out.tsv``. None: the pairs stay in memory, and ``result.read()`` gives them.
         reducers: number of part files; by default one per 256 MiB of input, in powers of two.
         executor: :class:`mrcore.Local` or :class:`mrcore.Inline`; by default ``mrcore.Local()``.
         split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
@@ -100,9 +107,10 @@ def run(
             also needs the same ``split``, and complete output the same code.
         verify: look for values that show that the combiner is not associative, or that an aggregate breaks what it
             promises.
-        compression: ``"auto"`` or ``"none"``, as for :func:`mrcore.read_text`.
+        compression, all_files: as for :func:`mrcore.read_text`.
         max_attempts, skip_bad, speculation, timeout, resources: used in place of the executor's; see
             :class:`mrcore.Local`. ``resources`` also replaces that of the job's class.
+        output_compression: as ``compression`` of :meth:`mrcore.Dataset.write_tsv`.
 
     Returns:
         A :class:`mrcore.JobResult`; for a list of ends, a tuple with one result for each, in their order.
@@ -215,15 +223,21 @@ def _of_class(
         raise UsageError("resume=True without an output: name the directory to go on with")
     check_reducers(reducers)
     made = object_of(job)
-    plan = plan_of(made, paths_of(inputs), raw=is_raw(how.get("compression", "auto")))
+    paths = text_paths(paths_of(inputs), all_files=how.get("all_files", False))
+    plan = plan_of(made, paths, raw=is_raw(how.get("compression", "auto")))
     plan = Verify(plan) if how.get("verify") else plan
     sink = None
+    end: Collect | Write = Collect(plan)
     if output is not None:
-        sink = sink_at(output, single=single, overwrite=how.get("overwrite", False), resume=resume)
+        spelling = PYTHON._replace(compression="output_compression={!r}")
+        compression = how.get("output_compression", "auto")
+        target = target_of(output_path(output), spelling, single=single, resume=resume, compression=compression)
+        target.check_pairs("name it *.tsv, or write rows of a dataset", may_refuse=not single)
+        sink = sink_at(output, single=target.single, overwrite=how.get("overwrite", False), resume=target.resume)
+        end = Write(plan, single=target.single, partitions=reducers, text=target.text_options("tsv"))
     executor = how.get("executor")
     where = executor if isinstance(executor, Cluster) else local_of(executor)
     own: dict[str, Any] = {"resources": made.resources}
     own |= {name: how.get(name) for name in _OF_EXECUTOR if how.get(name) is not None}
     where = where._replace(**{name: value for name, value in own.items() if value is not None})
-    end = Collect(plan) if sink is None else Write(plan, single=single, partitions=reducers)
     return graph_of(end, type(made).__name__), options_of(where, parse_split(how.get("split"))), [sink]

@@ -48,7 +48,6 @@ def test_formats_types_and_places(shell):
     (("--on", "k", "--left-on", "k", "l.csv", "l.csv"), "join needs a key"),
     (("--left-on", "k", "l.csv", "l.csv"), "join needs a key"), (("--on", "x", "l.csv", "l.csv"), "no column 'x'"),
     (("--on", "k", "--type", "w=int", "l.csv", "l.csv"), "--type w=int: no column 'w'"),
-    (("--on", "k", "--to", "parquet", "l.csv", "l.csv"), "name a directory with -o"),
     (("--on", "k", "--schema", "s", "l.csv", "l.csv"), "join takes no --schema"),
     (("--on", "v", "l.csv", "r.jsonl"), "a join of 'v', which is string, with 'v', which is float"),
 ])  # fmt: skip

@@ -111,14 +111,16 @@ class DatasetSink(Unresumed):
         return [self._source(name, part) for name, part in with_names(self._parts, self.ending)]
 
     def _source(self, name: str, part: TaskResult) -> PartSource:
+        from mrcore.formats.compression import ENDINGS
         from mrcore.runtime.datasets.dataset_writer import PartSource
         from mrcore.wire.dataset_messages import PartFacts
 
+        packing = next((kind for kind, ending in ENDINGS.items() if name.endswith(ending)), "")
         if os.path.lexists(part.output) or not part.check:
-            return PartSource(name, part.output)
+            return PartSource(name, part.output, packing)
         output = os.path.basename(part.output).decode()
-        facts = PartFacts(name, part.bytes_out, bytes.fromhex(part.check), output=output)
-        return PartSource(name, part.output, "", facts, functools.partial(self._fetch, [part.output]))
+        facts = PartFacts(name, part.bytes_out, bytes.fromhex(part.check), packing, output=output)
+        return PartSource(name, part.output, packing, facts, functools.partial(self._fetch, [part.output]))
 
     def settle(self) -> None:
         """Makes the commit final."""
@@ -149,7 +151,8 @@ def dataset_sink(
     name = os.fsdecode(target)
     check_name(name)
     if single:
-        raise UsageError(f"a dataset as one file: cluster:{shown(target)}: leave {spelling.single} away")
+        how = f"leave {spelling.single} away" if spelling.single else "name a local file"
+        raise UsageError(f"a dataset as one file: cluster:{shown(target)}: {how}")
     if resume:
         raise UsageError(f"to resume a job that writes a dataset: cluster:{shown(target)}: begin it anew")
     return DatasetSink(name, overwrite=overwrite, spelling=spelling, note=note)

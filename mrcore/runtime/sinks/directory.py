@@ -63,7 +63,8 @@ class DirectorySink:
         self, path: bytes, *, overwrite: bool = False, resume: bool = False, spelling: Spelling = COMMAND
     ) -> None:
         if overwrite and resume:
-            raise UsageError("both to resume and to overwrite: choose one")
+            how = f"leave out {spelling.resume} to begin anew, or {spelling.overwrite} to go on"
+            raise UsageError(f"both to resume and to overwrite: {how}")
         self.path = path.rstrip(b"/") or b"/"
         self.resumed = False
         self.spelling = spelling
@@ -168,7 +169,7 @@ class DirectorySink:
         if os.path.exists(self.path) and not os.path.isdir(self.path):
             words = self.spelling
             more = f" {words.overwrite}" if os.path.isfile(self.path) else ""
-            how = f"add {words.single}{more} to write one file, or name a directory"
+            how = f"add {words.single}{more} to write one file, or " * (not self._resume) + "name a directory"
             raise OutputExistsError(f"output is no directory: {shown(self.path)}: {how}")
 
     def _check_in_the_way(self, present: list[bytes]) -> None:

@@ -9,7 +9,7 @@ import os
 import stat
 from typing import NamedTuple
 
-from mrcore.errors import UsageError, did_you_mean, shown
+from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
 from mrcore.formats.text_options import TextOptions
 from mrcore.notes import note
 from mrcore.storage.remote_files import dataset_of
@@ -101,14 +101,17 @@ def target_of(
 
     Raises:
         UsageError: the options contradict the name, or the compression cannot be written.
+        OutputExistsError: a file is where the folders are to be.
     """
     if compression not in COMPRESSIONS:
         known = f"{did_you_mean(str(compression), COMPRESSIONS)}: there are {', '.join(COMPRESSIONS)}"
         raise UsageError(f"no compression {compression!r}{known}")
     is_named = not single and not is_stream and dataset_of(path) is None
+    if is_named and is_partitioned and os.path.exists(path) and not os.path.isdir(path):
+        raise OutputExistsError(f"output is no directory: {shown(path)}: name a directory for the folders")
     if is_named and names_a_file(path):
         if is_partitioned:
-            raise UsageError(f"folders by column in one file: {shown(path)}: name a directory, such as {shown(path)}/")
+            raise UsageError(f"folders by column in one file: {shown(path)}: for a directory, name it {shown(path)}/")
         if resume:
             note(f"{shown(path)} is one file, which cannot be resumed: for a directory, name it {shown(path)}/")
         single, resume = True, False

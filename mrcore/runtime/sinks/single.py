@@ -103,7 +103,7 @@ class FileSink(Unresumed):
     def _check_target(self) -> None:
         words = self.spelling
         if os.path.isdir(self.path):
-            how = f"leave {words.single} away, or name a file"
+            how = f"leave {words.single} away, or name a file" if words.single else "name a file"
             raise OutputExistsError(f"output is a directory: {shown(self.path)}: {how}")
         if os.path.lexists(self.path) and not self._overwrite:
             how = f"name another file, or replace it with {words.overwrite}"

@@ -25,7 +25,7 @@ class SkippedFile:
 
     def __init__(self, options: Options) -> None:
         self._tmp = options.tmp
-        path, spelling = options.skipped, COMMAND._replace(output="--skipped")
+        path, spelling = options.skipped, COMMAND._replace(output="--skipped", single="")
         self._compression = "" if path is None else compression_of(path)
         self.sink = None if path is None else single_sink(path, overwrite=True, spelling=spelling)
 

@@ -9,7 +9,7 @@ class Spelling(NamedTuple):
     """The spelling of the options for one kind of user."""
 
     output: str  # the option that names the place of the result
-    single: str
+    single: str  # empty: there is no such option, and the result is always one file
     overwrite: str
     resume: str
     tmp: str

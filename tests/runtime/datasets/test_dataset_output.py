@@ -169,3 +169,8 @@ def test_of_two_datasets_none_is_replaced_if_one_fails(there, words, say, tmp_pa
     mr.run(ends, executor=there)
     assert say("get", "counts", tmp_path / "top")[0] == 0
     assert len(lines_of(tmp_path / "top")) == 1
+
+
+def test_compressed_parts_are_read_as_their_text(there, words):
+    words.write_text("cluster:packed", compression="gzip", executor=there)
+    assert mr.read_text("cluster:packed").size(there) == 50_000
