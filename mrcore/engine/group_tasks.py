@@ -119,8 +119,9 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     limits = Limits(memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
     keys = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
     reader = GroupReader(
-        keys, states, layout.results, apart=bool(layout.series), text_max=list_max, names=target.form == "typed lines"
-    )
+        keys, states, layout.results, apart=bool(layout.series), text_max=list_max,
+        names=target.form == "typed lines" or target.table is not None,
+    )  # fmt: skip
     with Merging(runs, limits, env.output, kind="states", disk=env.disk, states=states) as merging:
         merge = merging.final("records", None)
         disk = None if target.is_result else env.disk  # the budget counts intermediate files, not the job's result

@@ -11,6 +11,7 @@ from mrcore.plan.change_programs import changes_code
 from mrcore.plan.late_streams import late_code
 from mrcore.plan.nodes import Node, Write, walk
 from mrcore.plan.passing_programs import beside, is_passing, passing_code
+from mrcore.plan.rewrite import keep_types
 from mrcore.plan.rewrite.json_columns import key_json_values
 from mrcore.plan.stream_programs import StreamCode, stream_code
 from mrcore.plan.time_nodes import Changes, InSessions, InWindows, LateForSessions
@@ -54,12 +55,18 @@ def _code_of_same(ends: Sequence[Node]) -> StreamCode:
         UsageError: the ends get other rows, one of them cannot write them, or streams do not have a step.
     """
     first, forms = ends[0], [one.format for one in ends if isinstance(one, Write) and not one.single]
+    tables = [one for one in ends if isinstance(one, Write) and one.format in ("parquet", "arrow")]
     if len(ends) == 1 or len(forms) < len(ends):
+        first = keep_types(first)
         return _code_of(next((one for one in ends if not isinstance(one, Write) or one.single), first))
     if len({one.inputs[0].digest for one in ends}) > 1:
         raise UsageError("several ends of one stream get the same rows: give each dataset a stream and a state")
     assert isinstance(first, Write)
-    if len({*forms}) > 1:  # native code makes all other files of rows of CSV
+    if tables:
+        from mrcore.plan.rewrite.output_types import with_output_types
+
+        first = with_output_types(tables[0], is_shared=len(tables) < len(ends))
+    if len({*forms}) > 1 and len(tables) < len(ends):  # native code makes all other files of rows of CSV
         if "tsv" in forms or not first.columns:
             raise UsageError(
                 f"rows as {' and as '.join(dict.fromkeys(forms))}, whose columns are not known: write all in one form"
