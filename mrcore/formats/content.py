@@ -33,7 +33,7 @@ _MARKS = {
     "SequenceFile": rb"SEQ[\x01-\x06]",
     "SQLite": rb"SQLite format 3\0",
     "PDF": rb"%PDF-[12]\.",
-    "Office": rb"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1|PK\3\4.{26}(?:\[Content_Types\]|_rels/|docProps/|xl/|mimetypeappl)",
+    "Office": rb"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1|PK\x03\x04.{26}(?:\[Content_Types\]|_rels/|docProps/|xl/|mimetypeap)",
     "image": rb"\x89PNG\r\n|\xff\xd8\xff[\xdb\xe0-\xef]|GIF8[79]a.{0,8}\0",
     "HTML": _BLANK + rb"(?i:<!doctype html|<html(?:\s|>(?![,;\t|])))",
     "XML": _BLANK + rb"(?:<\?xml\s|<Error>\s*<Code>)",
@@ -41,6 +41,7 @@ _MARKS = {
 }
 _PATTERN = b"|".join([b"(%s)" % mark for mark in _MARKS.values()])
 _FIRST = frozenset(b"PAOS%G<v\xff\xd0\x89\xef \t\r\n")  # saves the time to compile the pattern, for most input
+_WIDE = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"  # readers of CSV have an option for that
 _ZIPS = (b".xlsx", b".xlsm", b".docx", b".pptx", b".ods", b".odt", b".epub", b".jar", b".whl", b".egg", b".npz")
 _BINARY = (
     b".parquet", b".pq", b".arrow", b".feather", b".ipc", b".orc", b".avro", b".seq", b".sqlite", b".sqlite3", b".db",
@@ -62,6 +63,8 @@ _SAID = {  # what it is, and what to do
     "zip": ("a zip archive", "unpack it with unzip"),
     "unknown": ("binary data without the mark of the compression that its name says", "copy the file again"),
     "image": ("an image", "name the files of rows by a pattern, such as 'data/*.csv'"),
+    "UTF-16LE": ("UTF-16 without a byte order mark", "put iconv -f utf-16le -t utf-8 before mrcore"),
+    "UTF-16BE": ("UTF-16 without a byte order mark", "put iconv -f utf-16be -t utf-8 before mrcore"),
     "HTML": ("an HTML page", _AGAIN),
     "XML": ("an XML document", _AGAIN),
     "Git LFS": ("a Git LFS pointer", "fetch the file itself with git lfs pull"),
@@ -75,6 +78,8 @@ def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
         is_text: it is read as text. Then images are bytes like any others, and so is markup, unless the name says that
             the file has rows or is compressed.
     """
+    if is_text and 0 in head[:2] and (wide := re.match(_WIDE, head)):
+        return "UTF-16LE" if wide[1] else "UTF-16BE"
     found = re.match(_PATTERN, head, re.DOTALL) if head and head[0] in _FIRST else None
     if found is None:
         is_zip = head.startswith(b"PK\3\4") and path.lower().endswith(_ZIPS)
@@ -103,7 +108,8 @@ def not_text(path: bytes, content: str) -> InputError:
         reader = "parquet" if content == "Parquet" else "ipc"
         remedy = f"name the column that holds the text with --field, in Python use mr.read_{reader}()"
         remedy = f"save it as a file, and {remedy}" if shown_name(path) == STDIN else remedy
-    return InputError(f"{what}, not text: {_place(path)}: {remedy}; or take its bytes as they are: {AS_BYTES}")
+    what += "" if content.startswith("UTF") else ", not text"
+    return InputError(f"{what}: {_place(path)}: {remedy}; or take its bytes as they are: {AS_BYTES}")
 
 
 def not_rows(path: bytes, content: str) -> InputError:

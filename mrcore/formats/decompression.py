@@ -54,6 +54,8 @@ _BGZF = rb"\x1f\x8b\x08\x04.{6}\x06\0BC\x02\0(..)"  # the header of a block, wit
 _BGZF_MAX = 1 << 16  # bytes of a block
 _PIECE = 128 << 10  # compressed bytes read at a time
 _CHECKS = {"gzip": "gzip -t", "bzip2": "bzip2 -t", "zstd": "zstd -t", "lz4": "lz4 -t", "xz": "xz -t", "lzma": "xz -t"}
+CR_LINES = " with CR line ends"
+"""Ends the encoding of CSV as Excel for Mac saves it."""
 DOCUMENTS = "json"
 """In the place of an encoding: the text has arrays of JSON or objects over several lines, which become lines."""
 
@@ -264,8 +266,11 @@ def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "") ->
 
     Args:
         packing: see :mod:`mrcore.formats.compressed`; other strings mean that the bytes are plain.
-        encoding: what the user states, which wins over a byte order mark; or :data:`DOCUMENTS`.
+        encoding: what the user states, which wins over a byte order mark; or :data:`DOCUMENTS`. With
+            :data:`CR_LINES` behind it, lines may end in CR alone.
     """
+    if encoding.endswith(CR_LINES):
+        return _with_line_feeds(text_reader(read, packing, path, encoding.removesuffix(CR_LINES)))
     is_stated = encoding not in ("", DOCUMENTS)
     if kind_of(packing) in READABLE or (packing in UNICODE and not is_stated):
         read = Decompressor(read, packing, path, looks=not is_stated).readinto
@@ -274,6 +279,23 @@ def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "") ->
 
         return LinesOfDocuments(read, path).readinto
     return _Recoder(read, encoding, path).readinto if encoding else read
+
+
+def _with_line_feeds(read: Reading) -> Reading:
+    """Returns what reads a text with LF in place of CR and of CR LF."""
+    is_behind_cr = False
+
+    def read_lines(view: memoryview) -> int:
+        nonlocal is_behind_cr
+        while count := read(view):
+            text = bytes(view[is_behind_cr and view[0] == ord("\n") : count])
+            is_behind_cr = text.endswith(b"\r")
+            if text := text.replace(b"\r\n", b"\n").replace(b"\r", b"\n"):
+                view[: len(text)] = text
+                return len(text)
+        return 0
+
+    return read_lines
 
 
 class _Source:

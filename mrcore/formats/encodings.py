@@ -46,7 +46,8 @@ def check_encoding(name: object) -> None:
     if found not in _PLAIN and not is_signed(found) and not _ends_lines_in_0a(found):
         raise UsageError(
             f"an encoding whose lines do not all end in the byte 0A: {name!r}: lines are cut there before they are "
-            "decoded: convert the text to UTF-8 first, as iconv does"
+            "decoded: convert the text to UTF-8 first, as iconv does; UTF-16 and UTF-32 with a byte order mark are "
+            "converted as they are read, so write encoding='utf-8' for these"
         )
 
 

@@ -52,6 +52,9 @@ RECODED = "text"
 STREAM = "stream"
 """The packing of a stream of rows, whose first bytes the planner has read (:mod:`mrcore.storage.streams`)."""
 
+UNREADABLE = "unreadable"
+"""What a worker says of a file's packing if mrcore refuses it. Only the driver knows whether the file is wanted."""
+
 OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_WORK = b"_SUCCESS", b"_manifest.json", b"_identity", b"_work"
 OUTPUT_SKIPPED, OUTPUT_RECEIPT = b"_skipped.jsonl", b"_receipt.json"
 OUTPUT_VERSION = 5  # the version in the manifest of an output folder: docs/formats/output.md
@@ -140,6 +143,16 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
                 raise InputError(f"no input: {shown(path)}: no file matches{but}")
             found.add_all(matches)
     return found.checked()
+
+
+def packing_for_others(source: Input) -> str:
+    """Returns the packing of a file that another machine will read, or :data:`UNREADABLE`."""
+    with open_input(source.path) as fd, reading(source.path):
+        head = os.pread(fd, HEAD_BYTES, 0)
+    try:
+        return packing_of(source.path, head)
+    except InputError:
+        return UNREADABLE
 
 
 def check_unchanged(inputs: Iterable[Input]) -> None:
@@ -231,7 +244,9 @@ class _Found:
             self._seen[device, inode] = [path]
             source = Input(path, file.size, self._raw, FileState(device, inode, file.size, file.mtime_ns), packing)
             is_first = len(self.inputs) < start + LOOK_REMOTE_FILES
-            if self._paths.reader != "copy" and file.size and not (self._raw or packing):
+            if packing == UNREADABLE:
+                source = self._looked_at(source._replace(packing=""))
+            elif self._paths.reader != "copy" and file.size and not (self._raw or packing):
                 is_doubtful = is_first or has_binary_name(path) or has_packed_name(path)
                 source = self._looked_at(source) if is_doubtful else source
             self.inputs.append(source)

@@ -189,10 +189,11 @@ def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Co
     spellings: dict[float, str] = {}
     for text in values:
         number = numbers.get(text)
-        is_padded = len(places) > 1 and re.fullmatch(r".*\.[0-9]+0", text) is not None  # prices all have as many places
+        is_padded = len(places) > 1 and re.fullmatch(r".*\.[0-9]+0", text) is not None  # unlike prices
         is_code = re.fullmatch(r"[0-9]+[eE][0-9]+", text) is not None
         is_exact = number is not None and (not math.isfinite(number) or Decimal(text) == Decimal(repr(number)))
-        if number is None or is_padded or is_code or not is_exact or spellings.setdefault(number, text) != text:
+        is_long = isinstance(number, int) and not -(1 << 63) <= number < 1 << 63
+        if number is None or is_padded or is_code or is_long or not is_exact or spellings.setdefault(number, text) != text:
             options.tell(
                 f"the folders' column {column.name} is text, because as a number {text!r} would lose digits or equal "
                 f"another value: for numbers, state its type: --type {column.name}=float, or in a schema"

@@ -309,7 +309,12 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
         if isinstance(source.read, Files) and isinstance(source.read.form, Columnar):
             most = max(most, parquet.MEMORY)
         elif isinstance(source.read, Files):
-            most = max([most, *map(unpacking.held, sizing.splits[index, number].packings)])
+            held = max(map(unpacking.held, sizing.splits[index, number].packings), default=0)
+            if source.read.form is not None and held > 32 * config.MIB:
+                from mrcore.engine.row_reader import ROW_SHARE
+
+                held += held // (ROW_SHARE - 1)  # the reader of rows takes its share of this memory, too
+            most = max(most, held)
     return most + graph.stages[index].writer_bytes
 
 

@@ -16,7 +16,7 @@ import msgspec
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError, shown
 from mrcore.executors.listed_inputs import InputList, ListedFile
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.inputs import find_inputs, packing_for_others
 from mrcore.storage.sealed import read_sealed, write_sealed
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.fetch_messages import KEY_BYTES
@@ -89,10 +89,10 @@ class InputLists:
         if not path.startswith(b"/"):
             raise InputError(f"a path that does not begin with a slash: {shown(path)}: write all of it")
         files = []
-        for one in find_inputs([path], raw=is_raw, look=True):
+        for one in find_inputs([path], raw=True):
             if one.state is None:
                 raise InputError(f"cannot read: {shown(one.path)}: a pipe on another machine: save it as a file first")
-            files.append(ListedFile(one.path, one.state, one.packing))
+            files.append(ListedFile(one.path, one.state, "" if is_raw else packing_for_others(one)))
         name = f"input-{hashlib.sha256(msgspec.msgpack.encode(files)).hexdigest()[:32]}"
         place = os.path.join(self._folder, name.encode())
         known = read_sealed(place)

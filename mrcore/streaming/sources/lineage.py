@@ -343,7 +343,7 @@ class Lineage:
         self.packing = packing_of(file.path, head)
         needed = 2 * memory_of(self.packing)
         if large_window(self.packing) > WINDOW_FREE and 0 < rules.memory < needed:
-            remedy = f"give the stream one worker and --memory {show_size(needed)}, in Python memory="
+            remedy = f"give the stream one worker and --memory {show_size(needed)}, in Python mr.Local(memory=)"
             raise window_error(file.path, self.packing, remedy)
         if self.packing:
             self._file = PackedFile(file, self.packing, self._files.decompressors)

@@ -89,3 +89,23 @@ def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
     there = mr.Cluster(cluster.server.addresses[0])
     with pytest.raises(InputError, match="input changed"):
         rows.map(lambda row: (disk / "rows.csv").write_text("other")).write_tsv(tmp_path / "out", executor=there)
+
+
+def test_a_folder_there_is_read_by_the_rules_of_one_here(cluster, tmp_path, capsys):
+    files = {
+        "k=a/rows.csv": "v\n1\n".encode("utf-16"), "README.md": b"# x\n", "_old/rows.zip": b"PK\3\4\x14\0",
+        "../page.csv": b"<!DOCTYPE html>\n<p>\n",
+    }  # fmt: skip
+    for name, data in files.items():
+        (tmp_path / "disk" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "disk" / name).write_bytes(data)
+    there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
+    options_of(there)
+    far = f"{socket.gethostname()}:{tmp_path}"
+    for path in ("disk", "disk/*/*.csv"):
+        assert mr.read_csv(f"{far}/{path}").collect(there) == [{"v": 1, "k": "a"}]
+    assert "disk/README.md" in capsys.readouterr().err
+    with pytest.raises(InputError, match=r"zip.*rows\.zip"):
+        mr.read_csv(f"{far}/disk", all_files=True)
+    with pytest.raises(InputError, match="an HTML page"):
+        mr.read_csv(f"{far}/page.csv")

@@ -88,3 +88,15 @@ def test_tasks_go_to_hosts_that_have_all_of_their_input(monkeypatch):
     monkeypatch.setattr(task_packer, "inputs_of", lambda spans: spans)
     hosts = task_packer._hosts_of([[span(0, "a", "b"), span(1, "b", "c")], [span(2, "a", "c")], []])
     assert hosts == (("b",), ("a", "c"), ())
+
+
+def test_put_skips_bookkeeping_and_a_reader_of_tables_the_rest(cluster, tmp_path, say):
+    (tmp_path / "in").mkdir()
+    for name, text in {"a.csv": "v\n1\n", "README": "v\n2\n", "a.crc": "v\n4\n"}.items():
+        (tmp_path / "in" / name).write_text(text)
+    _, out, err = say("put", "some", tmp_path / "in")
+    assert "2 parts" in out and "a.crc: to read everything, add --all-files" in err
+    assert "3 parts" in say("put", "all", tmp_path / "in", "--all-files")[1]
+    there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
+    assert mr.read_csv("cluster:all").collect(there) == [{"v": 1}]
+    assert len(mr.read_csv("cluster:all", all_files=True).collect(there)) == 3
