@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 DELIMITERS = ",\t;|"
 _LINES, _BYTES = 200, 64 << 10  # that are looked at behind the leading comments; of long lines, at least three
 _NUMBER = re.compile(r"[-+]?[.,]?\d[\d.,:/ T+-]*(?:[eE][-+]?\d+|Z)?")  # or a date, or a time
+_ESCAPED = re.compile(r'\\"[^,;|\t\r\n]')  # a quote behind a backslash that ends no field
 _YEAR = re.compile(r"(?:19|20)\d\d")
 
 
@@ -136,6 +137,8 @@ def find_layout(lines: Sequence[str], split: Split, names: Sequence[str] | None,
 
 def _records(lines: Sequence[str], split: Split) -> list[Record]:
     found, line = [], 0
+    if any(_ESCAPED.search(one) for one in lines):
+        lines = [re.sub(r'\\["\\]', "_", one) for one in lines]
     try:
         for cells, end in split_rows(lines, split._replace(skip_spaces=split.delimiter != " ")):
             cells = [cell.strip() for cell in cells]
