@@ -167,9 +167,9 @@ class CsvRows:
             return f"name all columns, as in --skip-lines 1 --header a,b,c; {skip}"
         if other := hint(header.names, form):
             return f"{other.removeprefix(': ')}; {skip}"
-        title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " * is_first
         if fault == "few fields":
-            return f"{title}take what it lacks as null with --fill, {skip}"
+            return f"take what it lacks as null with --fill, {skip}"
+        title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " * is_first
         return f"{title}name more columns with --skip-lines 1 --header a,b,c --fill, {skip}"
 
 

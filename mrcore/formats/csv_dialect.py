@@ -17,6 +17,7 @@ from mrcore.errors import UsageError
 from mrcore.formats.compressed import has_packed_name
 from mrcore.formats.csv_header import Split, behind_lines, header_in, reader_of, sep_line
 from mrcore.formats.csv_layout import Layout, find_delimiter, find_layout, first_lines
+from mrcore.formats.decompression import CR_LINES
 from mrcore.formats.row_form import BOM, Csv
 from mrcore.kernels.columns import Columns
 
@@ -117,6 +118,7 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], *, is_own: boo
     start = behind_lines(first.head, len(BOM) * first.head.startswith(BOM), form.skip_lines)
     if start < 0:
         return form, Layout()
+    header_in(first.head, first.path, form, is_whole=True)  # which refuses what is no CSV
     named, start = sep_line(first.head, start) if not is_own else ("", start)
     lines = first_lines(first.head[start:], is_whole=first.is_whole)
     if form.comment:
@@ -159,7 +161,7 @@ def _with_layout(form: Csv, options: CsvOptions, layout: Layout, lines: Sequence
         form = with_detected(form, skip_spaces=True)
     if form.names is not None:
         return form
-    form = with_detected(form, leading=layout.leading)
+    form = with_detected(form, leading=layout.leading, row_names=layout.has_row_names)
     plain = msgspec.structs.replace(form, skip_lines=0, comment="" if layout.header_line else form.comment)
     header = header_in("".join(lines[layout.header_line :]).encode(), b"", plain, is_whole=True)
     names = header.names if header is not None and options.skip_lines is None and not layout.is_data else ()
@@ -257,6 +259,8 @@ def describe(form: Csv, *, only_detected: bool = False) -> dict[str, str | int |
     for field, name in _SHOWN.items():
         if (value := getattr(form, field)) != getattr(plain, field) and (field in form.detected or not only_detected):
             found[name] = value
+    if form.encoding.endswith(CR_LINES) and "encoding" in found:
+        found |= {"encoding": form.encoding.removesuffix(CR_LINES) or "utf-8", "line end": "\r"}
     if form.delimiter == "\t" and "lazy_quotes" in form.detected:  # which is the default for TSV
         found.pop("lazy_quotes", None)
     return found
@@ -271,5 +275,5 @@ _SHOWN = {
     "delimiter": "delimiter", "quote": "quote", "escape": "escape", "lazy_quotes": "lazy_quotes", "comment": "comment",
     "skip_spaces": "skip_spaces", "decimal": "decimal", "thousands": "thousands", "encoding": "encoding",
     "skip_lines": "skip_lines", "title_lines": "lines above the header", "leading": "empty columns at the left",
-    "trailing": "empty columns at the right",
+    "trailing": "empty columns at the right", "row_names": "row names",
 }  # fmt: skip

@@ -166,6 +166,7 @@ def _header_at(head: bytes, at: int, path: bytes, form: Csv, *, is_whole: bool) 
     is_open = bool(form.quote) and text.tell() == len(head) and names[-1].endswith("\n")
     if not is_whole and (is_open or not line.endswith(b"\n")):
         return None
+    names = [""] * form.row_names + names
     named = [index for index, name in enumerate(names) if name.strip()] or [0]
     leading, end = min(form.leading, named[0]), max(len(names) - form.trailing, named[-1] + 1)
     return Header(tuple(names[leading:end]), text.tell(), line.rstrip(b"\r\n"), leading)

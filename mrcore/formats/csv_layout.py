@@ -54,6 +54,7 @@ class Layout(NamedTuple):
         leading, trailing: numbers of columns at the edges without a name and without values.
         is_data: the header looks like the rows below it.
         is_distinctive: no row can be mistaken for the header.
+        has_row_names: the rows begin with a field that the header lacks, as R writes them.
     """
 
     header_line: int = 0
@@ -63,6 +64,7 @@ class Layout(NamedTuple):
     trailing: int = 0
     is_data: bool = False
     is_distinctive: bool = False
+    has_row_names: bool = False
 
 
 def first_lines(text: bytes, *, is_whole: bool) -> list[str]:
@@ -132,7 +134,15 @@ def find_layout(lines: Sequence[str], split: Split, names: Sequence[str] | None,
     return Layout(
         header.line if index else 0, has_comments, _has_spaces(shown, split.delimiter), *edges, is_data,
         names is None and not is_data and (width > 1 or _is_header(header, rows)),
+        names is None and width > 1 and not edges[1] and _has_row_names(shown[1:], rows, width, split),
     )  # fmt: skip
+
+
+def _has_row_names(lines: Sequence[str], rows: Sequence[Record], width: int, split: Split) -> bool:
+    """Whether each row has one more field than the header, and the first ones are quoted and differ."""
+    are_wider = len(rows) > 1 and all(len(one.cells) == width + 1 for one in rows)
+    are_quoted = bool(split.quote) and all(line.startswith(split.quote) for line in lines)
+    return are_wider and are_quoted and len({one.cells[0] for one in rows}) == len(rows)
 
 
 def _records(lines: Sequence[str], split: Split) -> list[Record]:
@@ -215,24 +225,28 @@ def _is_below_titles(table: Sequence[Record], index: int) -> bool:
     )
 
 
+def _is_gap(cell: str) -> bool:
+    return is_missing(cell.encode()) or cell.lower() == "nan"
+
+
 def _over_numbers(record: Record, rows: Sequence[Record]) -> Iterator[str]:
     """Yields the values of a record in the columns that have numbers or dates below it."""
     below = [one.cells for one in rows[:30] if not one.has_hash and (one.cells != record.cells or one is record)]
     for cell, values in zip(record.cells, itertools.zip_longest(*below), strict=False):
-        given = [value for value in values if value and not is_missing(value.encode())]
+        given = [value for value in values if value and not _is_gap(value)]
         if given and sum(bool(_NUMBER.fullmatch(value)) for value in given) > 0.7 * len(given):
             yield cell
 
 
 def _is_header(record: Record, rows: Sequence[Record]) -> bool:
     """Whether a record has names over columns of numbers."""
-    cells = [cell for cell in _over_numbers(record, rows) if not is_missing(cell.encode())]
+    cells = [cell for cell in _over_numbers(record, rows) if not _is_gap(cell)]
     return 2 * sum(not _NUMBER.fullmatch(cell) for cell in cells) > len(cells)
 
 
 def _is_data(record: Record, rows: Sequence[Record]) -> bool:
     """Whether a record is like the rows below it. Years in order are names."""
-    cells = [cell for cell in _over_numbers(record, rows or [record]) if not is_missing(cell.encode())]
+    cells = [cell for cell in _over_numbers(record, rows or [record]) if not _is_gap(cell)]
     if not cells:
         columns = itertools.zip_longest(*[one.cells for one in rows])
         return sum(bool(cell) and cell in values for cell, values in zip(record.cells, columns, strict=False)) > 1

@@ -17,8 +17,8 @@ import msgspec
 
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
 from mrcore.formats.csv_dialect import CsvOptions, Text, describe, detect, show_dialect, with_detected
-from mrcore.formats.csv_header import Header, fill_row, header_in, read_header, reader_of
-from mrcore.formats.decompression import open_head
+from mrcore.formats.csv_header import HEADER_BYTES, Header, fill_row, header_in, read_header, reader_of
+from mrcore.formats.decompression import CR_LINES, open_head, open_start
 from mrcore.formats.inputs import OUTPUT_MANIFEST
 from mrcore.formats.row_form import Column, check_type
 from mrcore.kernels.columns import Columns
@@ -46,13 +46,18 @@ _THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}([,.' ])\d{3}(?:\1\d{3})*(?:(?!\1)[.,
 _LIKE_NUMBER = re.compile(r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?")
 
 
-def find_dialect(inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str]) -> Csv:
+def find_dialect(
+    inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str], *, may_grow: bool = False
+) -> Csv:
     """Returns the form of files, with what the user does not state detected. A note says what that is.
 
     Args:
         form: as stated.
         types: by name, those that the user states.
+        may_grow: somebody writes to the files.
     """
+    if options.detect and not may_grow and inputs and _ends_lines_in_cr(min(inputs, key=lambda one: one.path), form):
+        form = with_detected(form, encoding=form.encoding + CR_LINES)
     texts = list[Text]()
     for source in sorted(inputs, key=lambda source: source.path):  # whatever the order in which they are given
         with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
@@ -83,6 +88,15 @@ def find_dialect(inputs: Sequence[Input], form: Csv, options: CsvOptions, types:
         line = header.line[:80].decode(errors="replace") if header else ""
         note(f"{place}: the header looks like a row of data: {line!r}: if it is one, write --no-header (header=False)")
     return form
+
+
+def _ends_lines_in_cr(source: Input, form: Csv) -> bool:
+    """Whether the first line of a file ends in CR, and no LF follows."""
+    buffer = bytearray(HEADER_BYTES)
+    with open_start(source, len(buffer)) as read, reading(source.path):
+        head = bytes(buffer[: read(memoryview(buffer))])
+    quote = re.escape(form.quote.encode() or b"\0")
+    return re.match(rb"(?:[^\r\n%b]|%b[^%b]*+%b)*+\r+[^\r\n\0]" % (quote, quote, quote, quote), head) is not None
 
 
 def _any_names(form: Csv) -> Csv:
@@ -334,7 +348,10 @@ class Sample:
         """Returns how parsing would change the values of a column of floats, other than in zeros that mean nothing."""
         for text, one in values.items():
             if one & IS_LONG and one & IS_INT:
-                return f"a float does not have all digits of {text}"
+                others = re.findall(rb"(?m)^-?\d{16,}$", b"".join(self._floats.get(name, ())))
+                for whole in (re.sub(r"\D", "", text), *map(bytes.decode, others)):
+                    if float(whole) != int(whole):
+                        return f"a float does not have all digits of {whole}"
             if one & IS_CODE and not text.lstrip().startswith("+"):
                 return f"{text} may be a code"
         if bits & (IS_PADDED | IS_LONG) and (pair := _equal_numbers(self._floats.get(name, ()), self._form)):

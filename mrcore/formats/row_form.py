@@ -86,6 +86,7 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
         repeats_header: a line that equals the header is no row.
         is_tolerant: a first line ``sep=;`` is left out, names that occur twice are numbered, and ``NA`` is null in a
             column that was guessed to have numbers.
+        row_names: the header lacks the name of the first column, which is the empty one.
         detected: the names of the fields that were detected, and differ from what options and file names say.
     """
 
@@ -110,6 +111,7 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
     title_lines: int = 0
     repeats_header: bool = False
     is_tolerant: bool = False
+    row_names: bool = False
     detected: tuple[str, ...] = ()
 
     @property

@@ -58,13 +58,15 @@ def csv_table(
             raise
         inputs = []  # they may be there when the job runs
     form = stated_form(options, [source.path for source in inputs] or [os.fsencode(path) for path in paths])
-    form = find_dialect(inputs, form, options, types or {column.name: column.type for column in stated})
+    encoding = form.encoding
+    kinds = types or {column.name: column.type for column in stated}
+    form = find_dialect(inputs, form, options, kinds, may_grow=may_grow)
     if options.header is False and form.names is None:  # all files are empty
         form = msgspec.structs.replace(form, names=())
     folders = _folders(paths, inputs, types, stated)
     own = {name: kind for name, kind in types.items() if name not in folders}
     columns = beside_folders(folders, stated or find_columns(inputs, form, own, may_grow=may_grow))
-    if (encoding := form.encoding) and (binary := [column.name for column in columns if column.type == "binary"]):
+    if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(f"binary column {binary[0]!r} in text of {encoding}, which is decoded: state it as string")
     return Table(paths, form, columns, raw, size=_text_bytes(inputs))
 

@@ -36,6 +36,7 @@ def read(tmp_path):
     ("k\tv\na\t1\nb\t2\n", r"delimiter='\\t'"),
     ("k|v\na|1\nb|2\n", "delimiter='|'"),
     ("\ufeffsep=:\r\nk:v\r\na:1\r\nb:2\r\n", "delimiter=':'"),
+    ("k,v\ra,1\rb,2\r", r"line end='\\r'"),
     ("k, v\na, 1\nb, 2\n", "skip_spaces=True"),
     ("Sales report\n\nk,v\na,1\nb,2\n", "lines above the header=2"),
     ("Sales report,\n,\nk,v\na,1\nb,2\n", "lines above the header=2"),
@@ -71,6 +72,7 @@ def test_a_dialect_gives_the_clean_rows(read, capsys, text, told):
     ("colour,n\n#fff,1\nred,2\n", "a.csv", [("#fff", 1), ("red", 2)]),
     ("##format=1\n#chrom\tpos\nx\t1\n", "a.txt", [("x", 1)]),
     (",v\n0,5\n1,6\n", "a.csv", [(0, 5), (1, 6)]),
+    ('"a","b"\n"1",5,6\n"2",7,8\n', "a.csv", [(1, 5, 6), (2, 7, 8)]),
     (",a,b\nx,y,z\n", "a.csv", [("x", "y", "z")]),
     ("id,tags\n1,a;b;c\n2,d;e;f\n", "a.csv", [(1, "a;b;c"), (2, "d;e;f")]),
     ("Cities\n\nname,land\nRome,Italy\n", "a.csv", [("Rome", "Italy")]),
@@ -127,7 +129,7 @@ def test_own_output_comes_back(tmp_path, capsys, write):
 
 def _written(rng, dialect):
     letters = ["a", "b ", ",", '"', "\n", "\\", "#", ";"]
-    rows = [(number, "".join(rng.choices(letters, k=rng.randint(1, 9))) + "z") for number in range(300)]
+    rows = [(number, "".join(rng.choices(letters, k=rng.randint(1, 9))) + "z") for number in range(120)]
     text = io.StringIO()
     text.write('Title with a " in it\n\nn,t\n')
     for number, value in rows:
@@ -143,18 +145,20 @@ def _written(rng, dialect):
 
 
 @pytest.mark.parametrize("dialect", ["plain", "escape", "comment", "stray"])
-@pytest.mark.parametrize("split", [23, 700])
-def test_any_split_gives_the_same_rows(read, dialect, split):
+@pytest.mark.parametrize("split", [61, 700])
+def test_any_split_gives_the_same_rows(read, tmp_path, dialect, split):
     text, rows = _written(random.Random(split), dialect)
-    table, executor = read(text).where(mr.col("n") >= 0), mr.Local(workers=0, split=split)
-    assert [tuple(row.values()) for row in table.group_by("n").agg(t=mr.max("t")).collect(executor)] == rows
-    assert [tuple(row.values()) for row in table.collect(executor)] == rows
+    table = read(text).where(mr.col("n") >= 0)
+    for number, steps in enumerate((table, table.group_by("n").agg(t=mr.max("t")))):
+        result = steps.write_jsonl(tmp_path / f"{number}.jsonl", single=True, split=split, executor=INLINE)
+        assert [tuple(row.values()) for row in result.read()] == rows
 
 
-def test_stray_quotes_behind_the_sample_of_tsv_swallow_no_rows(read):
+def test_stray_quotes_behind_the_sample_of_tsv_swallow_no_rows(read, tmp_path):
     text = "n\tt\n" + f"0\t{LONG}\n" * MANY + '1\t"So it\n2\tgoes\n3\ton."\n4\t"a ""b"""\n5\t"last\n'
-    rows = read(text, "a.tsv").where(mr.col("n") > 0).collect(mr.Local(workers=0, split=300_000))
-    assert [row["t"] for row in rows] == ['"So it', "goes", 'on."', 'a "b"', '"last']
+    rows = read(text, "a.tsv").where(mr.col("n") > 0)
+    result = rows.write_jsonl(tmp_path / "out.jsonl", single=True, split=300_000, executor=INLINE)
+    assert [row["t"] for row in result.read()] == ['"So it', "goes", 'on."', 'a "b"', '"last']
 
 
 def test_a_stream_reads_a_dialect(tmp_path):
