@@ -173,3 +173,33 @@ def test_times_that_come_again():
     text = b"".join([b"%s,1\n" % (b"NA" if day is None else str(day).encode()) for day in days])
     assert read(text, ("date", "int"), nulls=[b"NA"]) == ([(day, 1) for day in days], "")
     assert read(b"2026-03-02,1\n2026-03-0x,1\n", ("date", "int"))[0] == [(first, 1)]
+
+
+DIALECT_PIECES = st.sampled_from([
+    b",", b",", b"\t", b"\n", b"\n", b"\r\n", b'"', b'""', b'"a,b"', b'"x\ny"', b'\\"', b"\\", b"#", b"h,i\n", b" ", b"1",
+    b"a,b\n" * 20, b"x" * 70,
+])  # fmt: skip
+DIALECTS = st.fixed_dictionaries({}, optional={
+    "delimiter": st.just(b"\t"), "escape": st.just(b"\\"), "comment": st.just(b"#"), "lazy_quotes": st.just(True),
+    "skip_spaces": st.just(True), "drop_empty": st.just(True), "leading": st.just(1), "trailing": st.just(2),
+    "header": st.just(b"h,i"),
+})  # fmt: skip
+
+
+@given(st.lists(DIALECT_PIECES, max_size=30).map(b"".join), DIALECTS, st.sampled_from([1, 70, 200]))
+def test_a_dialect_is_read_alike_in_any_windows(text, dialect, window):
+    types = ("binary", "binary")
+    assert read(text, types, window, **dialect) == read(text, types, **dialect)
+
+
+@given(st.lists(PIECES, max_size=40).map(b"".join), st.integers(1, 4), st.sampled_from([0, 70]))
+def test_the_scan_by_bytes_agrees_with_the_reference(text, fields, window):
+    types = ("binary",) * fields
+    assert same(read(text, types, window, comment=b"#"), expected(text, types))
+
+
+@pytest.mark.parametrize("before", [SCAN - 9, SCAN - 1, SCAN])
+def test_a_comment_with_many_delimiters_may_cross_the_end_of_a_scan(before):
+    text = b"x" * (before - 3) + b",y\n#" + b"," * (2 * SCAN) + b"\na,b\n"
+    rows, fault = read(text + b"c,d\n" * 20_000, ("binary", "binary"), comment=b"#")
+    assert (len(rows), rows[1], fault) == (20_002, (b"a", b"b"), "")

@@ -23,10 +23,12 @@ class Field(NamedTuple):
             except UnicodeDecodeError:
                 raise ValueError("not utf-8") from None
         text = self.text.strip(b" \t")
+        if not text:
+            return None
         digits = text.removeprefix(b"-")
         if guessed and (text[:1] == b"+" or (digits[:1] == b"0" and digits[1:2].isdigit())):
             raise ValueError("zeros first")
-        if not text or not set(text) <= set(b"0123456789+-.eEinfatyINFATY"):  # what float() also takes: blanks, _
+        if not set(text) <= set(b"0123456789+-.eEinfatyINFATY"):  # what float() also takes: blanks, _
             raise ValueError("other type")
         try:
             made = int(text) if kind == "int" else float(text)
@@ -74,7 +76,7 @@ def parse(text: bytes, fields: int, delimiter: bytes = b",", quote: bytes = b'"'
                 continue
             row.append(Field(b"", False))
         at += 1
-        if row == [Field(b"", False)] and fields > 1:
+        if len(row) == 1 < fields and not quoted and not found.strip(b" \t"):
             row = []
             continue
         if len(row) != fields:
