@@ -106,7 +106,7 @@ def column_of(arguments: argparse.Namespace) -> Scan:
     found = next(column for column in columns if column.name == arguments.field)
     if not isinstance(table.form, Columnar):
         found = msgspec.structs.replace(found, type="string", guessed=False)
-    elif found.type in ("int", "binary"):
+    elif found.type in ("int", "binary", "uuid", "uint64"):
         found = msgspec.structs.replace(found, type="string")
     elif found.type != "string":
         raise UsageError(f"column {found.name} holds no text, but {found.type}: write it as text first")

@@ -7,7 +7,7 @@ from typing import Any, Generic, TypeVar
 from mrcore.engine import aggregates, list_aggregates, moments, value_aggregates
 from mrcore.engine.row_spec import HIDDEN, RowAggregate
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.formats.row_form import NUMBERS
+from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import fields_of, schema_of
@@ -38,6 +38,7 @@ _REMEDIES = {
 }  # fmt: skip
 _OF_ANY_TYPE = ("count", "distinct", "approx_distinct", "first", "last")  # these do not need to know it
 UNSEEN = "unseen"
+_NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 
 
 class Grouped(Generic[DatasetT]):
@@ -102,7 +103,7 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
             check_column(column, types, is_counted=is_counted, is_key=is_key)
             if types is not None and types[column] == UNSEEN and made.function not in _OF_ANY_TYPE:
                 raise UsageError(f"no value of {column!r} in the first MiB: state its type, {_as_floats(column)}")
-            if types is not None and made.function in OF_NUMBERS and types[column] not in (*NUMBERS, *DECIMALS):
+            if types is not None and made.function in OF_NUMBERS and types[column] not in _NUMERIC:
                 remedy = why_text((schema_of(plan) or {})[column]) or f"read them as numbers, {_as_floats(column)}"
                 raise UsageError(f"{made.name}={given!r} of values that are no numbers: {remedy}")
     return plan, aggregates

@@ -8,7 +8,7 @@ from mrcore.dataflow.time_methods import TimeMethods
 from mrcore.engine.expressions import Col
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.properties import can_be_left, columns_of, fields_of, schema_of
+from mrcore.plan.properties import columns_of, fields_of, schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -68,7 +68,6 @@ class RowMethods(TimeMethods[T_co]):
             UsageError: there is no such column, two have one name, types do not fit, or a function does not say what it
                 returns.
         """
-        from mrcore.engine.expressions import Col
 
         if any(not isinstance(name, str) for name in columns):
             raise UsageError("select() of what is no name: write select('a', 'b', c=mr.col('d') + 1)")
@@ -168,12 +167,16 @@ class RowMethods(TimeMethods[T_co]):
             raise UsageError(f"join() of rows whose columns are unknown: {remedy}")
         return self._of(made)
 
-    def to_arrow(self, executor: Executor | None = None) -> Any:
+    def to_arrow(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
         """Runs the job and returns its rows as a ``pyarrow.Table``, which pandas, Polars and DuckDB take.
 
         The table is in memory, as the list of :meth:`collect` is. It has the columns that are known before the job
         runs. So it lacks keys of JSON that first stand behind the first MiB of a file, or in the 65th file or a later
         one. A line on standard error then names one, and where it is: state its type when the files are read.
+
+        Args:
+            plain_types: all ints are int64, floats double, and so on. Otherwise columns of Parquet and Arrow keep their
+                types, except timestamps, which are in UTC without a zone, as in :meth:`collect`.
 
         Raises:
             UsageError: pyarrow is missing, or the values of a column have no type in common.
@@ -188,25 +191,25 @@ class RowMethods(TimeMethods[T_co]):
         from mrcore.plan.known_columns import without_others
 
         rows = without_others(self._plan, columns)
-        if not can_be_left(columns):
-            return table_of(self._of(rows).collect(executor), columns)
-        named = nodes.Select(rows, tuple([(column.name, Col(column.name)) for column in columns]))
-        from mrcore.runtime.sinks.table import TableSink
+        from mrcore.runtime.sinks.table import TableSink, table_end
 
-        sink = TableSink(columns)  # of the files that tasks write, so that nobody makes objects of rows
-        self._finish(nodes.Write(named, "arrow", True, None, columns), executor, place=lambda: sink, run=True)
+        end = table_end(rows, columns, plain_types=plain_types)
+        if end is None:
+            return table_of(self._of(rows).collect(executor), columns)
+        sink = TableSink(end.columns)  # of the files that tasks write, so that nobody makes objects of rows
+        self._finish(end, executor, place=lambda: sink, run=True)
         return sink.table
 
-    def to_pandas(self, executor: Executor | None = None) -> Any:
+    def to_pandas(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
         """Runs the job and returns its rows as a ``pandas.DataFrame``. It needs pandas beside pyarrow."""
-        return self.to_arrow(executor).to_pandas()
+        return self.to_arrow(executor, plain_types=plain_types).to_pandas()
 
-    def to_polars(self, executor: Executor | None = None) -> Any:
+    def to_polars(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
         """Runs the job and returns its rows as a ``polars.DataFrame``. It needs Polars beside pyarrow."""
         from mrcore.formats.record_batches import import_polars
 
         polars = import_polars()  # before the job runs
-        return polars.from_arrow(self.to_arrow(executor))
+        return polars.from_arrow(self.to_arrow(executor, plain_types=plain_types))
 
     def field(self, name: str) -> Dataset[Any]:
         """Takes the values of one column of rows, without nulls.

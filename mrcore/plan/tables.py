@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 
 import msgspec
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.formats.inputs import Input
     from mrcore.formats.schema import Given
 
-    FindColumns: TypeAlias = Callable[[Sequence[Input], "Parquet | Arrow"], tuple[Column, ...]]
+    FindColumns: TypeAlias = Callable[[Sequence[Input], "Parquet | Arrow", tuple[Column, ...]], tuple[Column, ...]]
 
 DUPLICATES = ("error", "last")
 
@@ -91,13 +92,15 @@ def _folders(
     return {column.name: column for column in found if column.name in kinds}
 
 
-def _stated(schema: Given | None, types: Mapping[str, str], *, is_json: bool = False) -> tuple[Column, ...]:
+def _stated(
+    schema: Given | None, types: Mapping[str, str], *, is_json: bool = False, is_wide: bool = False
+) -> tuple[Column, ...]:
     """Returns the columns of a schema; none if there is no schema."""
     if schema is None:
         return ()
     if types:
         raise UsageError(f"types beside a schema: state them in the schema: {', '.join(types)}")
-    return read_schema(schema, is_json=is_json)
+    return read_schema(schema, is_json=is_json, is_wide=is_wide)
 
 
 def _without_paths(columns: Sequence[Column]) -> tuple[Column, ...]:
@@ -135,16 +138,22 @@ def columnar_table(
     """Returns the rows of Parquet or Arrow files; see :func:`mrcore.read_parquet` and :func:`mrcore.read_ipc`.
 
     Args:
-        find: returns the columns of files, as :func:`mrcore.formats.parquet.find_table_columns` does.
+        find: returns the columns of files, as :func:`mrcore.formats.table_columns.find_table_columns` does.
         may_grow: somebody writes files. Those that are not complete say nothing yet.
         types: of partition columns, as the user states them.
     """
     if there := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
         kind = "Parquet" if isinstance(form, Parquet) else "Arrow"
         raise UsageError(f"{kind} on the disk of a worker: {shown(there)}: put it where all machines see it")
-    columns = _without_paths(_stated(schema, types or {}, is_json=True))
-    if columns:
-        return Table(paths, form, beside_folders(_folders(paths, [], {}, columns), columns))
+    from mrcore.formats.table_columns import columns_and_inner
+
+    if stated := _stated(schema, types or {}, is_json=True, is_wide=True):
+        found = tuple[Column, ...]()
+        if not may_grow:
+            with contextlib.suppress(InputError):  # a job says so, if it reads the file
+                found = find(find_inputs(paths), form, stated)
+        columns, inner = columns_and_inner(stated, found)
+        return Table(paths, form, beside_folders(_folders(paths, [], {}, columns), columns), inner=inner)
     inputs = find_inputs(paths)
     if may_grow:
         inputs = [source._replace(state=None) for source in inputs if _has_end(source)]
@@ -153,9 +162,11 @@ def columnar_table(
     folders = _folders(paths, inputs, types or {}, ())
     if other := next((name for name in types or () if name not in folders), None):
         raise UsageError(f"--type is for CSV, JSON and partition columns: these files say what type {other!r} has")
-    columns = beside_folders(folders, find(inputs, form))
-    size = _text_bytes(inputs)
-    return Table(paths, form, columns, size=size * EXPANSION if size and isinstance(form, Parquet) else size)
+    (columns, inner), size = columns_and_inner((), find(inputs, form, ())), _text_bytes(inputs)
+    if may_grow:  # files that are still to come may lack a column
+        columns = tuple([msgspec.structs.replace(column, optional=True) for column in columns])
+    size = size * EXPANSION if size and isinstance(form, Parquet) else size
+    return Table(paths, form, beside_folders(folders, columns), inner=inner, size=size)
 
 
 def _has_end(source: Input) -> bool:
