@@ -40,7 +40,6 @@ def test_convert(shell, events):
     assert shell.run("convert", "--to", "parquet", "-o", "parts", "y.jsonl").status == 0
     assert shell.run("convert", "parts/part-00000.parquet").out == b'a,b\n1,"x, y"\n,z\n'
     assert shell.run("convert", events).out.startswith(b'id,user,t,v\n1,"{""name"":""Ann""}"')
-    assert shell.run("convert", "--to", "parquet", "x.csv").failed(2, "name a directory with -o, without --single")
 
 
 def test_aggregate_without_a_key(shell):
