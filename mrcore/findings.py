@@ -31,11 +31,13 @@ class Kind(msgspec.Struct, frozen=True, array_like=True, order=True):
         counter: the counter of the job's result to which they add, such as ``values_not_converted``.
         what: a plural, such as ``values that int(price) cannot convert are null``.
         advice: what the user can do; may be empty.
+        is_told: False if it is for the driver alone, and gets no note.
     """
 
     counter: str
     what: str
     advice: str = ""
+    is_told: bool = True
 
 
 class Finding(msgspec.Struct, frozen=True, array_like=True):
@@ -64,6 +66,7 @@ class Findings:
     def __init__(self) -> None:
         self._counts: dict[Kind, int] = {}
         self._examples: dict[Kind, str] = {}
+        self._rows: dict[Kind, object] = {}  # in which each was found last
         self._tokens: list[Token[Findings | None]] = []
         self.file: bytes | str = ""
 
@@ -74,10 +77,14 @@ class Findings:
     def __exit__(self, *error: object) -> None:
         _CURRENT.reset(self._tokens.pop())
 
-    def add(self, kind: Kind, count: int, example: str | Callable[[], str]) -> None:
+    def add(self, kind: Kind, count: int, example: str | Callable[[], str], row: object = None) -> None:
         """Counts findings; arguments as of :func:`report`."""
-        if kind not in self._counts and len(self._counts) >= KINDS_MAX:
+        if kind not in self._counts and len(self._counts) >= KINDS_MAX and kind.is_told:
             kind = Kind(kind.counter, f"further {kind.counter.replace('_', ' ')}")
+        if row is not None:
+            if self._rows.get(kind) is row:
+                return
+            self._rows[kind] = row
         if kind not in self._counts:
             self._examples[kind] = example if isinstance(example, str) else example()
         self._counts[kind] = self._counts.get(kind, 0) + count
@@ -91,7 +98,9 @@ class Findings:
         """Returns what was found since the last call, sorted by kind."""
         counts, examples, self._counts, self._examples = self._counts, self._examples, {}, {}
         return tuple([
-            Finding(Kind(kind.counter, _cut(kind.what), _cut(kind.advice)), counts[kind], _cut(examples[kind]))
+            Finding(
+                Kind(kind.counter, _cut(kind.what), _cut(kind.advice), kind.is_told), counts[kind], _cut(examples[kind])
+            )
             for kind in sorted(counts)
         ])  # fmt: skip
 
@@ -99,15 +108,16 @@ class Findings:
 _CURRENT = ContextVar[Findings | None]("findings", default=None)
 
 
-def report(kind: Kind, count: int = 1, example: str | Callable[[], str] = "") -> None:
+def report(kind: Kind, count: int = 1, example: str | Callable[[], str] = "", row: object = None) -> None:
     """Tells the user of something in the data, when the job ends. Outside of a task, it does nothing.
 
     Args:
         count: how many values or rows; 0 if they are not counted.
         example: the first of them and its place, as from :func:`example_of`. A function is called only if it is needed.
+        row: in which it was found, if several steps may find the same there. It then counts once.
     """
     if (current := _CURRENT.get()) is not None:
-        current.add(kind, count, example)
+        current.add(kind, count, example, row)
 
 
 def example_of(value: object) -> str:

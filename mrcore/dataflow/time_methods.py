@@ -10,9 +10,9 @@ from mrcore.dataflow.batch_methods import BatchMethods
 from mrcore.engine.row_spec import Clock
 from mrcore.errors import UsageError
 from mrcore.plan.clocks import clocked
-from mrcore.plan.nodes import Node
+from mrcore.plan.nodes import Node, Scan, Table, walk
 from mrcore.plan.properties import fields_of
-from mrcore.plan.time_nodes import EventTime
+from mrcore.plan.time_nodes import PLAYED, EventTime
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,42 +43,60 @@ class TimeMethods(BatchMethods[T_co]):
         def _of(self, plan: Node) -> Dataset[Any]: ...
 
     def with_time(
-        self, column: str, *, unit: str | None = None, disorder: str | Timedelta | None = "5s",
+        self, column: str, *, unit: str | None = None, disorder: str | Timedelta | None = "auto",
         future: str | Timedelta | None = "1h", idle: str | Timedelta | None = None,
+        format: str | None = None,  # noqa: A002 - the name that Polars and pandas have
     ) -> Dataset[T_co]:  # fmt: skip
         """Says which column has the time at which each row happened, so that :meth:`window` may follow.
 
         >>> events = mr.read_csv("events/").with_time("ts", unit="ms")
         >>> events.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count()).collect()
 
-        Rows of a file may be out of order, but only so far: a row that is more than ``disorder`` behind the greatest
-        time before it in its file is late. Windows that have ended by then do not count it.
+        Windows over finished files count every row, in whatever order. With a ``disorder``, which streams have by
+        default, a row that is further behind the greatest time before it in its file is late. Windows that have ended
+        by then do not count it.
 
         Args:
             column: a timestamp, a date, or text such as ``2026-01-31T12:30:00Z``; or a number, with its unit.
             unit: ``s``, ``ms``, ``us`` or ``ns`` since 1970; ``iso`` for text, which may be left out.
-            disorder: such as ``"5s"``. None: no row is late.
+            disorder: such as ``"5s"``. None: no row is late. ``"auto"`` is ``"5s"`` for a stream, also behind
+                :meth:`upto`, and None for all other input.
             future: a row that is further ahead of all before it in its file moves time only if the next row is not as
                 far behind it: one wrong clock would make all others late. It has no effect without a disorder.
             idle: a followed file that does not grow for so long holds the windows of the others up no more. If no file
                 grows, time goes on with the clock, so the last windows close. None: windows wait for each file. Results
                 then depend on the rows alone.
+            format: of the text, as ``strptime`` takes it, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for
+                the order of day and month. None: the first values of CSV and JSON files show that order.
 
         Raises:
-            UsageError: there is no such column, it has no time, or an argument is no duration.
+            UsageError: there is no such column, it has no time, or an argument is no duration; or the values leave
+                the order of day and month open. A job fails if no row of its bounded input has a time.
         """
         from mrcore.dataflow.grouped import check_column
+        from mrcore.formats.time_formats import checked_format
+        from mrcore.plan.text_times import detected_format
         from mrcore.windowing.times import parse_duration
 
         types = None if (known := fields_of(self._plan)) is None else {one.name: one.type for one in known}
         check_column(column, types)
         kind = None if types is None else types[column]
-        multiply, divide = _unit_of(column, unit, kind)
+        counts, form = kind == "string" and unit in UNITS, ""
+        if format is not None:
+            form = checked_format(format)
+            if unit is not None or kind not in ("string", "int", None):
+                raise UsageError(f"format={format!r} of {column!r}, which is {unit or kind}: leave one of them out")
+            kind = "string"
+        elif kind == "string" and not counts:
+            form = detected_format(self._plan, column)
+        multiply, divide = _unit_of(column, unit, "int" if counts else kind)
+        if disorder == "auto":
+            disorder = "5s" if _is_of_stream(self._plan) else None
         most = -1 if disorder is None else parse_duration(disorder, "disorder")
         ahead = -1 if disorder is None or future is None else parse_duration(future, "future")
         rest = -1 if idle is None else parse_duration(idle, "idle", least=1)
         clock = Clock(column, multiply, divide, most, ahead, rest)
-        return self._step(EventTime, clock, unit == "iso" or kind == "string")
+        return self._step(EventTime, clock, unit == "iso" or kind == "string", form, counts)
 
     def window(
         self, windows: Tumbling | Sliding | Sessions, *, grace: str | Timedelta = "0s",
@@ -118,7 +136,7 @@ class TimeMethods(BatchMethods[T_co]):
             raise UsageError("distinct('id', within='1h') takes both; group_by('id').agg() has each id once")
         if not isinstance(plan, EventTime) or plan.clock.ids:
             raise UsageError("distinct(within=...) needs the time of each row: write it directly behind with_time()")
-        if plan.clock.disorder < 0:
+        if plan.clock.disorder < 0 and _is_of_stream(plan):
             raise UsageError("distinct(within=...) if rows are never late: write with_time(..., disorder='5s') or so")
         types = None if (known := fields_of(plan)) is None else {one.name: one.type for one in known}
         for column in columns:
@@ -127,7 +145,7 @@ class TimeMethods(BatchMethods[T_co]):
                 raise UsageError(f"distinct({column!r}), which has objects: name a column of plain values")
         horizon = parse_duration(within, "within", least=1)
         clock = msgspec.structs.replace(plan.clock, ids=columns, within=horizon)
-        return self._of(EventTime(plan.input, clock, plan.is_text))
+        return self._of(EventTime(plan.input, clock, plan.is_text, plan.format, plan.counts))
 
     def changes(self, *, every: str | Timedelta = "1s") -> Dataset[T_co]:
         """Gives the counts or groups of a stream that have changed, again and again.
@@ -203,6 +221,13 @@ class TimeMethods(BatchMethods[T_co]):
         return write_view(self._plan, folder_of(path), name, key, executor, overwrite=overwrite)
 
 
+def _is_of_stream(plan: Node) -> bool:
+    """Whether rows are those of a stream: followed ones, those up to a cut, or those that a test plays."""
+    return not plan.is_bounded or any(
+        isinstance(node, Table | Scan) and (node.cut or node.paths == (PLAYED,)) for node in walk(plan)
+    )
+
+
 def _check_zone(name: str) -> None:
     import zoneinfo
 
@@ -218,7 +243,8 @@ def _unit_of(column: str, unit: str | None, kind: str | None) -> tuple[int, int]
 
     if kind in ("int", "float") or (kind is None and unit in UNITS):
         if unit not in UNITS:
-            raise UsageError(f"with_time({column!r}) of numbers, unit={unit!r}: write one of {', '.join(UNITS)}")
+            remedy = f"write one of {', '.join(UNITS)}; or for numbers such as 20260131, format='%Y%m%d'"
+            raise UsageError(f"with_time({column!r}) of numbers, unit={unit!r}: {remedy}")
         return UNITS[unit]
     if kind not in ("timestamp", "date", "string", None):
         raise UsageError(f"with_time({column!r}), which is {kind}: name a column of times, numbers or text")

@@ -54,7 +54,7 @@ class Windowed:
             return Windowed(rows, self._windows, self._when, self._make).group_by(*columns, *computed)
         known = fields_of(self._plan)
         for column in columns:
-            check_column(column, None if known is None else types_of(known))
+            check_column(column, None if known is None else types_of(known), is_key=True)
         if len(set(columns)) < len(columns) or set(columns) & {*BOUNDS}:
             raise UsageError(f"group_by{columns!r}: name each column once, and none of {', '.join(BOUNDS)}")
         return WindowGroups(self._plan, columns, self._make, self._windows, self._when)
@@ -103,11 +103,11 @@ class WindowGroups(Grouped[Any]):
         if of_bounds := [one for one in made.aggregates if {*one.columns} & {*BOUNDS}]:
             raise UsageError(f"{of_bounds[0]}: windows add a column of that name: rename yours before, by select()")
         if isinstance(windows, Sessions):  # those that end first come first, whenever they began
-            rows: Node = InSessions(self._plan, made.by, windows.gap, *self._when)
+            rows: Node = InSessions(made.input, made.by, windows.gap, *self._when)
             return self._make(
                 GroupBy(rows, (*BOUNDS[::-1], *made.by), made.aggregates, shown=(*BOUNDS, *made.by))
             )  # fmt: skip
-        rows = InWindows(self._plan, _step_of(windows, self._when), repr(windows))
+        rows = InWindows(made.input, _step_of(windows, self._when), repr(windows))
         return self._make(GroupBy(rows, (*BOUNDS, *made.by), made.aggregates))
 
     def late(self) -> Dataset[Any]:

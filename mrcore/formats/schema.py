@@ -5,6 +5,8 @@ line ends, commas separate the columns: ``id int, amount float``. A name with a 
 
     {"columns": [{"name": "id", "type": "int"}, {"name": "a.b", "type": "string", "path": ["a.b"]}]}
 
+A date or timestamp may have its format: ``day date(%d/%m/%Y)``.
+
 Of a value inside objects of JSON lines, the name is its path, ``user.name``. ``path`` is only needed for a key that has
 a point in it.
 """
@@ -12,11 +14,13 @@ a point in it.
 from __future__ import annotations
 
 import os
+import re
 
 import msgspec
 
 from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import Column, check_type
+from mrcore.formats.time_formats import joined_type, split_type
 from mrcore.storage.source_file import read_source
 
 TYPE_CHECKING = False
@@ -28,6 +32,8 @@ if TYPE_CHECKING:
     """A schema as a user gives it; see :func:`read_schema`."""
 
 HEAD = ["column", "type"]  # the first line that `mrcore schema` prints
+_TIME = r"(?:date|timestamp)\(.*?\)"  # whose format may have blanks and commas
+_ENTRY = rf"(?:\s{_TIME}(?=\s*(?:,|$))|[^,])+"
 
 
 class _Stated(msgspec.Struct, omit_defaults=True):
@@ -64,8 +70,9 @@ def read_schema(given: Given, *, is_json: bool = False) -> tuple[Column, ...]:
     for one in stated:
         if one.name in found:
             raise UsageError(f"two columns of one name: {place}: {one.name!r}: leave one out")
-        check_type(one.type, is_json=is_json)
-        found[one.name] = Column(one.name, one.type, path=one.path or tuple(one.name.split(".")))
+        kind, form = split_type(one.type)
+        check_type(kind, is_json=is_json)
+        found[one.name] = Column(one.name, kind, path=one.path or tuple(one.name.split(".")), format=form)
     if not found:
         raise UsageError(f"a schema without columns: {place}: write a line for each, such as: amount float")
     return tuple(found.values())
@@ -76,7 +83,8 @@ def show_schema(columns: Collection[Column]) -> list[dict[str, object]]:
     found: list[dict[str, object]] = []
     for column in columns:
         is_plain = column.path in ((), tuple(column.name.split(".")))
-        found.append(msgspec.to_builtins(_Stated(column.name, column.type, () if is_plain else column.path)))
+        kind = joined_type(column.type, column.format)
+        found.append(msgspec.to_builtins(_Stated(column.name, kind, () if is_plain else column.path)))
     return found
 
 
@@ -86,11 +94,12 @@ def _parsed(text: str, place: str) -> list[_Stated]:
             return msgspec.json.decode(text, type=_Schema).columns
         except msgspec.DecodeError as error:
             raise UsageError(f"no schema: {place}: {error}: mrcore schema --json prints one") from error
-    lines = text.splitlines() if "\n" in text else [part.strip() for part in text.split(",")]
+    lines = text.splitlines() if "\n" in text else [part.strip() for part in re.findall(_ENTRY, text)]
     stated = []
     for number, line in enumerate(lines, 1):
-        words = line.rsplit(None, 1)
-        if not words or (number == 1 and line.split() == HEAD):
+        timed = re.fullmatch(rf"(.*?)\s+({_TIME})\s*", line)
+        words = [*timed.groups()] if timed else line.rsplit(None, 1)
+        if not words or line.startswith("# dialect: ") or (number == 1 and line.split() == HEAD):
             continue
         if len(words) < 2:
             raise UsageError(f"a column without a type: {place}, line {number}: {line!r}: write: {words[0]} string")

@@ -10,6 +10,7 @@ cdef class Columns:
     cdef public size_t rows
     cdef Pages memory
     cdef object decode
+    cdef tuple formats  # the bytes into which the columns point
     cdef object owner  # keeps the text alive into which strings point
 
 

@@ -38,12 +38,13 @@ cdef class Columns:
     Args:
         types: for each column one of :data:`TYPES`.
         decode: makes an object of a value of type ``json``, which is given as bytes.
+        formats: for each column, the format in which readers of text find its dates or timestamps, or an empty text.
 
     Attributes:
         rows: number of rows that the columns hold now.
     """
 
-    def __init__(self, types, decode=json.loads):
+    def __init__(self, types, decode=json.loads, formats=()):
         cdef size_t at, column
         self.types, self.decode = tuple(types), decode
         self.count = len(self.types)
@@ -62,6 +63,10 @@ cdef class Columns:
         for column in range(self.count):
             self.column[column].null = <uint8_t *>at
             at += _c.MR_BATCH
+        self.formats = tuple([text.encode() for text in formats])
+        for column in range(min(self.count, <size_t>len(self.formats))):
+            if self.formats[column] and self.column[column].type in (_c.MR_TYPE_DATE, _c.MR_TYPE_TIMESTAMP):
+                self.column[column].format = <bytes>self.formats[column]
 
     def values(self, uint32_t column):
         """Returns the values of a column as a list."""

@@ -121,6 +121,22 @@ def read_value(str kind not None, bytes text not None):
     return object_of(<mr_type>number, value)
 
 
+def read_time(str kind not None, bytes text not None, bytes form not None):
+    """Returns the date or the timestamp of a text in a format (``csrc/mr_time.h``); None if it is none.
+
+    A ``date`` has no time of day in a common spelling, but a ``day`` is the date of any timestamp.
+    """
+    cdef int64_t value = 0
+    cdef _c.mr_time_kind wanted = <_c.mr_time_kind>("timestamp", "date", "day").index(kind)
+    cdef const uint8_t *at = <const uint8_t *><const char *>text
+    if form:
+        if _c.mr_time_parse(at, len(text), form, wanted, &value):
+            return None
+    elif _c.mr_time_parse_spelled(at, len(text), 0, wanted, &value):
+        return None
+    return object_of(_c.MR_TYPE_TIMESTAMP if kind == "timestamp" else _c.MR_TYPE_DATE, value)
+
+
 def dicts_of(tuple names not None, list columns not None):
     """Returns rows as a list of dicts, given the list of each column's values."""
     cdef Py_ssize_t row, column, width = len(names), rows = len(columns[0]) if columns else 0

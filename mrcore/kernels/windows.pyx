@@ -82,7 +82,9 @@ cdef class Clock:
                                     watermark.numbers)
         self.left_out += columns.rows - found
         if self.seen is not None:
-            found = self.seen.take(columns, taken, time.numbers, watermark.numbers, found, self.watermark)
+            # Where no row is late, its own time says whether its id came within the horizon.
+            found = self.seen.take(columns, taken, time.numbers,
+                                   time.numbers if self.clock.disorder < 0 else watermark.numbers, found, self.watermark)
         take(columns, self.all, taken, found, found == columns.rows, self.made, self.results)
         self.results.column[count], self.results.column[count + 1] = time[0], watermark[0]
         return self.results

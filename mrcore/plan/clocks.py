@@ -6,16 +6,15 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.expressions import Call, Col
-from mrcore.engine.row_spec import HIDDEN, TIMES
+from mrcore.engine.expressions import Call, Col, Lit
+from mrcore.engine.row_spec import TIMES
+from mrcore.engine.untimed import PARSED
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, on_top_of, rebuild
 from mrcore.plan.part_nodes import RowBatches, Sample
 from mrcore.plan.properties import columns_of
 from mrcore.plan.time_nodes import Clocked, EventTime
 from mrcore.plan.window_functions import visible
-
-_PARSED = f"{HIDDEN}parsed"  # the column of times that were text
 
 
 def leave_out_repeats(plan: Node) -> Node:
@@ -55,8 +54,9 @@ def _with_clock(plan: Node) -> Node:
                 "may stand between reading and with_time(): or write with_time(..., disorder=None), and no row is late"
             )
         if plan.is_text:
-            parsed = Select(plan.input, ((_PARSED, Call("to_timestamp", (Col(plan.clock.time),))),), keeps=True)
-            return Clocked(parsed, msgspec.structs.replace(plan.clock, time=_PARSED))
+            name = f"{PARSED} {plan.clock.time}" if plan.is_bounded else PARSED  # which stored streams have
+            parsed = Select(plan.input, ((name, _time_of(plan)),), keeps=True)
+            return Clocked(parsed, msgspec.structs.replace(plan.clock, time=name))
         return Clocked(plan.input, plan.clock)
     if _has_time(plan):
         raise UsageError(
@@ -64,6 +64,14 @@ def _with_clock(plan: Node) -> Node:
             "write steps with functions before with_time()"
         )
     raise UsageError("window() needs the time of each row: write with_time('column') before it")
+
+
+def _time_of(plan: EventTime) -> Call:
+    """Returns the timestamp or the number in the text of a column."""
+    text = Col(plan.clock.time)
+    if plan.counts:  # a float does not have all digits of the finer units
+        return Call("to_float" if plan.clock.multiply > 1 else "to_int", (text,))
+    return Call("parse_timestamp", (text, Lit(plan.format))) if plan.format else Call("to_timestamp", (text,))
 
 
 def _has_time(plan: Any) -> bool:

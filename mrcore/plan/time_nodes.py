@@ -6,6 +6,9 @@ from mrcore.engine import row_spec
 from mrcore.plan.nodes import Scan, Step, Table
 from mrcore.streaming.sources.listener import Listener
 
+PLAYED = "the rows of a test, which only a mrcore.testing.StreamDriver plays"
+"""The path of the table that stands for such rows."""
+
 
 class FollowedTable(Table, frozen=True, eq=False):
     """The rows of files that grow, and of new files.
@@ -50,10 +53,14 @@ class EventTime(Step, frozen=True, eq=False):
 
     Attributes:
         is_text: the column has text, such as ``2026-01-31T12:30:00Z``.
+        format: of that text, as of :mod:`mrcore.formats.time_formats`.
+        counts: the text is a number of the clock's units.
     """
 
     clock: row_spec.Clock
     is_text: bool = False
+    format: str = ""
+    counts: bool = False
 
 
 class Clocked(Step, frozen=True, eq=False):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.engine.expressions import columns_in
+from mrcore.engine.expressions import Call, Lit, columns_in
 from mrcore.engine.row_spec import HIDDEN
 from mrcore.formats.row_form import Csv
 from mrcore.plan.nodes import Select
@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 
 TimeNode = Changes | EventTime | Clocked | InWindows | InSessions | LateForDays | LateForSessions
 _DISORDER, _FUTURE = 5 * UNITS["s"], UNITS["h"]  # what with_time() takes if the user says nothing
+_LATER_OPTIONS = (
+    "fills", "skip_lines", "escape", "comment", "lazy_quotes", "skip_spaces", "decimal", "thousands", "drop_empty_rows"
+)  # fmt: skip
 _NUMBERS = {(1_000_000, 1): "s", (1000, 1): "ms", (1, 1000): "ns"}
 
 
@@ -32,8 +35,8 @@ def show_given(table: FollowedTable) -> str:
     shown = f", types={dict(table.given)}" if table.given else ""
     if isinstance(table.form, Csv):
         usual = Csv()
-        for name in ("delimiter", "quote", "names", "nulls", "encoding"):
-            if (value := getattr(table.form, name)) != getattr(usual, name):
+        for name in ("delimiter", "quote", "names", "nulls", "encoding", *_LATER_OPTIONS):
+            if (value := getattr(table.form, name)) != getattr(usual, name) and name not in table.form.detected:
                 shown += f", {'header' if name == 'names' else name}={value!r}"
     return shown
 
@@ -45,9 +48,13 @@ def show_time(node: TimeNode) -> str:
     if isinstance(node, EventTime | Clocked):
         clock = node.clock if isinstance(node, EventTime) else node.step
         name = clock.time
+        form: object = node.format if isinstance(node, EventTime) else ""
         if name.startswith(HIDDEN) and isinstance(node.input, Select):
-            (name,) = columns_in(dict(node.input.columns)[name])
-        return f"with_time({name!r}{_show_clock(clock)}){_show_ids(clock)}"
+            parsed = dict(node.input.columns)[name]
+            (name,) = columns_in(parsed)
+            stated = parsed.arguments[-1] if isinstance(parsed, Call) else None
+            form = stated.value if isinstance(stated, Lit) else ""
+        return f"with_time({name!r}{f', format={form!r}' * bool(form)}{_show_clock(clock)}){_show_ids(clock)}"
     if isinstance(node, InWindows):
         return f"window({node.shown}{_show_late(node.step.grace, node.step.early)})"
     if isinstance(node, LateForDays):

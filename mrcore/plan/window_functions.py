@@ -10,9 +10,12 @@ import functools
 from operator import itemgetter
 from typing import Any
 
-from mrcore.engine.expressions import OPERATIONS
+from mrcore.engine.conversions import failures_of, report_failures
+from mrcore.engine.expressions import OPERATIONS, Col, show
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES, Clock, Windows
 from mrcore.engine.time_zones import days_of
+from mrcore.engine.untimed import report_timed, report_untimed
+from mrcore.findings import example_of
 from mrcore.kernels.columns import encode_key
 from mrcore.plan.row_functions import KeyOfRow, Packed, value_of_column
 from mrcore.windowing.lattice import Lattice, Layout
@@ -42,6 +45,7 @@ class ClockOfRows:
         self.step = step
         self._input: object = None  # of the file at work
         self._clock, self._seen = PartitionClock(None), SeenIds(step.within)
+        self._has_time = False  # whether the file has had one
 
     def __reduce__(self) -> tuple[type[ClockOfRows], tuple[Clock]]:
         return ClockOfRows, (self.step,)
@@ -51,13 +55,19 @@ class ClockOfRows:
             self._input = ctx.input
             disorder, future = [None if one < 0 else one for one in (self.step.disorder, self.step.future)]
             self._clock = PartitionClock(disorder, future)
-            self._seen = SeenIds(self.step.within)
-        time, watermark = time_of(value_of_column(row, self.step.time), self.step), self._clock.watermark
+            self._seen, self._has_time = SeenIds(self.step.within, forgets=disorder is not None), False
+        value = value_of_column(row, self.step.time)
+        time, watermark = time_of(value, self.step), self._clock.watermark
         if time is None:
             ctx.count("rows_untimed", 1)
+            report_untimed(self.step.time, lambda: "" if value is None else example_of(value))
             return ()
+        if not self._has_time:
+            self._has_time = True
+            report_timed(self.step.time)
         self._clock.take(time)
-        if self.step.ids and not (is_new := self._seen.take(id_of(row, self.step), time, watermark)):
+        now = time if self.step.disorder < 0 else watermark
+        if self.step.ids and not (is_new := self._seen.take(id_of(row, self.step), time, now)):
             ctx.count("rows_late" if is_new is None else "rows_repeated", 1)
             return ()
         return ({**row, **dict(zip(TIMES, (time, watermark), strict=True))},)
@@ -72,7 +82,9 @@ def id_of(row: Row, step: Clock) -> bytes | None:
 def time_of(value: Any, step: Clock) -> int | None:
     """Returns the microseconds since 1970 of a column's value; None if it is no time."""
     if isinstance(value, str):  # of rows whose types nobody knows
-        value = OPERATIONS["to_timestamp"].compute(value)
+        text, value = value, OPERATIONS["to_timestamp"].compute(value)
+        if value is None:
+            report_failures(failures_of("to_timestamp", [show(Col(step.time))]), 1, text)
     if value is None:
         return None
     if isinstance(value, datetime.datetime):

@@ -24,28 +24,16 @@ Each kind of :mod:`findings <mrcore.findings>` adds to the counter that it names
 
 from __future__ import annotations
 
-from mrcore.findings import Finding, Findings, Kind
+from mrcore.findings import Findings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from mrcore.engine.skipped_rows import SkipReport
     from mrcore.engine.spec import TaskResult
 
 _MOST = ("merge_passes",)  # the largest value counts, not the sum
-_WINDOWS = (
-    Kind(
-        "rows_late", "rows that came too late for their windows",
-        "with_time(..., disorder=) says how late they may be, and None takes all",
-    ),
-    Kind("rows_untimed", "rows that no window has, because the column of with_time() is empty there or has no time"),
-)  # fmt: skip
-
-
-def left_out_of_windows(counters: Mapping[str, int]) -> list[Finding]:
-    """Returns what the user is told about the rows that the counters say are in no window."""
-    return [Finding(kind, counters[kind.counter]) for kind in _WINDOWS if counters.get(kind.counter)]
 
 
 class Counters:

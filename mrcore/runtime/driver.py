@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import os
 
+from mrcore.engine.untimed import check_times, left_out_of_windows
 from mrcore.errors import BadRecordError, shown
 from mrcore.executors.job_events import Planned
 from mrcore.formats.inputs import Found
@@ -22,7 +23,6 @@ from mrcore.plan.describe import describe, describe_folders
 from mrcore.plan.native_lines import OTHER_ENCODING
 from mrcore.plan.sizing import size_graph
 from mrcore.plan.stages import Files, Runs, Shuffled, Stored, Text
-from mrcore.runtime.counters import left_out_of_windows
 from mrcore.runtime.finished import find_finished
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.job_scope import JobScope
@@ -101,8 +101,11 @@ def _run_ends(
         except BadRecordError as error:
             raise _located(error, graph, sizing) or error from error
         counters = [steps.counters.counted(one.records, one.bytes) for one in steps.deliveries.values()]
-        for found in (*steps.counters.findings.take(), *left_out_of_windows(counters[0])):
-            note(found.text())
+        findings = steps.counters.findings.take()
+        check_times(findings)
+        for found in (*findings, *left_out_of_windows(counters[0])):
+            if found.kind.is_told:
+                note(found.text())
         jobs = [
             describe(graph) | {"reducers": driver.parts[end]} | describe_folders(graph.stages[end])
             for end in graph.ends

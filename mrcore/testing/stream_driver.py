@@ -26,7 +26,7 @@ from mrcore.plan.nodes import Table
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.row_functions import KeyOfRow, RowOfGroup
 from mrcore.plan.row_streams import row_steps, run_steps, steps_behind
-from mrcore.plan.time_nodes import InSessions
+from mrcore.plan.time_nodes import PLAYED, InSessions
 from mrcore.plan.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.streaming.row_windows import Due, FixedWindows, SessionWindows
 from mrcore.testing.driven_rows import microseconds_of, row_of
@@ -42,8 +42,6 @@ if TYPE_CHECKING:
 
     from mrcore.windowing.times import Timedelta
 
-_NO_FILE = "the rows of a test, which only a mrcore.testing.StreamDriver plays"
-
 
 def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
     """Returns a dataset for a :class:`StreamDriver`, whose rows have these columns, by name and type.
@@ -53,7 +51,7 @@ def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
     """
     if not isinstance(columns, dict) or not columns:
         raise UsageError(f"stream_source(columns={columns!r}): write a dict of types, such as {{'user': str}}")
-    return Dataset(Table((_NO_FILE,), Csv(), columns_stated(types_of(columns))))
+    return Dataset(Table((PLAYED,), Csv(), columns_stated(types_of(columns))))
 
 
 class StreamDriver:
@@ -71,7 +69,7 @@ class StreamDriver:
             raise UsageError(f"StreamDriver({dataset!r}): a dataset that begins at mrcore.testing.stream_source()")
         steps = row_steps(state_columns(dataset.plan))
         self._before, source = steps_behind(steps.before, Table, [])
-        if not isinstance(source, Table) or source.paths != (_NO_FILE,):
+        if not isinstance(source, Table) or source.paths != (PLAYED,):
             raise UsageError("StreamDriver: a dataset that begins at mrcore.testing.stream_source()")
         self._columns, self._has_finished = source.columns, False
         self._between, self._after = steps.between, steps.after

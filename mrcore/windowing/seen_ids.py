@@ -5,6 +5,8 @@ an id is remembered until the watermark of its partition is a horizon behind the
 far behind the watermark itself cannot be known any more, and is left out as late. Thus an event never counts twice,
 however late it comes again.
 
+Where no row is late, the time of each event stands in for the watermark, and no id is forgotten.
+
 Both depend on the rows of the partition alone, and on their order there: not on other partitions, and not on speed.
 """
 
@@ -24,10 +26,11 @@ class SeenIds:
 
     Args:
         within: the horizon in microseconds.
+        forgets: False if the watermarks do not ascend.
     """
 
-    def __init__(self, within: int) -> None:
-        self._within = within
+    def __init__(self, within: int, *, forgets: bool = True) -> None:
+        self._within, self._forgets = within, forgets
         self._times: dict[Any, int] = {}  # the greatest time with which each id came
         self._last = self._forgotten = TIME_MIN  # the greatest time, and the watermark when ids were forgotten
 
@@ -52,8 +55,8 @@ class SeenIds:
         before = self._times.get(found, TIME_MIN)
         self._times[found] = max(time, before)
         self._last = max(time, self._last)
-        if len(self._times) > IDS_MAX or watermark - self._forgotten > self._within:
-            self._forget(watermark)
+        if len(self._times) > IDS_MAX or (self._forgets and watermark - self._forgotten > self._within):
+            self._forget(watermark if self._forgets else TIME_MIN)
         return before == TIME_MIN or before + self._within <= watermark
 
     def _forget(self, watermark: int) -> None:
@@ -62,5 +65,5 @@ class SeenIds:
         if len(self._times) > IDS_MAX:
             raise BudgetError(
                 f"{len(self._times):,} different ids within {show_duration(self._within)}: they do not fit the memory: "
-                "distinct() with a shorter time needs fewer"
+                "distinct() with a shorter time needs fewer, if with_time() has a disorder, such as disorder='5s'"
             )

@@ -17,6 +17,7 @@ from typing import NamedTuple, Protocol
 
 import msgspec
 
+from mrcore.engine.untimed import left_out_of_windows
 from mrcore.epochs.events import (
     Close,
     Compact,
@@ -40,7 +41,6 @@ from mrcore.epochs.events import (
 from mrcore.epochs.ledger import Ledger
 from mrcore.errors import UsageError
 from mrcore.notes import note
-from mrcore.runtime.counters import left_out_of_windows
 from mrcore.runtime.streams.catching_up import CatchingUp
 from mrcore.streaming.sources.cut import Cut, cut_of
 from mrcore.streaming.sources.followed import Followed
@@ -212,7 +212,7 @@ class StreamLoop:
     def _tell(self, answer: CutDone | Staged) -> None:
         """Prints a note the first time that a kind of thing is found in the data."""
         for found in (*answer.findings, *left_out_of_windows(dict(answer.counters))):
-            if found.kind not in self._told:
+            if found.kind.is_told and found.kind not in self._told:
                 self._told[found.kind] = None
                 note(found.text(is_final=False))
 

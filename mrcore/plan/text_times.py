@@ -1,0 +1,266 @@
+"""Lets a text column stand for its times where a step needs times, in the format that its first values show.
+
+Files are sampled when a step first asks about a column, so jobs that ask nothing read nothing more. Only the columns of
+CSV and JSON files are sampled, and those that steps pass on unchanged.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+
+import msgspec
+
+from mrcore.engine.expressions import TIME_PARTS, Call, Col, Lit, compact, fold, literal_of
+from mrcore.errors import InputError, UsageError
+from mrcore.formats.row_form import Csv, JsonLines
+from mrcore.formats.time_formats import ORDERS, TIMES, TimeSample, type_option
+from mrcore.kernels.csv import is_missing
+from mrcore.kernels.value import read_time
+from mrcore.notes import note
+from mrcore.plan.nodes import GroupBy, Join, Select, Table, Union, cached_in_nodes
+from mrcore.plan.properties import maker_of, schema_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from mrcore.engine.expressions import Expression
+    from mrcore.formats.row_form import Column
+    from mrcore.plan.nodes import Node
+
+SAMPLE_BYTES, FILES_MAX = 1 << 20, 64  # of each file, as for the types of columns
+SEARCH_BYTES = 64 << 20  # of all files together, while the order of day and month is open
+VALUES_ENOUGH = 1000  # say whether a column has times
+_OF_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
+
+
+def with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
+    """Returns a table whose form has the formats of its dates and timestamps: the stated ones, else the detected ones.
+
+    Args:
+        stated: the columns of a schema, which may have formats, too.
+
+    Raises:
+        UsageError: the values leave the order of day and month open, or a folder has the column.
+    """
+    found = {**formats, **{column.name: column.format for column in stated if column.format}}
+    for column in (*table.columns, *table.inner):
+        if column.in_path and column.name in found:
+            raise UsageError(f"a format for {column.name!r}, which folders give: leave it out, and write date(format=)")
+        if column.type in TIMES and column.name not in found:
+            sample = _sample(((table, column),))
+            found[column.name] = _order(column.name, sample, type_option(column.name, column.type, "ORDER"))
+    assert isinstance(table.form, Csv | JsonLines)
+    form = msgspec.structs.replace(table.form, formats=tuple([pair for pair in found.items() if pair[1]]))
+    return msgspec.structs.replace(table, form=form)
+
+
+def detected_format(rows: Node, name: str) -> str:
+    """Returns the order of day and month in a text column; empty if its times need none, or nobody knows.
+
+    Raises:
+        UsageError: the values leave it open.
+    """
+    return _order(name, _sample(_origins(rows, name)), "format='ORDER'")
+
+
+def time_of_text(value: Expression, kind: str, form: str) -> Call:
+    """Returns the ``date`` or ``timestamp`` in a text of a format, which may be empty."""
+    return Call(f"parse_{kind}", (value, Lit(form))) if form else Call(f"to_{kind}", (value,))
+
+
+def as_time(rows: Node, name: str) -> Call | None:
+    """Returns the times of a text column, if it has only times and these do not sort as text; else None.
+
+    If they stay text all the same, a note says so. They do in a stream, which must keep the steps that it began with.
+    """
+    origins = _origins(rows, name)
+    if not all(column.guessed for _, column in origins):
+        return None
+    sample = _sample(origins, only_times=True)
+    if sample.others or not (sample.numeric or (sample.common and not _sorts_as_text(sample.first))):
+        return None
+    kind, in_file = "timestamp" if sample.has_clock else "date", origins[0][1].name
+    if sample.numeric and not sample.order:
+        _tell(sample, f"times are compared as text: {sample.question(name, type_option(in_file, kind, 'ORDER'))}")
+        return None
+    if not rows.is_bounded:
+        option = type_option(in_file, kind, "")
+        _tell(sample, f"column {name!r} has times such as {sample.first!r}, compared as text: {option} reads them")
+        return None
+    how = f", with the {ORDERS[sample.order]} first as in {sample.shown[-1]!r}" if sample.order else ""
+    _tell(sample, f"column {name!r} is compared as {kind}s{how}: {type_option(in_file, 'string', '')} compares text")
+    return time_of_text(Col(name), kind, sample.order)
+
+
+def fit_times(rows: Node, expression: Expression) -> Expression:
+    """Returns an expression in which text columns are read by their formats, where it converts or compares times.
+
+    Raises:
+        UsageError: as of :func:`detected_format`.
+    """
+    schema, changed = schema_of(rows), list[Call]()
+    if schema is None:
+        return expression
+
+    def is_text(one: Expression) -> bool:
+        return isinstance(one, Col) and one.name in schema and schema[one.name].type == "string"
+
+    def of_call(call: Call, arguments: list[Expression]) -> Expression:
+        first, made = arguments[0], None
+        if call.operation in _OF_TIME and isinstance(first, Col) and is_text(first):
+            if form := detected_format(rows, first.name):
+                made = time_of_text(first, "date" if call.operation == "to_date" else "timestamp", form)
+                made = Call(call.operation, (made,)) if call.operation in TIME_PARTS else made
+        elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
+            made = _compared(rows, call.operation, arguments, [is_text(one) for one in arguments])
+        if made is not None:
+            changed.append(made)
+        return made or Call(call.operation, tuple(arguments))
+
+    made = fold(expression, lambda leaf: leaf, of_call)
+    return compact(made) if changed else expression
+
+
+def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts: Sequence[bool]) -> Call | None:
+    """Returns a comparison of times in place of one with a text column; None if that is right as it is."""
+    column, other = sides if are_texts[0] else sides[::-1]
+    assert isinstance(column, Col)
+    text = other.value if isinstance(other, Lit) and not other.kind and isinstance(other.value, str) else None
+    if text is not None and not any(read_time("day", text.encode(errors="replace"), one.encode()) for one in ORDERS):
+        return None
+    kind = (schema_of(rows) or {}).get(other.name) if isinstance(other, Col) else None
+    is_time = (kind.type if kind else other.kind if isinstance(other, Lit) else "") in TIMES
+    is_time |= isinstance(other, Call) and other.operation.partition("_")[2] in TIMES
+    if operation == "equal" and not is_time and (text is None or not _sorts_as_text(text)):
+        return None  # equal texts are equal times
+    if not (is_time or text is not None or all(are_texts)) or (times := as_time(rows, column.name)) is None:
+        return None
+    if text is not None:
+        form = "".join([str(one.value) for one in times.arguments[1:] if isinstance(one, Lit)]).encode()
+        data = text.encode(errors="replace")
+        found = read_time("date", data, form) or read_time("timestamp", data, form)
+        if found is None or (literal := literal_of(found)) is None:
+            raise UsageError(f"{text!r} beside the times in column {column.name!r}: write a value such as '2026-01-31'")
+        other = literal
+    elif isinstance(other, Col) and not is_time:
+        other = as_time(rows, other.name) or time_of_text(other, "timestamp", detected_format(rows, other.name))
+    return Call(operation, (times, other) if are_texts[0] else (other, times))
+
+
+def _order(name: str, sample: _Sample, option: str) -> str:
+    if sample.is_open:
+        raise UsageError(sample.question(name, option))
+    if sample.order:
+        text = f"column {name!r} is read with the {ORDERS[sample.order]} first ({sample.order})"
+        _tell(sample, f"{text}, as {sample.shown[-1]!r} shows")
+    return sample.order
+
+
+def _tell(sample: _Sample, text: str) -> None:
+    if text not in sample.told:
+        sample.told.append(text)
+        note(text)
+
+
+def _origins(rows: Node, name: str) -> tuple[tuple[Table, Column], ...]:
+    """Returns the columns of files whose texts a column has."""
+    found, left, seen = list[tuple[Table, "Column"]](), [(rows, name)], set[tuple[bytes, str]]()
+    while left:
+        node, name = left.pop()
+        node = maker_of(node)
+        column = (schema_of(node) or {}).get(name)
+        if column is None or column.type != "string" or (node.digest, name) in seen:
+            continue
+        seen.add((node.digest, name))
+        if isinstance(node, Table):
+            found.append((node, column))
+        elif isinstance(node, Select):
+            made = dict(node.columns).get(name, Col(name))
+            made = made.arguments[0] if isinstance(made, Call) and made.operation == "strip" else made
+            left += [(node.input, made.name)] if isinstance(made, Col) else []
+        elif isinstance(node, Union):
+            left += [(one, name) for one in reversed(node.inputs)]
+        elif isinstance(node, Join):
+            sides = [(side, name) for side in node.inputs if name in (schema_of(side) or {})]
+            left.append(sides[0] if sides else (node.right, name.removesuffix(node.suffix)))
+        elif isinstance(node, GroupBy):
+            names = [one.column for one in node.aggregates if one.name == name] or [name]
+            left.append((node.input, names[0]))
+    return tuple(found)
+
+
+class _Sample(TimeSample):
+    """A sample, and the notes that were printed about it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.told: list[str] = []
+        self._count = 0
+
+    @property
+    def is_enough(self) -> bool:
+        """Whether so many values were taken that only new dates can say more."""
+        return self._count >= VALUES_ENOUGH
+
+    def take(self, texts: list[str]) -> None:
+        """Looks at the different ones of some values."""
+        size = len("25/12/2025") if self.is_enough else None
+        self._count += len(texts)
+        different = {text[:size]: text for text in texts}.values()
+        self.add([text for text in different if text and not is_missing(text.encode())])
+
+
+@cached_in_nodes(lambda node: ())
+def _samples_of(table: Node) -> dict[object, _Sample]:
+    """Returns the samples that were taken of a table so far."""
+    return {}
+
+
+def _sample(origins: Sequence[tuple[Table, Column]], *, only_times: bool = False) -> _Sample:
+    """Returns what the first values of some columns show, and further ones while the order of day and month is open.
+
+    Args:
+        only_times: it is enough to find one value that is no time, or that sorts as text.
+    """
+    if not origins:
+        return _Sample()
+    known, key = _samples_of(origins[0][0]), (only_times, *[(table.digest, column.name) for table, column in origins])
+    if key not in known:
+        known[key] = sample = _Sample()
+        with contextlib.suppress(InputError):  # the job says so, or the files are there by then
+            for batches in _files(origins, sample):
+                for texts in batches:
+                    sample.take(texts)
+                    if only_times and (sample.others or (not sample.numeric and _sorts_as_text(sample.first))):
+                        return sample
+                    if not sample.orders or (sample.is_enough and not sample.numeric):
+                        return sample
+                    if sample.is_enough and not sample.is_open:
+                        break  # another file may still have another order
+    return known[key]
+
+
+def _files(origins: Sequence[tuple[Table, Column]], sample: _Sample) -> Iterator[Iterator[list[str]]]:
+    """Yields the values at the beginning of each file, and then more of each while the order is open."""
+    from mrcore.formats.column_sample import texts_of
+    from mrcore.formats.inputs import find_inputs
+
+    files = []
+    for table, column in origins:
+        if not column.in_path and isinstance(table.form, Csv | JsonLines):
+            inputs = sorted(find_inputs(table.paths, raw=table.raw, look=True), key=lambda source: source.path)
+            files += [(source._replace(state=None), table.form, column) for source in inputs]  # it may grow
+    for file in files[:FILES_MAX]:
+        yield texts_of(*file, SAMPLE_BYTES)
+    left = SEARCH_BYTES
+    for source, form, column in files:
+        if sample.is_open and left > 0 and not source.is_stream:
+            yield texts_of(source, form, column, left)
+            left -= max(source.bytes, SEARCH_BYTES // 4096)
+
+
+def _sorts_as_text(text: str) -> bool:
+    """Whether a time begins with its year, and has only numbers."""
+    return re.match(r"\d{4}[-/.]?\d\d[-/.]?\d\d|\d+$|\d{4}-(W\d\d|\d\d\d|\d\d$)", text) is not None
