@@ -23,7 +23,7 @@ LOOK_S = 0.5
 USELESS = {  # options that a stream does not have, and their defaults
     "top": None, "single": False, "overwrite": False, "resume": False, "json": False,
     "reducers": None, "split": None, "tmp_limit": None, "max_attempts": 4, "skip_bad": 0, "skipped": None,
-    "speculation": "auto", "task_timeout": 0, "dry_run": False, "field": None, "compression": "auto",
+    "speculation": "auto", "task_timeout": 0, "dry_run": False, "field": None,
     "executor": "local", "detach": False, "coordinator": None, "token_file": None,
     "replicas": None, "hedge": None, "verify_tasks": None, "to": None, "plain_types": False,
 }  # fmt: skip
@@ -77,9 +77,10 @@ def _text_of(arguments: argparse.Namespace, spool: bytes) -> Scan:
     from mrcore.dataflow.listening import listen
     from mrcore.plan.time_nodes import FollowedScan
 
-    paths = text_of(arguments).paths
+    scan = text_of(arguments)
+    paths = scan.paths
     if "-" not in (paths or ("-",)):
-        return FollowedScan(paths)
+        return FollowedScan(paths, raw=scan.raw)
     if len(paths) > 1 or not spool:
         raise UsageError("standard input with other files or with --state: leave one of them out")
     text = listen("-", spool=os.fsdecode(spool), format="text").plan

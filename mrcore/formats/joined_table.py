@@ -10,6 +10,7 @@ from typing import Any
 
 from mrcore.formats.arrow_ipc import writer_of
 from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import without_views
 from mrcore.storage.mapped import open_input
 
 TYPE_CHECKING = False
@@ -39,11 +40,14 @@ class JoinedTable:
         """Appends the rows of a file of Arrow. It is mapped, so it takes no private memory."""
         with open_input(path) as fd, self._arrow.memory_map(f"/proc/self/fd/{fd}") as source:
             file = self._arrow.ipc.open_file(source)
+            plain = self._arrow.schema([field.with_type(without_views(field.type)) for field in file.schema])
+            has_views = plain != file.schema  # which pyarrow cannot copy; the writer makes them again
             for batch in map(file.get_batch, range(file.num_record_batches)):
                 start = 0
                 while start < batch.num_rows:
-                    self._held.append(batch.slice(start, BATCH_ROWS - self._rows))
-                    start, self._rows = start + self._held[-1].num_rows, self._rows + self._held[-1].num_rows
+                    some = batch.slice(start, BATCH_ROWS - self._rows)
+                    self._held.append(some.cast(plain) if has_views else some)
+                    start, self._rows = start + some.num_rows, self._rows + some.num_rows
                     if self._rows == BATCH_ROWS:
                         self._pass_on()
                         yield from self._ready()

@@ -159,10 +159,23 @@ def test_one_table_has_the_same_bytes_for_any_split(method, make):
     assert table.column("word").to_pylist() == [row["word"] for row in wanted]
 
 
-def test_lines_that_the_driver_merges_become_one_table():
+def test_one_table_keeps_the_types_of_its_input():
+    texts = ["a text that is too long for a view", None] * 1000
+    columns = {"view": pa.array(texts, pa.string_view()), "lists": pa.array([[1], None] * 1000, pa.list_(pa.int8()))}
+    table = pa.table(columns)
+    with pa.ipc.new_file("in.arrow", table.schema) as file:
+        file.write_table(table, max_chunksize=700)
+    mr.read_ipc("in.arrow").write_ipc("out.arrow", single=True, split="9KiB", **HERE)
+    assert pa.ipc.open_file("out.arrow").read_all() == table
+
+
+@pytest.mark.parametrize("kind", ["int", "json"])
+def test_lines_that_the_driver_merges_become_one_table(kind):
     counts = mr.read_text("in.csv", encoding="utf-8").map(lambda line: (line, 1))
-    counts.partition_by(3).named(line=str, n=int).write_parquet("out.parquet", **HERE)
-    assert pq.read_table("out.parquet").to_pydict() == {"line": ["a,1", "b,2", "k,v"], "n": [1, 1, 1]}
+    named = counts.partition_by(3).named(line=str, n=kind)
+    named.write_parquet("out.parquet", **HERE)
+    assert pq.read_table("out.parquet")["line"].to_pylist() == ["a,1", "b,2", "k,v"]
+    assert named.to_arrow(**HERE)["line"].to_pylist() == ["a,1", "b,2", "k,v"]
 
 
 def test_the_method_wins_over_the_name_and_run_follows_it():

@@ -106,6 +106,10 @@ class DirectorySink:
             self._check_part(part)
         return parts
 
+    def replace_finished(self) -> None:
+        """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""
+        self._overwrite = True
+
     def _check_part(self, part: Part) -> None:
         name = os.fsencode(part.file)
         try:

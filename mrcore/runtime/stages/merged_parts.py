@@ -7,8 +7,9 @@ from typing import Any
 from mrcore import config
 from mrcore.engine.merging import Limits, Merging, find_runs
 from mrcore.engine.pickling import loads
-from mrcore.kernels.output import elements_of, first_elements
+from mrcore.kernels.output import elements_of, first_elements, lines_of
 from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
@@ -64,6 +65,13 @@ class PartMerger:
             merge = merging.final("records", None)
             blocks = ((block, merge.records_out, payload) for block in merge)
             return self._write(path, slices, blocks if limit is None else _first(merge, limit))
+
+    def merged_lines(self, parts: Sequence[TaskResult], path: bytes) -> LeftPart:
+        """Writes the keyed lines of all parts into one file of text."""
+        with self.merging(parts) as merging, PartWriter(path, sync=False, disk=self._disk) as file:
+            for chunk in merging.final("records", None):
+                file.write(lines_of(chunk))
+        return LeftPart(path, file.size, file.size)
 
     def first(self, part: TaskResult, path: bytes, limit: int) -> LeftPart:
         """Copies the first elements of a part, which need not have keys."""

@@ -135,6 +135,10 @@ class PythonStages:
             return
         if by_key:
             fetch([part.output for part in parts])
+        if by_key and self._graph.stages[index].lines is not None:  # rows, which native code reads as text
+            left.put(index, [merger.merged_lines(parts, path)])
+            left.drop(index, [part.output for part in parts])
+            return
         merged = merger.merged(parts, path, limit) if by_key else None
         read = [LeftPart(part.output, part.bytes_out, part.payload) for part in parts]
         left.put(index, read if limit is None or merged is None else [merged], merged)
