@@ -20,7 +20,7 @@ import msgspec
 
 from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import Column, check_type
-from mrcore.formats.time_formats import joined_type, split_type
+from mrcore.formats.time_formats import split_type
 from mrcore.storage.source_file import read_source
 
 TYPE_CHECKING = False
@@ -83,8 +83,7 @@ def show_schema(columns: Collection[Column]) -> list[dict[str, object]]:
     found: list[dict[str, object]] = []
     for column in columns:
         is_plain = column.path in ((), tuple(column.name.split(".")))
-        kind = joined_type(column.type, column.format)
-        found.append(msgspec.to_builtins(_Stated(column.name, kind, () if is_plain else column.path)))
+        found.append(msgspec.to_builtins(_Stated(column.name, column.type, () if is_plain else column.path)))
     return found
 
 

@@ -16,6 +16,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
+    from mrcore.formats.row_form import Column, RowForm
+
 TIMES = ("date", "timestamp")
 ORDERS = {"DMY": "day", "MDY": "month", "YMD": "year"}
 """The orders of day, month and year, and what comes first in each."""
@@ -68,6 +70,12 @@ def split_types(types: Mapping[str, str]) -> tuple[dict[str, str], dict[str, str
     """Returns the types of columns without their formats, and the formats of those that have one."""
     parts = {name: split_type(kind) for name, kind in types.items()}
     return {name: kind for name, (kind, _) in parts.items()}, {name: made for name, (_, made) in parts.items() if made}
+
+
+def formats_of(columns: Iterable[Column], form: RowForm) -> list[str]:
+    """Returns the format that each of some columns has in files of a form; nothing if none has one."""
+    formats = dict(getattr(form, "formats", ()))
+    return [formats.get(column.name, "") for column in columns] if formats else []
 
 
 def joined_type(kind: str, form: str) -> str:

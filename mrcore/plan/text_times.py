@@ -76,7 +76,7 @@ def as_time(rows: Node, name: str) -> Call | None:
     If they stay text all the same, a note says so. They do in a stream, which must keep the steps that it began with.
     """
     origins = _origins(rows, name)
-    if not all(column.guessed for _, column in origins):
+    if not origins or not all(column.guessed for _, column in origins):
         return None
     sample = _sample(origins, only_times=True)
     if sample.others or not (sample.numeric or (sample.common and not _sorts_as_text(sample.first))):
