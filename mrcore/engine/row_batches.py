@@ -10,8 +10,9 @@ from typing import Any
 
 from mrcore.engine.row_steps import RowProgram
 from mrcore.errors import shown
-from mrcore.formats.arrow_arrays import addresses_of, batch_of, json_array, schema_of, typed_array
+from mrcore.formats.arrow_arrays import addresses_of, batch_of, json_array, native_array, native_type, typed_array
 from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import schema_of
 from mrcore.formats.record_batches import batch_of_rows, table_made
 from mrcore.formats.row_form import JsonLines
 from mrcore.kernels.arrow import ArrowReader, buffers_of
@@ -60,7 +61,7 @@ class RowBatches:
         self._schema = schema_of(code.given)
         self._program = RowProgram(source.columns, source.steps) if source and source.steps else None
         self._names = tuple([column.name for column in code.made])
-        self._columns = Columns([column.type for column in code.made])
+        self._columns = Columns([native_type(column.type) for column in code.made])
         self._reader = ArrowReader(self._columns)
         self._waiting: list[Batch] = []
         self._rows = self._bytes = 0
@@ -133,7 +134,7 @@ class RowBatches:
     def _pass_on(self, made: Batch, taker: RowTaker) -> None:
         """Gives rows to native code."""
         pairs = zip(self._code.made, made.columns, strict=True)
-        arrays = [json_array(array) if column.type == "json" else array for column, array in pairs]
+        arrays = [native_array(array, column.type) for column, array in pairs]
         self._reader.begin(made.num_rows, addresses_of(arrays), arrays)
         while self._reader.read():
             if not taker.take(self._columns):  # a function has the better error

@@ -19,7 +19,7 @@ import re
 import msgspec
 
 from mrcore.errors import UsageError, shown
-from mrcore.formats.row_form import Column, check_type
+from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
 from mrcore.formats.time_formats import split_type
 from mrcore.storage.source_file import read_source
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 HEAD = ["column", "type"]  # the first line that `mrcore schema` prints
 _TIME = r"(?:date|timestamp)\(.*?\)"  # whose format may have blanks and commas
-_ENTRY = rf"(?:\s{_TIME}(?=\s*(?:,|$))|[^,])+"
+_ENTRY = rf"(?:\s{_TIME}(?=\s*(?:,|$))|,(?=\d+\))|[^,])+"
 
 
 class _Stated(msgspec.Struct, omit_defaults=True):
@@ -46,13 +46,14 @@ class _Schema(msgspec.Struct):
     columns: list[_Stated]
 
 
-def read_schema(given: Given, *, is_json: bool = False) -> tuple[Column, ...]:
+def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -> tuple[Column, ...]:
     """Returns the columns of a schema.
 
     Args:
         given: the path of a file; or the text itself, if it has a blank in it and there is no such file; or types by
             the names of columns.
         is_json: a column may be of type ``json``.
+        is_wide: or of a wide type, as Parquet has them.
 
     Raises:
         UsageError: it is no schema, or has an unknown type, or a column twice.
@@ -71,7 +72,8 @@ def read_schema(given: Given, *, is_json: bool = False) -> tuple[Column, ...]:
         if one.name in found:
             raise UsageError(f"two columns of one name: {place}: {one.name!r}: leave one out")
         kind, form = split_type(one.type)
-        check_type(kind, is_json=is_json)
+        if not (is_wide and kind in WIDE_TYPES):
+            check_type(kind, is_json=is_json)
         found[one.name] = Column(one.name, kind, path=one.path or tuple(one.name.split(".")), format=form)
     if not found:
         raise UsageError(f"a schema without columns: {place}: write a line for each, such as: amount float")

@@ -23,6 +23,8 @@ DECIMALS = TYPES[_c.MR_TYPE_DECIMAL:_c.MR_TYPE_BINARY]
 """Those of decimals, by their number of places."""
 
 cdef dict numbers = {name: number for number, name in enumerate(TYPES)}
+# Of the wide types of Parquet (mrcore.formats.row_form), native code only passes on the text.
+numbers.update(dict.fromkeys(["uint64", "uuid", *[f"decimal(38,{scale})" for scale in range(39)]], numbers["json"]))
 
 
 cdef int number_of_type(str name) except -1:
