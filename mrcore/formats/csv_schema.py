@@ -42,7 +42,10 @@ DELIMITERS = ",;\t|:"  # that are common
 
 _KEPT_BYTES = 4 << 20  # of the texts of floats, among which equal numbers are looked for
 _DECIMAL_COMMA = re.compile(r"[-+]?(?:\d+|\d{1,3}(?:\.\d{3})+),\d+(?:[eE][-+]?\d+)?")
+_BOTH_SEPARATORS = re.compile(r"[-+]?[1-9]\d{0,2}(?:,\d{3})+\.\d+")
 _THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}([,.' ])\d{3}(?:\1\d{3})*(?:(?!\1)[.,]\d+)?")
+_QUOTED_NUMBER = re.compile(rb'"[-+]?[\d.]+,[\d,.]+"')
+_TOTAL = re.compile(rb'(?i)[,;\t]*"?(?:grand total|totals?|sum|summe|gesamt):?"?[,;\t].*\d')
 _LIKE_NUMBER = re.compile(r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?")
 
 
@@ -78,8 +81,8 @@ def find_dialect(
         return form
     is_own = all(_is_own_part(text.path) for text in texts)
     form, layout = detect(form, options, texts, is_own=is_own)
-    if options.decimal is None and form.decimal == "." and form.thousands != "," and not is_own:
-        form = _with_decimal_comma(form, options, texts, types)
+    if options.decimal is None and not is_own:
+        form = _with_separators(form, options, texts, types)
     place = shown(texts[0].path) + " and others" * (len(inputs) > 1)
     if (found := describe(form, only_detected=True)) and not is_own:
         note(f"{place}: detected {show_dialect(found)}: options override this, and --no-detect turns it off")
@@ -87,6 +90,9 @@ def find_dialect(
         header = header_in(texts[0].head, texts[0].path, form, is_whole=True)
         line = header.line[:80].decode(errors="replace") if header else ""
         note(f"{place}: the header looks like a row of data: {line!r}: if it is one, write --no-header (header=False)")
+    if texts[0].is_whole and (total := _TOTAL.match(texts[0].head.rstrip(b",;\t\r\n").rpartition(b"\n")[2])):
+        line = total.string[:80].decode(errors="replace")
+        note(f"{shown(texts[0].path)}: the last row looks like a total, and counts as a row: {line!r}")
     return form
 
 
@@ -111,13 +117,11 @@ def _is_own_part(path: bytes) -> bool:
     return name.startswith(b"part-") and os.path.exists(os.path.join(folder, OUTPUT_MANIFEST))
 
 
-def _with_decimal_comma(form: Csv, options: CsvOptions, texts: Sequence[Text], types: Mapping[str, str]) -> Csv:
-    """Returns the form with a decimal comma, if that makes numbers of text, and text of no numbers."""
-    if form.delimiter == "," and not any(
-        re.search(rb'"[-+]?[\d.]+,\d+"', text.head) for text in texts if b'"' in text.head
-    ):
-        return form
-    if not any(b"," in text.head for text in texts):
+def _with_separators(form: Csv, options: CsvOptions, texts: Sequence[Text], types: Mapping[str, str]) -> Csv:
+    """Returns the form with commas in its numbers, if that makes numbers of text, and text of no numbers."""
+    mark = b'"' if form.delimiter == "," else b","
+    heads = [text.head for text in texts if mark in text.head]
+    if form.thousands or not heads or (form.delimiter == "," and not any(map(_QUOTED_NUMBER.search, heads))):
         return form
 
     def sample_of(form: Csv) -> Sample | None:
@@ -132,19 +136,19 @@ def _with_decimal_comma(form: Csv, options: CsvOptions, texts: Sequence[Text], t
 
     plain = sample_of(form)
     values = {name: plain.texts_of(name) for name in plain.names if types.get(name) != "string"} if plain else {}
-    sure = [
-        name for name, found in values.items()
-        if any(_DECIMAL_COMMA.fullmatch(one) and number_option(one) != "--thousands ','" for one in found)
-    ]  # fmt: skip
-    if plain is None or not sure:
-        return form
-    for thousands in ("", ".") if options.thousands is None else (form.thousands,):
-        other = with_detected(form, decimal=",", thousands=thousands)
+    commas = {name: [one for one in found if _DECIMAL_COMMA.fullmatch(one)] for name, found in values.items()}
+    # 1,234 may be either.
+    sure = [name for name, found in commas.items() if any(number_option(one) != "--thousands ','" for one in found)]
+    ways = [(",", ".")] if any("." in one for name in sure for one in commas[name]) else [(",", ""), (",", ".")]
+    if not sure:
+        sure = [name for name, found in values.items() if any(map(_BOTH_SEPARATORS.fullmatch, found))]
+        ways = [(".", ",")]
+    for decimal, thousands in ways if plain and sure else ():
+        other = with_detected(form, decimal=decimal, thousands=thousands if options.thousands is None else "")
         sample = sample_of(other)
-        assert sample is not None
+        assert plain is not None and sample is not None
         is_lost = any(plain.has_numbers(name) and not sample.has_numbers(name) for name in values)
-        is_open = not thousands and any("." in one for name in sure for one in values[name])
-        if not is_lost and not (is_open and options.thousands is None) and any(map(sample.has_numbers, sure)):
+        if not is_lost and any(map(sample.has_numbers, sure)):
             return other
     return form
 

@@ -65,6 +65,7 @@ def test_a_dialect_gives_the_clean_rows(read, capsys, text, told):
     ("k;v\na;1,5\nb;-2,25\n", "a.csv", [("a", 1.5), ("b", -2.25)]),
     ("k;v\na;1.234,5\nb;2.000\n", "a.csv", [("a", 1234.5), ("b", 2000.0)]),
     ('k,v\na,"1,5"\nb,2\n', "a.csv", [("a", 1.5), ("b", 2.0)]),
+    ('k,v\na,"1,234.50"\nb,7\n', "a.csv", [("a", 1234.5), ("b", 7.0)]),
     ("k;v\na;1,234\n", "a.csv", [("a", "1,234")]),
     ("k;v\n1,2;0.5\n", "a.csv", [("1,2", 0.5)]),
     ("word\nword\na;b\nc;d\n", "a.csv", [("word",), ("a;b",), ("c;d",)]),
@@ -106,6 +107,7 @@ def test_options_win(read, text, options, rows):
 @pytest.mark.parametrize(("text", "count", "told"), [
     ("1.5,20\n2.5,30\n1.5,20\n", 2, "looks like a row of data: '1.5,20'"),
     ("k,v\na,1\n,\n,\n", 3, "rows of delimiters alone .*: 2, .*--drop-empty-rows"),
+    ("k,v\na,1\nb,2\nTotal,3\n", 3, "looks like a total, and counts as a row: 'Total,3'"),
     ("land,2025,2026\na,1,2\n", 1, "^$"),
 ])  # fmt: skip
 def test_what_may_be_meant_is_told_and_not_changed(read, capsys, text, count, told):
