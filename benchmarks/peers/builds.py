@@ -12,6 +12,7 @@ or an output is not the same bytes.
 import argparse
 import os
 import statistics
+import subprocess
 import sys
 from pathlib import Path
 
@@ -23,7 +24,10 @@ HERE = Path(__file__).resolve().parent
 CPU_LEAST, WALL_LEAST, DOUBTFUL_LEAST = 0.98, 0.95, 0.95
 MORE_PAIRS = 10
 NOTHING = HERE.parent / "faults" / "jobs.py"
+TO_PARQUET = HERE.parent / "corpora" / "to_parquet.py"
 EMPTY_FILES = 1000
+
+GROUPS = ("aggregate", "--by", "k", "--agg", "count,sum:v,max:n")
 
 JOBS = {  # corpus, arguments before its path
     "zipf": ("zipf-1g", ("wordcount",)),
@@ -31,6 +35,9 @@ JOBS = {  # corpus, arguments before its path
     "distinct": ("distinct-512m", ("wordcount",)),
     "index": ("tree-25k", ("index",)),
     "bigrams": ("zipf-256m", ("ngrams", "-n", "2")),
+    "csv-groups": ("rows-20m", GROUPS),
+    "jsonl-groups": ("jsonl-20m", GROUPS),
+    "parquet-groups": ("rows-20m", GROUPS),
     "python-wordcount": ("zipf-256m", ("run", str(HERE / "python_wordcount.py"))),
     "python-groupby": ("pairs-282m", ("run", str(HERE / "python_groupby.py"))),
     "python-mean": ("pairs-282m", ("run", f"{HERE / 'python_aggregates.py'}:Mean")),
@@ -60,6 +67,9 @@ def main() -> int:
         for name in options.jobs or JOBS:
             corpus, arguments = JOBS[name]
             source = find_corpus(options.corpora, corpus).path if corpus else empty_files(room.work)
+            if name.startswith("parquet"):
+                made = subprocess.run([sys.executable, "-P", TO_PARQUET, source], check=True, stdout=subprocess.PIPE)
+                source = Path(os.fsdecode(made.stdout.rstrip(b"\n")))
             builds = [subject(program, arguments, source) for program in (options.before, options.after)]
             try:
                 failed |= not compare(room, name, builds[0], builds[1], options.pairs)
