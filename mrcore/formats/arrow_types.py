@@ -106,6 +106,11 @@ def is_text_if_plain(kind: str) -> bool:
     return kind in ("json", "uuid", *WIDE_DECIMALS[len(DECIMALS) :])
 
 
+def is_spelled(column: Column) -> bool:
+    """Whether a column has UUIDs, times of day or durations, which are text in CSV and JSON."""
+    return column.type == "uuid" or (column.type == "json" and column.arrow.startswith(("time", "duration")))
+
+
 def output_schema(columns: Sequence[Column]) -> Any:
     """Returns the schema of rows in Arrow output. Dictionaries are decoded, because a file can have only one each."""
     return import_pyarrow().schema([(column.name, changed(output_type(column))) for column in columns])
@@ -123,6 +128,8 @@ def name_of(found: Any, kind: str) -> str:
         made = changed(found, _checked)
     except TypeError:
         return ""
+    if arrow.types.is_nested(made):
+        made = without_views(made)  # which pandas does not take inside of lists
     if arrow.types.is_dictionary(found) and type_of_array(arrow.types, made) in ("string", "binary"):
         # Rows of several dictionaries come together, so their order is lost, and narrow indices may not do.
         index = found.index_type if found.index_type.bit_width >= 32 else arrow.int32()
@@ -133,6 +140,8 @@ def name_of(found: Any, kind: str) -> str:
 def _checked(leaf: Any) -> Any:
     """Refuses a type that Parquet does not have, or whose values pyarrow cannot make of Python objects."""
     arrow = import_pyarrow()
+    if isinstance(leaf, arrow.BaseExtensionType) and not leaf.extension_name.startswith("arrow."):
+        return changed(leaf.storage_type, _checked)  # as a process has it that lacks the library of the type
     if isinstance(leaf, arrow.BaseExtensionType):
         is_kept = leaf.extension_name in _KEPT_EXTENSIONS
     elif arrow.types.is_decimal(leaf):
@@ -152,20 +161,24 @@ def _parsed(name: str) -> Any:
     return arrow.ipc.read_schema(arrow.py_buffer(base64.b64decode(name.removeprefix(_IPC)))).types[0]
 
 
-def changed(kind: Any, change: Callable[[Any], Any] = lambda leaf: leaf, *, as_stored: bool = False) -> Any:
+def changed(
+    kind: Any, change: Callable[[Any], Any] = lambda leaf: leaf, *, as_stored: bool = False, is_coded: bool = False
+) -> Any:
     """Returns a type without dictionaries, in which each type inside of lists, structs and maps is changed.
 
     Args:
         as_stored: maps become the lists of structs that they are in memory, and fields are named by their places.
+        is_coded: dictionaries stay.
     """
     arrow = import_pyarrow()
     types = arrow.types
 
     def inner(field: Any) -> Any:
-        return field.with_type(changed(field.type, change, as_stored=as_stored))
+        return field.with_type(changed(field.type, change, as_stored=as_stored, is_coded=is_coded))
 
     if types.is_dictionary(kind):
-        return changed(kind.value_type, change, as_stored=as_stored)
+        values = changed(kind.value_type, change, as_stored=as_stored)
+        return arrow.dictionary(kind.index_type, values) if is_coded else values
     if types.is_struct(kind) and kind.num_fields:
         fields = [inner(field) for field in kind]
         return arrow.struct([one.with_name(str(at)) for at, one in enumerate(fields)] if as_stored else fields)
@@ -180,11 +193,11 @@ def changed(kind: Any, change: Callable[[Any], Any] = lambda leaf: leaf, *, as_s
     return change(kind)
 
 
-def without_views(kind: Any) -> Any:
+def without_views(kind: Any, *, is_coded: bool = False) -> Any:
     """Returns a type in which views of strings and of bytes are plain ones: pyarrow can do little with views."""
     arrow = import_pyarrow()
     plain = {"string_view": arrow.string(), "binary_view": arrow.binary()}
-    return changed(kind, lambda leaf: plain.get(str(leaf), leaf))
+    return changed(kind, lambda leaf: plain.get(str(leaf), leaf), is_coded=is_coded)
 
 
 def common_type(found: Iterable[Any]) -> Any:

@@ -196,7 +196,7 @@ class TableFile:
         if rows is None:
             return arrays
         taken = arrow.array(rows, arrow.int64())
-        return [one.cast(without_views(one.type)).take(taken) for one in map(decoded, arrays)]
+        return [one.cast(without_views(one.type, is_coded=True)).take(taken) for one in arrays]
 
     def as_stated(self, arrays: Sequence[Any], columns: Sequence[Column]) -> list[Any]:
         """Returns arrays with the stated types, as functions get them.

@@ -49,7 +49,7 @@ def stored_array(array: Any, wanted: Any) -> Any:
     if array.null_count == len(array):
         array = arrow.nulls(len(array), wanted)
     elif array.type != wanted:
-        array = array.cast(wanted)
+        array = array.cast(without_views(array.type, is_coded=True)).cast(without_views(wanted)).cast(wanted)
     if arrow.types.is_timestamp(wanted):
         return array.view(arrow.int64())
     encode, values = msgspec.msgpack.Encoder().encode, array.view(_storage_type(wanted)).to_pylist()
@@ -108,8 +108,14 @@ def _object_of(cell: bytes, wanted: Any) -> Any:
 
 
 def value_of_text(text: str, wanted: Any) -> Any:
-    """Returns the number or UUID that a text spells."""
+    """Returns the number, time of day, duration or UUID that a text spells."""
     types = import_pyarrow().types
+    if types.is_time(wanted):
+        return datetime.time.fromisoformat(text)
+    if types.is_duration(wanted):  # as str() writes it: "-1 day, 23:59:59.999999"
+        days, _, clock = text.rpartition(", ")
+        hours, minutes, seconds = map(float, clock.split(":"))
+        return datetime.timedelta(int(days.partition(" ")[0] or 0), seconds, hours=hours, minutes=minutes)
     return int(text) if types.is_integer(wanted) else Decimal(text) if types.is_decimal(wanted) else uuid.UUID(text)
 
 

@@ -12,7 +12,7 @@ from mrcore.engine.group_layout import has_series
 from mrcore.engine.row_spec import NUMBER, Clock, Select, Where, columns_used
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
-from mrcore.formats.row_form import Column
+from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
 from mrcore.plan.clocks import leave_out_repeats
 from mrcore.plan.lower import graph_of
 from mrcore.plan.native_streams import steps_after
@@ -21,10 +21,10 @@ from mrcore.plan.pair_programs import pairs_code
 from mrcore.plan.passing_programs import idle_of, native_rows
 from mrcore.plan.properties import is_native
 from mrcore.plan.rewrite.row_columns import state_columns
-from mrcore.plan.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column
+from mrcore.plan.row_functions import KeyOfRow, RowOfGroup, value_of_column, wide_names
 from mrcore.plan.row_streams import run_steps, steps_behind
 from mrcore.plan.stages import Rows
-from mrcore.plan.stream_programs import StreamCode, check_end, output_of
+from mrcore.plan.stream_programs import StreamCode, check_end, line_for, output_of
 from mrcore.plan.stream_reading import SKIPS_MAX, check_source
 from mrcore.plan.time_nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable
 from mrcore.streaming.program import CountProgram, GroupProgram, Output, PythonProgram
@@ -80,10 +80,14 @@ def _groups_of_new(end: Write) -> StreamCode:
     idle = idle_of(read.steps)
     if program is not None:
         return StreamCode(source.paths, program, idle, changes.every, None, listener)
+    objects = [column.name for column in read.columns if column.type not in PLAIN_TYPES]
+    if objects and isinstance(read.form, Columnar):  # functions would get them as text
+        remedy = "leave it out with schema=, which names the columns that you need"
+        raise UsageError(f"distinct(within=...) of a stream cannot pass column {objects[0]!r} to functions: {remedy}")
     output = output_of(end)
     made = GroupFunctions(
         functools.partial(run_steps, before), KeyOfRow(groups.by), _Kept(groups), _Result(groups, after),
-        line_of(output.form, output.columns),
+        line_for(output),
     )  # fmt: skip
     digest = fingerprint_of(tuple(functions)) if functions else ""
     found = PythonProgram(read, output, digest, source.raw)
@@ -135,7 +139,8 @@ class _Result:
     """Makes the rows that come out of those of a group."""
 
     def __init__(self, groups: GroupBy, after: list[Any]) -> None:
-        self._groups, self._after = RowOfGroup(groups.by, groups.aggregates, groups.shown), after
+        self._groups = RowOfGroup(groups.by, groups.aggregates, groups.shown, wide_names(groups.columns))
+        self._after = after
 
     def __call__(self, rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
         return run_steps(self._after, self._groups.result(self._groups.fold(rows)))

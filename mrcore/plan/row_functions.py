@@ -25,7 +25,7 @@ from mrcore.engine.wide_values import key_of
 from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
 from mrcore.formats.csv_header import encode_row
 from mrcore.formats.json_text import json_encoder, text_in_json
-from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.kernels.codec import decode_values, encode_values
 from mrcore.kernels.groups import Values
 from mrcore.kernels.output import escape
@@ -241,6 +241,11 @@ def line_of(form: str, columns: tuple[Column, ...]) -> Callable[[Any], bytes]:
     if form != "jsonl":
         return CsvLine(tuple([column.name for column in columns]), b"\t" if form == "tabs" else b",")
     return json_row if columns else json_line
+
+
+def wide_names(columns: Iterable[Column]) -> tuple[str, ...]:
+    """Returns the names of the columns of wide types, for :class:`RowOfGroup`."""
+    return tuple([column.name for column in columns if column.type in WIDE_TYPES])
 
 
 def _line_of_pair(pair: tuple[Any, Any]) -> bytes:

@@ -9,11 +9,13 @@ import re
 from decimal import Decimal
 from typing import Any
 
+from mrcore.engine.conversions import failures_of_group, report_failures, unmatched_lines
 from mrcore.engine.expressions import INT_MAX
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
+from mrcore.formats.time_formats import split_type
 from mrcore.kernels.number import parse_float, parse_int
-from mrcore.kernels.value import DECIMALS, counted, read_value
+from mrcore.kernels.value import DECIMALS, counted, read_time, read_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -69,6 +71,9 @@ def _reader_of(kind: str) -> Callable[[str], Any]:
     """Returns a function that reads a value as files have it, and returns None for other text."""
     if kind in ("int", "float"):
         return _parsed(parse_int if kind == "int" else parse_float, f"{kind}64")
+    kind, form = split_type(kind)
+    if form:
+        return lambda text: read_time(kind, text.encode(), form.encode())
     return _parsed(functools.partial(read_value, kind), kind)
 
 
@@ -91,10 +96,13 @@ class Extracted(RowMaker):
             if name not in names:
                 near = did_you_mean(name, names)
                 raise UsageError(f"a type for no group: {name!r}{near}: there are {', '.join(names)}")
-            check_type(kind)
+            check_type(split_type(kind)[0])
         self.pattern, self.types, self._search = pattern, dict(types), compiled.search
-        self.columns = tuple([Column(name, types.get(name, "string")) for name in names])
-        self._reads = [(name, _reader_of(kind)) for name, kind in types.items() if kind != "string"]
+        self.columns = tuple([Column(name, split_type(types.get(name, "string"))[0]) for name in names])
+        self._reads = [
+            (name, _reader_of(kind), failures_of_group(name, kind)) for name, kind in types.items() if kind != "string"
+        ]
+        self._unmatched = unmatched_lines(repr(self))
 
     def __reduce__(self) -> tuple[type[Extracted], tuple[Any, ...]]:
         return Extracted, (self.pattern, self.types)
@@ -105,11 +113,14 @@ class Extracted(RowMaker):
     def __call__(self, text: str | bytes) -> tuple[dict[str, Any], ...]:
         found = self._search(text.decode() if isinstance(text, bytes) else text)
         if found is None:
+            report_failures(self._unmatched, 1, text)
             return ()
         row = found.groupdict()
-        for name, read in self._reads:
-            if row[name] is not None:
-                row[name] = read(row[name])
+        for name, read, failures in self._reads:
+            if (value := row[name]) is not None:
+                row[name] = read(value)
+                if row[name] is None:
+                    report_failures(failures, 1, value)
         return (row,)
 
 

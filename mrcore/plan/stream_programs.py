@@ -20,7 +20,7 @@ from mrcore.plan.native_streams import native_program
 from mrcore.plan.nodes import GroupBy, Table, Write, walk
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.row_columns import state_columns
-from mrcore.plan.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column
+from mrcore.plan.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column, wide_names
 from mrcore.plan.row_streams import RowSteps, row_steps, run_steps
 from mrcore.plan.stream_reading import SKIPS_MAX, calls_functions, check_source, listener_of, reading_of, source_of
 from mrcore.plan.time_nodes import InSessions
@@ -33,6 +33,8 @@ from mrcore.streaming.row_windows import FixedWindows, SessionWindows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from mrcore.plan.nodes import Node
     from mrcore.streaming.element_input import Reading
     from mrcore.streaming.operator_choice import Functions
@@ -89,7 +91,7 @@ def stream_code(end: Node) -> StreamCode:
         return StreamCode(source.paths, program, idle, early, None, listener)
     if program is not None:
         program = msgspec.structs.replace(program, functions=fingerprint_of(tuple(steps.functions)))
-        behind = FunctionsBehind(functools.partial(run_steps, steps.after), line_of(output.form, output.columns))
+        behind = FunctionsBehind(functools.partial(run_steps, steps.after), line_for(output))
         return StreamCode(source.paths, program, idle, early, behind, listener)
     reading = reading_of(steps.before)
     digest = fingerprint_of((reading.program.steps, reading.program.batches, *steps.functions))
@@ -122,6 +124,11 @@ def output_of(end: Write, panes: tuple[Column, ...] = ()) -> Output:
     return Output(columns, end.format, head_of(end.format, columns))
 
 
+def line_for(output: Output) -> Callable[[Any], bytes]:
+    """Returns the function that makes a line of a row, for some files."""
+    return line_of(output.form if output.table is None else output.table.form, output.columns)
+
+
 # ---- Python functions ---------------------------------------------------------------------------
 
 
@@ -135,7 +142,7 @@ def _panes_of(steps: RowSteps) -> tuple[Column, ...]:
 def _functions_of(steps: RowSteps, reading: Reading, output: Output) -> RowFunctions:
     step, windows = steps.clock.step, steps.windows
     by = tuple([name for name in steps.groups.by if name not in BOUNDS])
-    groups = RowOfGroup(by, steps.groups.aggregates)
+    groups = RowOfGroup(by, steps.groups.aggregates, wide=wide_names(steps.groups.columns))
     panes = [column.name for column in _panes_of(steps)]
 
     def make() -> FixedWindows | SessionWindows:
@@ -152,5 +159,5 @@ def _functions_of(steps: RowSteps, reading: Reading, output: Output) -> RowFunct
     return RowFunctions(
         reading, lambda row: time_of(value_of_column(row, step.time), step),
         disorder, future, TIMES, functools.partial(run_steps, steps.between), KeyOfRow(by), make, result,
-        line_of(output.form, output.columns), (lambda row: id_of(row, step)) if step.ids else None, step.within,
+        line_for(output), (lambda row: id_of(row, step)) if step.ids else None, step.within,
     )  # fmt: skip

@@ -19,6 +19,7 @@ HERE = mr.Inline()
 NANOS = [1_761_438_600_000_000_001, None, -999]  # the first is in the hour that Berlin has twice
 IDS = [uuid.UUID(int=(1 << 128) - 1), None, uuid.UUID(int=5)]
 WIDE = [Decimal("12345678901234567890.123456789012345678"), None, Decimal("-12.5")]
+SUM = "12345678901234567877.623456789012345678"
 POINT = pa.struct([("data", pa.binary()), ("at", pa.timestamp("ms", "UTC")), ("price", pa.decimal128(5, 2))])
 COLUMNS = {
     "k": pa.array([1, 2, 3], pa.int8()),
@@ -77,9 +78,7 @@ def bits(column):
 
 def assert_same(table, columns):
     wanted = pa.table(columns)
-    assert dict(zip(table.column_names, table.schema.types, strict=True)).items() >= {
-        name: array.type for name, array in columns.items()
-    }.items()
+    assert {name: table[name].type for name in columns} == {name: array.type for name, array in columns.items()}
     order = sorted(range(len(table)), key=table["k"].to_pylist().__getitem__)
     found = {name: bits(table[name]) for name in columns}
     assert {name: [one[at] for at in order] for name, one in found.items()} == {n: bits(wanted[n]) for n in columns}
@@ -224,6 +223,73 @@ def test_groups_of_long_rows_do_not_depend_on_batches(monkeypatch):
         file = pq.ParquetFile(pa.BufferReader(b"".join(pieces))).metadata
         sizes.append([file.row_group(index).num_rows for index in range(file.num_row_groups)])
     assert sizes == [[3072, 3072, 2856]] * 3
+
+
+def test_partition_columns_beside_wide_ones(folder):
+    (folder / "in" / "part=a").mkdir(parents=True)
+    stored(COLUMNS, "in/part=a/1.parquet")
+    rows = mr.read_parquet("in")
+    assert_same(written(rows), COLUMNS)
+    assert rows.group_by("part").agg(s=mr.sum("wide")).collect(HERE) == [{"part": "a", "s": Decimal(SUM)}]
+    assert rows.select("part", "wide").map_batches(lambda batch: batch).to_arrow(HERE)["wide"].to_pylist() == WIDE
+
+
+# ---- streams ------------------------------------------------------------------------------------
+
+
+def streamed(folder, step, *forms, later=None):
+    """Returns the Parquet of a stream that may write other forms, too."""
+    rows = step(mr.read_parquet("in", follow=True))
+    sinks = [getattr(rows, f"write_{form}")(form, run=False) for form in ("parquet", *forms)]
+    running = mr.submit(sinks, state="state", epoch="0s", executor=HERE)
+    if later is not None:
+        pq.write_table(pa.table(later), "later.parquet")
+        (folder / "later.parquet").rename("in/2.parquet")
+    running.drain()
+    return pa.concat_tables(map(pq.read_table, sorted(folder.glob("parquet/**/[!_.]*.parquet"))))
+
+
+@pytest.mark.parametrize(("step", "forms", "columns"), [
+    (STEPS["where"], (), COLUMNS | EXACT), (STEPS["copy"], ("ipc",), COLUMNS | EXACT),
+    (FUNCTIONS["filter"], (), COLUMNS),
+    (lambda rows: rows.where(~(mr.col("wide") == 7) | (mr.col("k") > 0)), (), COLUMNS),
+])  # fmt: skip
+def test_streams_keep_the_types(folder, step, forms, columns):
+    (folder / "in").mkdir()
+    columns = {name: array for name, array in columns.items() if name != "nothing"}  # later files may have values
+    stored(columns, "in/1.parquet")
+    assert_same(streamed(folder, step, *forms), columns)
+
+
+def test_a_stream_that_also_writes_text_has_json_in_parquet(folder):
+    (folder / "in").mkdir()
+    stored({name: COLUMNS[name] for name in ("k", "wide", "id", "time", "long", "vector")}, "in/1.parquet")
+    table = streamed(folder, STEPS["copy"], "jsonl")
+    assert_same(table, {name: COLUMNS[name] for name in ("k", "wide", "id", "time", "long")})
+    assert table["vector"].to_pylist() == ["[1,2]", "[3,4]", "[5,6]"]
+    (part,) = folder.glob("jsonl/**/[!_.]*.jsonl")
+    assert json.loads(part.read_text().splitlines()[2]) == {
+        "k": 3, "wide": -12.5, "id": str(IDS[2]), "time": "00:00:00.002000", "long": "0:00:00.000002", "vector": [5, 6],
+    }  # fmt: skip
+
+
+def test_windows_of_a_stream_keep_the_types_of_keys(folder):
+    def groups(rows):
+        timed = rows.with_time("at", unit="s").window(mr.Tumbling("1m"))
+        return timed.group_by("k").agg(single=mr.max("single"), n=mr.count("point.price"), wide=mr.sum("wide"))
+
+    (folder / "in").mkdir()
+    stored(COLUMNS | {"at": [1, 2, 3]}, "in/1.parquet")
+    table = streamed(folder, groups)
+    assert_same(table, {name: COLUMNS[name] for name in ("k", "single", "wide")})
+    assert table["n"].to_pylist() == [1, 0, 0]
+
+
+def test_a_later_file_of_a_stream_may_lack_a_column(folder):
+    (folder / "in").mkdir()
+    stored({"k": [1], "tags": [["a"]]}, "in/1.parquet")
+    table = streamed(folder, STEPS["copy"], later={"k": [2]})
+    assert table.sort_by("k").to_pydict() == {"k": [1, 2], "tags": [["a"], None]}
 
 
 # ---- JSON ---------------------------------------------------------------------------------------

@@ -24,6 +24,7 @@ from mrcore.formats.arrow_types import (
     common_type,
     has_own_type,
     holds,
+    is_spelled,
     name_of,
     output_type,
 )
@@ -87,7 +88,7 @@ def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
     if any(column.arrow.startswith(STORED) for column in end.columns) or all(one.arrow == PLAIN for one in end.columns):
         return end
     nodes, found = walk(end.input), dict[bytes, _Rows]()
-    named = _named(nodes, end.folders)
+    named = _named(nodes, (*end.folders, *[column for column in end.columns if column.arrow == PLAIN]))
     for node in nodes:
         found[node.digest] = _trace(node, [found[one.digest] for one in node.inputs], named)
     rows = found[end.input.digest]
@@ -96,8 +97,9 @@ def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
     columns = [_typed(one, origins[one.name], shapes) if one.name in origins else one for one in end.columns]
     stored = {name: one for name, one in rows.stored.items() if name in origins}
     if is_shared:
-        objects = {name for name, some in origins.items() if not all(origin.is_list for origin in some)}
-        columns = [replace(one, arrow="") if one.type == "json" and one.name in objects else one for one in columns]
+        lists = {name for name, some in origins.items() if all(origin.is_list for origin in some)}
+        texts = {one.name for one in columns if one.type == "json" and one.name not in lists and not is_spelled(one)}
+        columns = [replace(one, arrow="") if one.name in texts else one for one in columns]
     if is_shared or not stored or not has_all_columns(end.input):
         return replace(end, columns=tuple(columns))
     names = [column.name for column in (*columns, *end.folders)]
@@ -107,9 +109,9 @@ def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
     return replace(end, input=taken, columns=tuple(columns))
 
 
-def _named(nodes: list[Node], folders: Iterable[Column]) -> dict[str, bool]:
-    """Returns the names of the columns that steps name, each with whether one may look at its values."""
-    named = dict.fromkeys([column.name for column in folders], True)
+def _named(nodes: list[Node], at_end: Iterable[Column]) -> dict[str, bool]:
+    """Returns the names of the columns that steps name, each with whether one, or the end, may look at its values."""
+    named = dict.fromkeys([column.name for column in at_end], True)
     for node in reversed(nodes):
         read, passed = list[str](), list[str]()
         if isinstance(node, Select):
@@ -185,9 +187,11 @@ def _passed_on(node: Node, origins: dict[str, tuple[_Origin, ...]]) -> dict[str,
 
 def _read(table: Table, named: dict[str, bool]) -> _Rows:
     fields, in_json = (*table.columns, *table.inner), table if isinstance(table.form, JsonLines) else None
+    if not table.is_bounded:  # a column without values may get some
+        fields = tuple([one for one in fields if one.arrow != "null"])
     origins = {one.name: (_Origin(one, in_json if one.type == "json" else None),) for one in fields}
     stored = {}
-    for column in (*table.columns, *[one for one in table.inner if one.name in named]):
+    for column in [one for one in fields if not one.path or one.name in named]:
         if not isinstance(table.form, Columnar) or column.in_path or (column.type == "json" and not column.arrow):
             continue
         is_time = column.type == "timestamp" and output_type(column).unit == "ns"

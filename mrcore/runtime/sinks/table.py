@@ -58,7 +58,7 @@ class TableSink(Unresumed):
     @property
     def table(self) -> Any:
         """All rows, as a ``pyarrow.Table``."""
-        return self._arrow.concat_tables([self._schema.empty_table(), *self._parts])
+        return self._arrow.concat_tables([self._arrow.Table.from_batches([], self._schema), *self._parts])
 
     def files(self) -> dict[FileId, bytes]:
         """Returns no files."""
