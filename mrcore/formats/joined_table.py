@@ -6,65 +6,78 @@ fixed size, wherever the files and their own batches end.
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 from mrcore.formats.arrow_ipc import writer_of
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import without_views
+from mrcore.formats.table_writer import STEP_ROWS
 from mrcore.storage.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from mrcore.formats.row_form import TableForm
-
-BATCH_ROWS = 1024
+    from mrcore.formats.table_writer import TableWriter
 
 
 class JoinedTable:
-    """Yields the bytes of the file as its row groups become complete.
+    """Writes the file as its row groups become complete.
+
+    Args:
+        write: takes its bytes, during calls of :meth:`add` and :meth:`finish` only.
 
     Raises:
         UsageError: pyarrow is missing.
     """
 
-    def __init__(self, table: TableForm) -> None:
-        self._arrow, self._written = import_pyarrow(), list[bytes]()
-        self._writer = writer_of(table.form)(self._written.append, table.columns)
-        self._indices = self._arrow.array(range(BATCH_ROWS), self._arrow.int32())
-        self._held: list[Any] = []  # slices of batches, together fewer than BATCH_ROWS rows
+    def __init__(self, table: TableForm, write: Callable[[bytes], None]) -> None:
+        self._arrow, self._table, self._write = import_pyarrow(), table, write
+        self._writer: TableWriter | None = None
+        self._is_at_work = False
+        self._indices = self._arrow.array(range(STEP_ROWS), self._arrow.int32())
+        self._held: list[Any] = []  # slices of batches, together fewer than STEP_ROWS rows
         self._rows = 0
 
-    def add(self, path: bytes) -> Iterator[bytes]:
+    def add(self, path: bytes) -> None:
         """Appends the rows of a file of Arrow. It is mapped, so it takes no private memory."""
-        with open_input(path) as fd, self._arrow.memory_map(f"/proc/self/fd/{fd}") as source:
+        with self._writing() as writer, open_input(path) as fd, self._arrow.memory_map(f"/proc/self/fd/{fd}") as source:
             file = self._arrow.ipc.open_file(source)
             plain = self._arrow.schema([field.with_type(without_views(field.type)) for field in file.schema])
             has_views = plain != file.schema  # which pyarrow cannot copy; the writer makes them again
             for batch in map(file.get_batch, range(file.num_record_batches)):
                 start = 0
                 while start < batch.num_rows:
-                    some = batch.slice(start, BATCH_ROWS - self._rows)
+                    some = batch.slice(start, STEP_ROWS - self._rows)
                     self._held.append(some.cast(plain) if has_views else some)
                     start, self._rows = start + some.num_rows, self._rows + some.num_rows
-                    if self._rows == BATCH_ROWS:
-                        self._pass_on()
-                        yield from self._ready()
+                    if self._rows == STEP_ROWS:
+                        self._pass_on(writer)
+                self._arrow.default_memory_pool().release_unused()
 
-    def finish(self) -> Iterator[bytes]:
-        """Yields the last rows and the footer."""
-        if self._rows:
-            self._pass_on()
-        self._writer.close()
-        yield from self._ready()
+    def finish(self) -> None:
+        """Writes the last rows and the footer."""
+        with self._writing() as writer:
+            if self._rows:
+                self._pass_on(writer)
+            writer.close()
 
-    def _pass_on(self) -> None:
+    def _pass_on(self, writer: TableWriter) -> None:
         batch = self._held[0] if len(self._held) == 1 else self._arrow.concat_batches(self._held)
-        self._writer.add_batch(batch.take(self._indices[: self._rows]))
+        writer.add_batch(batch.take(self._indices[: self._rows]))
         self._held, self._rows = [], 0
 
-    def _ready(self) -> Iterator[bytes]:
-        if self._written:
-            yield b"".join(self._written)
-            self._written.clear()
+    @contextlib.contextmanager
+    def _writing(self) -> Iterator[TableWriter]:
+        self._is_at_work = True
+        try:
+            self._writer = self._writer or writer_of(self._table.form)(self._put, self._table.columns)
+            yield self._writer
+        finally:
+            self._is_at_work = False
+
+    def _put(self, data: bytes) -> None:
+        if self._is_at_work:  # else the job has failed, and pyarrow ends the file as its writer is collected
+            self._write(data)

@@ -12,6 +12,7 @@ from typing import Protocol
 
 from mrcore.engine.csv_pieces import CsvPieces
 from mrcore.epochs.records import Output
+from mrcore.formats.arrow_types import is_spelled
 from mrcore.formats.csv_header import head_of
 from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.columns import LineWriter
@@ -154,7 +155,7 @@ class _LinesPart(_TextPart):
 
     def __init__(self, path: bytes, table: TableForm, text: TextOptions | None) -> None:
         super().__init__(path, text, sync=False)
-        self._pieces = CsvPieces([column.type for column in table.columns])
+        self._pieces = CsvPieces(["string" if is_spelled(column) else column.type for column in table.columns])
         self._lines = LineWriter(table.form, [column.name for column in table.columns])
         self._head = head_of(table.form, table.columns)
 

@@ -148,7 +148,7 @@ class _TableFile:
         from mrcore.formats.joined_table import JoinedTable
 
         self._scope, self._stage, self._sink, self._table, self.size = steps.execution, stage, sink, table, 0
-        self._joined = JoinedTable(table)
+        self._joined = JoinedTable(table, self._put)
 
     def take(self, part: TaskResult) -> None:
         self._add(part.output)
@@ -166,8 +166,11 @@ class _TableFile:
         self._add(path)
 
     def _add(self, path: bytes) -> None:
-        self.size += self._sink.write(self._joined.add(path), 0)
+        self._joined.add(path)
         remove_file(path, self._scope.disk)
 
     def finish(self) -> None:
-        self.size += self._sink.write(self._joined.finish(), 0)
+        self._joined.finish()
+
+    def _put(self, data: bytes) -> None:
+        self.size += self._sink.write((data,), 0)
