@@ -31,7 +31,8 @@ def add_rows(parser: argparse.ArgumentParser) -> argparse._ArgumentGroup:
     form.add_argument("--null", action="append", default=[], metavar="TEXT", help="a text that stands for null, as NA")
     form.add_argument(
         "--type", action="append", default=[], metavar="COLUMN=TYPE",
-        help="int, float, string, bool, date, timestamp, binary, 'decimal(2)' (default: by the first MiB of each file)",
+        help="int, float, string, bool, date, timestamp, binary, 'decimal(2)', 'date(%%d/%%m/%%Y)', 'timestamp(DMY)' "
+        "(default: by the first MiB of each file)",
     )  # fmt: skip
     form.add_argument(
         "--schema", metavar="FILE",

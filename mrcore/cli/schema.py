@@ -43,11 +43,14 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.formats.csv_dialect import describe, show_dialect
     from mrcore.formats.row_form import Csv
     from mrcore.formats.schema import show_schema
+    from mrcore.formats.time_formats import joined_type
 
     check_streams(arguments, closed)
     rows = rows_of(arguments)
     types = types_of((*rows.columns, *rows.inner))
     dialect = describe(rows.form) if isinstance(rows.form, Csv) else {}
+    formats = dict(getattr(rows.form, "formats", ()))
+    types = {name: joined_type(kind, formats.get(name, "")) for name, kind in types.items()}
     if arguments.json:
         columns = [msgspec.structs.replace(one, type=types[one.name]) for one in (*rows.columns, *rows.inner)]
         write_json({"columns": show_schema(columns), **({"dialect": dialect} if dialect else {})})

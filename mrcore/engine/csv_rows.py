@@ -12,6 +12,7 @@ from mrcore.findings import Kind, report
 from mrcore.formats.csv_header import Header, fill_row, read_header, reader_of
 from mrcore.formats.csv_schema import hint, number_option
 from mrcore.formats.row_form import NUMBERS, Column
+from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.csv import GAPS, GUESSED, SHORTEST, CsvReader
 from mrcore.storage.remote_files import read_at, read_into
@@ -63,7 +64,8 @@ class CsvRows:
 
     def __init__(self, source: RowSource, form: Csv) -> None:
         self._form, self._wanted = form, source.columns
-        self.columns = Columns([column.type for column in source.columns], msgspec.json.decode)
+        formats = formats_of(source.columns, form)
+        self.columns = Columns([column.type for column in source.columns], msgspec.json.decode, formats)
         self._readers: dict[Header, CsvReader] = {}
         self._fields = 0  # of the file that was opened last
 
@@ -150,6 +152,8 @@ class CsvRows:
             remedy = f"{option}{f' {typed(NUMBERS[1])}' * (column.type == 'int')} if it is a number, or "
         elif fault == "other type" and not re.search(r"\d", value):
             remedy = f"--null={shlex.quote(shown(value))} if it stands for a missing value, or "
+        elif column.type in TIMES:
+            remedy = f"{remedy_for_time(column.name, column.type, value)}, or "
         elif column.type == "int" and fault != "zeros first":
             remedy = f"{typed('float')} if it is a number, or "
         return f"write {remedy}{typed('string')} to take it as text, {skip}"

@@ -27,7 +27,7 @@ def check_type(kind: str, *, is_json: bool = False) -> None:
     """
     if kind not in (TYPES if is_json else PLAIN_TYPES):
         names = f"int, float, string, bool, date, timestamp, binary{', json' if is_json else ''}"
-        raise UsageError(f"no type {kind!r}: write {names}, or decimal(2) for two places")
+        raise UsageError(f"no type {kind!r}: write {names}, decimal(2) for two places, or date(%d/%m/%Y)")
 
 
 class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
@@ -40,7 +40,7 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
         unseen: the sample had no value of it, and there may be some behind it.
         path: in files of JSON, the keys that lead to the value; empty if it is the name alone.
         in_path: its values are the names of the files' folders (:mod:`mrcore.formats.folders`).
-        format: of a date or timestamp in text, as ``strptime`` takes it; empty: one of the common spellings.
+        format: of a date or timestamp in a schema. Readers find it in the ``formats`` of their form.
         arrow: its type in Parquet and Arrow output, if ``type`` does not say all of it; else empty.
         numbers: ``int`` or ``float`` if it is text whose values are such numbers, or one of the ``markers``.
         markers: texts among these numbers that stand for a missing value, such as ``NA``. Of other text that looks
@@ -88,6 +88,7 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
             column that was guessed to have numbers.
         row_names: the header lacks the name of the first column, which is the empty one.
         detected: the names of the fields that were detected, and differ from what options and file names say.
+        formats: the names of dates and timestamps that have one of :mod:`mrcore.formats.time_formats`, each with it.
     """
 
     delimiter: str = ","
@@ -113,6 +114,7 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
     is_tolerant: bool = False
     row_names: bool = False
     detected: tuple[str, ...] = ()
+    formats: tuple[tuple[str, str], ...] = ()
 
     @property
     def is_irregular(self) -> bool:
@@ -128,12 +130,14 @@ class JsonLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
         keeps_last: of a key that an object has twice, the last value counts; else it is a fault.
         nulls: texts that stand for null, as strings or as numbers.
         has_documents: some files have an array of rows, or objects over several lines; tasks get these as lines.
+        formats: as of :class:`Csv`.
     """
 
     is_closed: bool = False
     keeps_last: bool = False
     nulls: tuple[str, ...] = ()
     has_documents: bool = False
+    formats: tuple[tuple[str, str], ...] = ()
 
     @property
     def encoding(self) -> str:

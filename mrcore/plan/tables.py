@@ -16,6 +16,7 @@ from mrcore.formats.json_schema import find_json_columns, names_documents, state
 from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet
 from mrcore.formats.schema import read_schema
 from mrcore.formats.table_ends import has_table_end
+from mrcore.formats.time_formats import TIMES, split_types
 from mrcore.notes import note
 from mrcore.plan.folder_columns import beside_folders, find_folder_columns, may_have_folder_columns
 from mrcore.plan.nodes import Table
@@ -49,7 +50,8 @@ def csv_table(
     Raises:
         UsageError, InputError: see :func:`mrcore.read_csv`.
     """
-    stated = _without_paths(_stated(schema, types))
+    types, formats = split_types(types)
+    stated = _without_paths(given := _stated(schema, types))
     if stated and options.header is False:
         options = options._replace(header=tuple([column.name for column in stated]))
     try:
@@ -69,7 +71,15 @@ def csv_table(
     columns = beside_folders(folders, stated or find_columns(inputs, form, own, may_grow=may_grow))
     if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(f"binary column {binary[0]!r} in text of {encoding}, which is decoded: state it as string")
-    return Table(paths, form, columns, raw, size=_text_bytes(inputs))
+    return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, given)
+
+
+def _with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
+    if not any(column.type in TIMES for column in (*table.columns, *table.inner)):
+        return table
+    from mrcore.plan.text_times import with_formats
+
+    return with_formats(table, formats, stated)
 
 
 def _find(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[Input]:
@@ -117,18 +127,20 @@ def json_table(
     keeps_last = duplicates == "last"
     if may_grow and keeps_last:
         raise UsageError("duplicates='last' is for files that do not grow")
+    types, formats = split_types(types)
     if stated := _stated(schema, types, is_json=True):
         found = stated_json_columns(stated)
         form = JsonLines(True, keeps_last, tuple(nulls), not may_grow and names_documents(paths, raw=raw))
         columns = beside_folders(_folders(paths, [], types, found.columns), found.columns)
-        return Table(paths, form, columns, raw, found.inner)
+        return _with_formats(Table(paths, form, columns, raw, found.inner), formats, stated)
     inputs = _find(paths, raw=raw, may_grow=may_grow)
     folders = _folders(paths, inputs, types, ())
     found = find_json_columns(inputs, {name: kind for name, kind in types.items() if name not in folders}, nulls)
     for text in found.notes:
         note(text)
     form = JsonLines(False, keeps_last, tuple(nulls), found.has_documents)
-    return Table(paths, form, beside_folders(folders, found.columns), raw, found.inner, size=_text_bytes(inputs))
+    columns = beside_folders(folders, found.columns)
+    return _with_formats(Table(paths, form, columns, raw, found.inner, size=_text_bytes(inputs)), formats)
 
 
 def columnar_table(

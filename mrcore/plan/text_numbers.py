@@ -23,6 +23,7 @@ from mrcore.kernels.value import DECIMALS
 from mrcore.notes import note
 from mrcore.plan.nodes import Select
 from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.text_times import as_time, fit_times
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -118,7 +119,7 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     Raises:
         UsageError: as of :func:`mrcore.engine.expression_types.type_of`, if it has such a column.
     """
-    schema = schema_of(rows)
+    schema, expression = schema_of(rows), fit_times(rows, expression)
     used = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
     if schema is None or not any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used):
         return expression
@@ -185,6 +186,9 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
         column = schema.get(name)
         if column is None:
             return name
+        if function in _OF_ORDER and not column.numbers and (times := as_time(rows, name)) is not None:
+            made[new := f"{PARSED}time{HIDDEN}{name}"] = times
+            return new
         needs_numbers = function in OF_NUMBERS and _may_be_numbers(column)
         if not needs_numbers and not (column.numbers and (function in _OF_ORDER or column.markers)):
             if function in _OF_ORDER:
@@ -216,6 +220,8 @@ def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> 
     for name, descends in order:
         if (column := schema.get(name)) is not None and column.numbers:
             made[name := _unused(f"{name} as number", schema)] = as_number(rows, column)
+        elif column is not None and (times := as_time(rows, name)) is not None:
+            made[name := _unused(f"{name} as time", schema)] = times
         elif column is not None:
             _tell_of_text(rows, column)
         fitted.append((name, descends))
