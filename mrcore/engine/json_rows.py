@@ -9,12 +9,12 @@ import shlex
 from mrcore.errors import BadRecordError, BudgetError, shown
 from mrcore.formats.decompression import reader_of, text_reader
 from mrcore.formats.inputs import STREAM
-from mrcore.formats.json_documents import LinesOfDocuments, is_document, read_up_to
+from mrcore.formats.json_documents import LinesOfDocuments, is_document, name_of, read_up_to
 from mrcore.formats.json_text import json_decoder
 from mrcore.formats.row_form import BOM, NUMBERS, Column, JsonLines
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
-from mrcore.storage.mapped import open_input, shown_name
+from mrcore.storage.mapped import open_input
 from mrcore.storage.remote_files import count_byte, read_at
 
 TYPE_CHECKING = False
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 LF = b"\n"
 MARKS_SHARE = 4  # the marks of a line may take a quarter of the memory
+OBJECTS_SHARE = 20  # or less, if its values become Python objects: these take up to 50 bytes for a mark of 4
+COLUMN_BYTES = 12 << 10  # of a batch, about
 SHOWN_BYTES = 60
 _PIECE = 1 << 20
 _DEPTH_MAX = 200
@@ -40,6 +42,7 @@ _FAULTS = {
     "bad escape": "an escape that JSON does not have, or half of a surrogate pair",
     "control": "a control character in a string, which JSON writes as an escape",
 }
+_MORE_MEMORY = "raise --memory (memory=), or lower -j (workers=)"
 _SKIP = "leave it out with --skip-bad (skip_bad=)"
 
 
@@ -48,6 +51,9 @@ class JsonRows:
 
     Args:
         memory: bytes that the task may hold.
+
+    Raises:
+        BudgetError: the columns do not fit into these.
 
     Attributes:
         columns: which the kernel fills. If the source wants whole rows, the last one has those lines that have a key
@@ -58,12 +64,18 @@ class JsonRows:
         assert isinstance(source.form, JsonLines)
         self._wanted, self._form, self._memory, self._path = source.columns, source.form, memory, b""
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
-        self.columns = Columns([column.type for column in columns], json_decoder(source.form.nulls))
+        if len(columns) * COLUMN_BYTES > memory:
+            raise BudgetError(
+                f"rows of {len(source.columns):,} keys: a task has {memory:,} bytes of memory, which hold "
+                f"{memory // COLUMN_BYTES:,}: read fewer with --schema (schema=), or {_MORE_MEMORY}"
+            )
+        types = [column.type for column in columns]
+        self.columns = Columns(types, json_decoder(source.form.nulls))
         self._reader = JsonReader(
             self.columns, [tuple([key.encode() for key in column.path]) for column in columns],
             [column.guessed for column in columns], [text.encode() for text in source.form.nulls],
             [[text.encode() for text in one.markers if one.type in NUMBERS] for one in columns],
-            memory // MARKS_SHARE, self._too_long,
+            memory // (OBJECTS_SHARE if "json" in types else MARKS_SHARE), self._too_long,
         )  # fmt: skip
 
     def open(self, fd: int, path: bytes) -> tuple[JsonReader, int]:
@@ -113,8 +125,8 @@ class JsonRows:
 
     def _too_long(self, size: int) -> BudgetError:
         return BudgetError(
-            f"a row of {size:,} bytes or more, with more values than fit into memory: {shown(shown_name(self._path))}: "
-            f"a task has {self._memory:,} bytes of memory: raise --memory (memory=), or lower -j (workers=)"
+            f"a row of {size:,} bytes or more, with more values than fit into memory: {name_of(self._path)}: "
+            f"a task has {self._memory:,} bytes of memory: {_MORE_MEMORY}"
         )
 
     def _line(self, fd: int, span: Span, at: int) -> str:
@@ -122,7 +134,7 @@ class JsonRows:
 
         The text before a piece of compressed input is read again, which is not possible of a pipe.
         """
-        name, is_changed = shown(shown_name(span.path)), False
+        name, is_changed = name_of(span.path), False
         lines = count_byte(fd, LF, span.start if span.packing else 0, at)
         if span.packing == STREAM:
             return name if span.start else f"{name}, {'row' if self._form.has_documents else 'line'} {1 + lines}"

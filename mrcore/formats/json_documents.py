@@ -6,12 +6,10 @@ are, and the number of a line is that of its row. The first bytes of each file d
 
 from __future__ import annotations
 
-import re
-
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.json import JsonPass
-from mrcore.storage.mapped import shown_name
+from mrcore.storage.mapped import STDIN, shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,10 +29,16 @@ def is_document(head: bytes) -> bool:
     first, _, rest = text.partition(b"\n")
     walk = JsonPass()
     rows = walk.lines(first)
-    if walk.is_open and b"\n" not in rows:  # a line that was cut short has a row behind it, and not a key or a value
-        is_broken_off = first.rstrip()[-1:] not in b"[:" and rest.lstrip().startswith(b"{")
-        return bool(rest.strip()) and not is_broken_off and re.match(rb'\{"', rest) is None
+    if walk.is_open and b"\n" not in rows:  # a line that was cut short has whole rows behind it
+        *ended, last = rest.split(b"\n")
+        after = [line.strip() for line in (*ended, last + b"}" * last.startswith(b"{")) if line.strip()][:2]
+        return not all(line.startswith(b"{") and line.endswith(b"}") for line in after)
     return rows.partition(b"\n")[2].lstrip().startswith(b"{") or first.rstrip().endswith(b"},")
+
+
+def name_of(path: bytes) -> str:
+    """Returns what messages call an input."""
+    return "standard input" if shown_name(path) == STDIN else shown(path)
 
 
 def read_up_to(read: Reading, size: int) -> bytes:
@@ -79,7 +83,7 @@ class LinesOfDocuments:
         self._at += len(piece)
         if not piece and self._walk.is_open and self._is_whole:
             raise BadRecordError(
-                f"JSON that ends inside an array, an object or a string: {shown(shown_name(self._path))}, byte "
+                f"JSON that ends inside an array, an object or a string: {name_of(self._path)}, byte "
                 f"{self._at}: copy the file again if it was cut short, or add the bracket or quote that is missing"
             )
         return mark + self._walk.lines(piece[len(mark) :]) if self.is_document else piece

@@ -22,12 +22,11 @@ from mrcore.formats.csv_header import utf_16
 from mrcore.formats.csv_schema import FILES_MAX, SAMPLE_BYTES
 from mrcore.formats.decompression import open_head, open_start
 from mrcore.formats.inputs import find_inputs
-from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_document, read_up_to
+from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_document, name_of, read_up_to
 from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.json import JsonPass
 from mrcore.storage import streams
-from mrcore.storage.mapped import shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -69,9 +68,6 @@ class JsonColumns(msgspec.Struct, frozen=True):
     has_documents: bool = False
     notes: tuple[str, ...] = ()
 
-    def __iter__(self) -> Any:
-        return iter((self.columns, self.inner))
-
 
 def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str] = ()) -> JsonColumns:
     """Returns the columns of files, in the order in which their keys appear.
@@ -93,7 +89,7 @@ def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str], nulls: 
     for source in ordered[:count]:
         text, is_changed = _first_lines(source)
         has_documents |= is_changed
-        sample.add(text, f"{shown(shown_name(source.path))}, {'row' if is_changed else 'line'}")
+        sample.add(text, f"{name_of(source.path)}, {'row' if is_changed else 'line'}")
         if not sample.rows and source.packing and not source.is_stream and not cut:
             with open_head(source, 1) as head:
                 cut = head.cut
@@ -314,7 +310,7 @@ def _first_lines(source: Input) -> tuple[bytes, bool]:
             if has_ended or is_whole:
                 return text, lines.is_document
     raise InputError(
-        f"a first row of more than {PIPE_BYTES >> 20} MiB in a pipe: {shown(shown_name(source.path))}: save it as a "
+        f"a first row of more than {PIPE_BYTES >> 20} MiB in a pipe: {name_of(source.path)}: save it as a "
         "file, or state the columns with --schema or schema="
     )
 

@@ -1,0 +1,272 @@
+"""JSON as programs write it: arrays, NaN, keys of several types, keys that are data, and very long lines."""
+
+import ast
+import gzip
+import json
+import math
+import re
+import shlex
+import tracemalloc
+from pathlib import Path
+
+import pytest
+
+import mrcore as mr
+from mrcore.formats import json_schema
+
+HERE = mr.Inline()
+ROWS = [{"k": number % 3, "t": f'a "{number}", ]}}\n', "u": {"v": [number, {}]}} for number in range(40)]
+DOCUMENTS = {
+    "one line": json.dumps(ROWS),
+    "indented": "\ufeff" + json.dumps(ROWS, indent=2).replace("\n", "\r\n"),
+    "a row in each line": "[\n" + ",\n".join(map(json.dumps, ROWS)) + "\n]\n",
+    "pages": f"{json.dumps(ROWS[:7])}\n[]\n{json.dumps(ROWS[7:])}\n",
+    "indented objects": "\n".join(json.dumps(row, indent=4) for row in ROWS),
+    "objects that touch": "".join(map(json.dumps, ROWS)),
+    "lines with commas": ",\n".join(map(json.dumps, ROWS)),
+}
+MIXED = [False, True, -(10**30), -2.5, 0, 0.5, 1, 2**53, 2**53 + 1, 2**64, 2**64 + 1, "", "0", "1", "false", [1]]
+
+
+@pytest.fixture(autouse=True)
+def _folder(shell, monkeypatch):
+    monkeypatch.chdir(shell.folder)
+
+
+@pytest.fixture
+def short_sample(monkeypatch):
+    """Only the first line shows the types."""
+    monkeypatch.setattr(json_schema, "SAMPLE_BYTES", 30)
+
+
+def write(rows, name="x.jsonl"):
+    Path(name).write_text("".join(json.dumps(row, separators=(",", ":")) + "\n" for row in rows))
+    return name
+
+
+def exactly(rows):
+    """Tells 0 from false, and lets NaN be equal to itself."""
+    return json.dumps(rows)
+
+
+@pytest.mark.parametrize("form", DOCUMENTS)
+def test_documents_are_rows(form):
+    Path("x.json").write_bytes(DOCUMENTS[form].encode())
+    Path("x.json.gz").write_bytes(gzip.compress(DOCUMENTS[form].encode()))
+    assert mr.read_jsonl(["x.json", "x.json.gz", write(ROWS)]).collect(HERE) == ROWS * 3
+    counts = mr.read_jsonl("x.json", schema="k int").group_by("k").agg(n=mr.count())
+    assert list(counts.write_csv("out", split=300, executor=HERE).read()) == [
+        {"k": 0, "n": 14}, {"k": 1, "n": 13}, {"k": 2, "n": 13},
+    ]  # fmt: skip
+
+
+def test_an_array_comes_through_a_pipe_and_is_shared_among_workers(shell):
+    text = json.dumps([{"k": number % 2, "t": "a b"} for number in range(70_000)]).encode()
+    done = shell.run("aggregate", "--by", "k", "--agg", "count", "-j", "2", "--split", "300KB", stdin_bytes=text)
+    assert done[:3] == (0, b"k,count\n0,35000\n1,35000\n", b"")
+    assert shell.run("wordcount", "--field", "t", stdin_bytes=gzip.compress(text)).out == b"a\t70000\nb\t70000\n"
+
+
+def test_faults_of_an_array_have_their_row_and_byte():
+    text = json.dumps([*ROWS, {"k": "x"}, 7], indent=1)
+    Path("x.json").write_text(text)
+    read, at = mr.read_jsonl("x.json", types={"k": int}), text.index('"x"')
+    with pytest.raises(mr.BadRecordError, match=rf'x\.json, row 41, byte {at}, column k: "x": '):
+        read.write_jsonl("out", split=500, executor=HERE)
+    assert read.collect(mr.Local(workers=0, skip_bad=2)) == ROWS
+    Path("x.json").write_text(json.dumps(ROWS)[:-1])
+    with pytest.raises(mr.BadRecordError, match=r"JSON that ends inside an array.*x\.json"):
+        mr.read_jsonl("x.json").collect(HERE)
+    Path("x.json").write_text(" [ ]\n")
+    assert mr.read_jsonl("x.json").collect(HERE) == []
+
+
+@pytest.mark.parametrize("first", ['{"a":', '{"a":1,', '{"a":"x', '{"a":[', "[1]", "{"])
+def test_a_first_line_that_was_cut_short_does_not_make_a_document(first):
+    Path("x.jsonl").write_text(f'{first}\n{{"a":1}}\n{{"a":2}}\n')
+    assert mr.read_jsonl("x.jsonl").collect(mr.Local(workers=0, skip_bad=1)) == [{"a": 1}, {"a": 2}]
+
+
+@pytest.mark.parametrize("text", ['{"a":[{"b":1},\n{"b":2},\n{"b":3}]}', '{"a":[\n{"b":1}\n]}\n', '{"a":1,\n "b":2}'])
+def test_an_object_over_several_lines_is_one_row(text):
+    Path("x.json").write_text(text)
+    assert mr.read_jsonl("x.json").collect(HERE) == [json.loads(text)]
+
+
+def test_nan_and_infinities_are_floats(capfd):
+    rows = [{"v": v, "u": {"v": v, "w": [v, "NaN"]}} for v in (1.5, math.nan, math.inf, -math.inf)]
+    read = mr.read_jsonl(write(rows))
+    assert "key 'v' has NaN or Infinity" in capfd.readouterr().err
+    assert exactly(read.collect(HERE)) == exactly(rows)
+    assert read.agg(a=mr.min("v"), b=mr.min("u.v"), n=mr.count("v")).collect(HERE) == [
+        {"a": -math.inf, "b": -math.inf, "n": 4}
+    ]
+    read.select("v").write_csv("o.csv", single=True, executor=HERE)
+    assert exactly(mr.read_csv("o.csv").collect(HERE)) == exactly([{"v": row["v"]} for row in rows])
+    assert mr.read_jsonl("x.jsonl", nulls=["NaN"]).agg(n=mr.count("v")).collect(HERE) == [{"n": 3}]
+
+
+@pytest.mark.parametrize("values", [MIXED, [False, 1400000000], [2**53 + 1, 0.5], [1, 2**64], [1, "NA"], [[1], 2]])
+def test_a_copy_keeps_values_of_several_types(values, capfd):
+    read = mr.read_jsonl(write([{"v": value, "u": {"v": value}} for value in values]))
+    assert re.fullmatch(r"mrcore: note: key 'v' has .*, so it is read as type json.*\n", capfd.readouterr().err)
+    read.write_jsonl("o.jsonl", single=True, executor=HERE)
+    assert Path("o.jsonl").read_bytes() == Path("x.jsonl").read_bytes()
+
+
+@pytest.mark.parametrize("key", ["v", "u.v"])
+def test_groups_of_several_types_stay_apart(key):
+    read = mr.read_jsonl(write([{"v": value, "u": {"v": value}} for value in [*MIXED[::-1], *MIXED, 1.0, None]]))
+    found = read.group_by(key).agg(n=mr.count(), one=mr.last(key)).collect(HERE)
+    wanted = [{key: value, "n": 3 if exactly(value) == "1" else 2, "one": value} for value in MIXED]
+    assert exactly(found) == exactly([{key: None, "n": 1, "one": None}, *wanted])
+    assert read.agg(n=mr.distinct(key)).collect(HERE) == [{"n": len(MIXED)}]
+
+
+def test_distinct_and_best_rows_of_several_types():
+    read = mr.read_jsonl(write([{"v": value, "n": n, "none": None} for n in (1, 2, 2) for value in MIXED]))
+    rows = [{"v": value, "n": n, "none": None} for value in MIXED for n in (1, 2)]
+    assert exactly(read.distinct().collect(HERE)) == exactly(rows)
+    assert exactly(read.group_by("v").top(1, "n").collect(HERE)) == exactly(rows[1::2])
+
+
+@pytest.mark.parametrize("others", [MIXED, [1, 2**53 + 1, 7], [1.0, 0.5, 7.0], ["1", "x"], [False], [None]])
+@pytest.mark.parametrize("how", ["inner", "outer"])
+def test_keys_of_several_types_meet_only_their_equals(others, how):
+    def same(a, b):
+        return a is not None and a == b and (type(a) is bool) == (type(b) is bool)
+
+    for left, right in ((MIXED, others), (others, MIXED)):
+        a = mr.read_jsonl(write([{"k": value, "a": index} for index, value in enumerate(left)], "a.jsonl"))
+        b = mr.read_jsonl(write([{"k": value, "b": index} for index, value in enumerate(right)], "b.jsonl"))
+        found = a.join(b, "k", how).collect(HERE)
+        pairs = [(i, j) for i, one in enumerate(left) for j, other in enumerate(right) if same(one, other)]
+        assert sorted((row["a"], row["b"]) for row in found if None not in (row["a"], row["b"])) == pairs
+        assert len(found) == (len(pairs) if how == "inner" else len(left) + len(right) - len(pairs))
+        assert all(row["k"] == (right[row["b"]] if row["a"] is None else left[row["a"]]) for row in found)
+
+
+@pytest.mark.parametrize("windows", [None, mr.Tumbling("1h"), mr.Sessions("1h")], ids=["changes", "fixed", "sessions"])
+def test_a_stream_has_keys_of_several_types(windows):
+    write([{"ts": 1, "k": key} for key in (1, "1", False, 0, 1)])
+
+    def counts(**how):
+        rows = mr.read_jsonl("x.jsonl", **how)
+        return (rows.with_time("ts", unit="s").window(windows) if windows else rows).group_by("k").agg(n=mr.count())
+
+    wanted = exactly([[False, 1], [0, 1], [1, 2], ["1", 1]])
+    assert exactly([[row["k"], row["n"]] for row in counts().collect(HERE)]) == wanted
+    groups = counts(follow=True) if windows else counts(follow=True).changes(every="1h")
+    assert mr.submit([groups.write_jsonl("out", run=False)], state="state").drain().is_drained
+    found = [json.loads(line) for path in Path("out").glob("epoch-*/part-*") for line in path.read_text().splitlines()]
+    assert exactly([[row["k"], row["n"]] for row in found]) == wanted
+
+
+UNREAD = [
+    '"z":"text"', '"z":NaN', '"z":1e999', f'"z":{"9" * 5000}', r'"z":"\q"', r'"z":"\ud800"', '"z":"\udcff"',
+    r'"\ud800":1', '"\udcff":1', '"z":1,"z":2', f'"z":{"[" * 3000}{"]" * 3000}',
+    '"z":' + '{"z":' * 3000 + "1" + "}" * 3000,
+]  # fmt: skip
+
+
+@pytest.mark.parametrize("other", UNREAD, ids=lambda text: ascii(text[:12]))
+@pytest.mark.parametrize("is_late", [False, True])
+def test_a_key_that_is_not_read_stops_nothing(other, is_late, request):
+    first = '{"z":1,"k":1,"t":"a b"}\n' if is_late else f'{{{other},"k":1,"t":"a b"}}\n'
+    Path("x.jsonl").write_text(f'{first}{{{other},"k":2,"t":"a"}}\n', errors="surrogateescape")
+    if is_late:
+        request.getfixturevalue("short_sample")
+    read = mr.read_jsonl("x.jsonl")
+    assert read.agg(n=mr.count(), k=mr.sum("k")).collect(HERE) == [{"n": 2, "k": 3}]
+    assert (read.agg(n=mr.count()).collect(HERE), read.size(HERE)) == ([{"n": 2}], 2)
+    assert read.where(mr.col("k") > 1).select("t").map(dict).collect(HERE) == [{"t": "a"}]
+    assert read.field("k").map(str).collect(HERE) == ["1", "2"]
+    assert read.group_by(w=mr.col("t").extract("(a)", 1)).agg(n=mr.count()).collect(HERE) == [{"w": "a", "n": 2}]
+
+
+def total(read):
+    return read.agg(v=mr.sum("v"))
+
+
+@pytest.mark.parametrize(("first", "late", "option", "job", "wanted"), [
+    (1, False, "types={'v': 'json'}", lambda read: read, False),
+    (1, "1", "types={'v': 'json'}", lambda read: read.group_by("v").agg(), "1"),
+    (1, "n/a", "nulls=['n/a']", total, 1), (1, "", "nulls=['']", total, 1), (1, False, "nulls=['false']", total, 1),
+    (1, 2.5, "types={'v': 'float'}", total, 3.5), (1, "2.5", "types={'v': 'float'}", total, 3.5),
+    (1, math.inf, "types={'v': 'float'}", total, math.inf),
+    (1, 2**64 + 1, "types={'v': 'json'}", lambda read: read, 2**64 + 1),
+    (0.5, 2**53 + 1, "types={'v': 'json'}", lambda read: read, 2**53 + 1),
+    (0.5, 2**53 + 1, "types={'v': 'float'}", lambda read: read, 2.0**53),
+    ("x", 2.5, "types={'v': 'string'}", lambda read: read.agg(v=mr.min("v")), "2.5"),
+    (True, [1], "types={'v': 'json'}", lambda read: read, [1]),
+])  # fmt: skip
+@pytest.mark.usefixtures("short_sample")
+def test_the_advice_for_a_value_behind_the_sample_works(first, late, option, job, wanted):
+    Path("x.jsonl").write_text(f"{json.dumps({'v': first}):28}\n{json.dumps({'v': late})}\n")
+    said = re.escape(f"x.jsonl, line 2, byte 35, column v: {json.dumps(late)}: ")
+    with pytest.raises(mr.BadRecordError, match=rf"{said}.*\({re.escape(option)}\)"):
+        job(mr.read_jsonl("x.jsonl")).collect(HERE)
+    name, _, value = option.partition("=")
+    found = job(mr.read_jsonl("x.jsonl", **{name: ast.literal_eval(value)})).collect(HERE)
+    assert exactly(found[-1]) == exactly({"v": wanted})
+
+
+@pytest.mark.parametrize(("late", "wanted"), [("-no value", b"1"), ("2.5", b"3.5")])
+def test_the_advice_works_in_the_command(shell, late, wanted):
+    job = ("aggregate", "--agg", "sum:v", write([{"v": 1}, {"v": late}]))
+    refused = shell.run(*job, "--type", "v=int")
+    assert refused.failed(3, "x.jsonl, line 2")
+    advice = re.search(r"write (--.*?) \(", refused.err.decode())[1]
+    assert shell.run(*job, *shlex.split(advice)).out == b"sum_v\n%b\n" % wanted
+
+
+def test_the_advice_for_a_key_twice_works():
+    Path("x.jsonl").write_text('{"a":"x","z":NaN,"u":{"b":1,"\\u0062":2},"a":1}\n')
+    with pytest.raises(mr.BadRecordError, match=r"a key twice: x\.jsonl, line 1, byte \d+: \"\\u0062\": .*='last'"):
+        mr.read_jsonl("x.jsonl").agg(b=mr.sum("u.b")).collect(HERE)
+    found = mr.read_jsonl("x.jsonl", duplicates="last").agg(a=mr.sum("a"), b=mr.sum("u.b"))
+    assert found.collect(HERE) == [{"a": 1, "b": 2}]
+
+
+def test_null_texts_count_in_all_values():
+    read = mr.read_jsonl(write([{"v": v, "t": v, "u": {"v": v}} for v in ("NA", -999, 5)]), nulls=["NA", "-999"])
+    assert read.collect(HERE) == [{"v": v, "t": v, "u": {"v": v}} for v in (None, None, 5)]
+    assert read.agg(v=mr.mean("v"), u=mr.mean("u.v")).collect(HERE) == [{"v": 5.0, "u": 5.0}]
+
+
+def test_keys_that_are_data_stay_in_their_rows(capfd):
+    rows = [{"id": row, **{f"k{row}-{key}": key for key in range(5)}} for row in range(300)]
+    read = mr.read_jsonl(write(rows))
+    assert "1,501 different keys, of which 1 are read as columns. The others, such as 'k0-0'" in capfd.readouterr().err
+    assert read.collect(HERE) == rows
+    assert mr.read_jsonl("x.jsonl", types={"k7-4": int}).agg(n=mr.sum("k7-4")).collect(HERE) == [{"n": 4}]
+
+
+@pytest.mark.parametrize("value", ['[{"a":"]"},%b0]', '"%b"', '{"n":1,"o":{"p":[%b0]}}'])
+def test_planning_holds_only_an_outline_of_a_long_line(value):
+    Path("x.json").write_bytes(b'{"a":%b,"k":7}\n{"k":1}\n' % (value.encode() % (b"[]," * (4 << 20))))
+    tracemalloc.start()
+    try:
+        read = mr.read_jsonl("x.json")
+        assert tracemalloc.get_traced_memory()[1] < 8 << 20
+    finally:
+        tracemalloc.stop()
+    sums = read.agg(k=mr.sum("k"))
+    assert sums.collect(HERE) == [{"k": 8}]
+    with pytest.raises(mr.BudgetError, match=r"a row of [\d,]+ bytes or more.*x\.json.*raise --memory"):
+        sums.collect(mr.Inline(memory="64MiB"))
+
+
+def test_rows_whose_values_or_columns_do_not_fit_into_memory_are_refused():
+    write([{"a": [{}] * 500_000}], "values.jsonl")
+    write([dict.fromkeys(map(str, range(6000)))], "keys.jsonl")
+    for name, said in (("values.jsonl", "more values than fit into memory"), ("keys.jsonl", "rows of 6,000 keys")):
+        with pytest.raises(mr.BudgetError, match=rf"{said}.*raise --memory"):
+            mr.read_jsonl(name).collect(mr.Inline(memory="64MiB"))
+        assert mr.read_jsonl(name).collect(mr.Inline(memory="512MiB")) == [json.loads(Path(name).read_text())]
+
+
+def test_a_long_first_row_in_a_pipe_needs_a_schema(shell):
+    text = b'{"t":"%b","k":7}\n' % (b"x" * (json_schema.PIPE_BYTES + (1 << 20)))
+    assert shell.run("aggregate", "--agg", "sum:k", stdin_bytes=text).failed(3, "a first row of more than", "--schema")
+    assert shell.run("aggregate", "--agg", "sum:k", "--schema", "k int", stdin_bytes=text).out == b"sum_k\n7\n"
