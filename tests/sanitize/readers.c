@@ -52,15 +52,21 @@ static uint64_t add_batch(uint64_t sum, const batch *batch, size_t rows)
 }
 
 /* Reads all rows of a text; lines behind a fault are read, too. Returns the sum of all values and faults. */
-static uint64_t read_csv(const mr_dispatch *dispatch, const uint8_t *text, size_t len)
+static uint64_t read_csv(const mr_dispatch *dispatch, const uint8_t *text, size_t len, unsigned kind)
 {
     static const uint32_t field[FIELDS] = {0, 1, 2, 3, 4};
-    static const uint8_t guessed[FIELDS] = {1, 0, 1, 0};
+    static const uint8_t guessed[FIELDS] = {1, MR_CSV_GUESSED | MR_CSV_GAPS | MR_CSV_SHORTEST, 1, 0};
+    const mr_csv_dialect dialects[4] = {
+        {0},
+        {.lazy_quotes = 1, .skip_spaces = 1, .trailing = 2, .header = {(const uint8_t *)"1,2.5,x,y,z", 11}},
+        {.escape = '2', .comment = '-', .drop_empty = 1, .thousands = ' '},
+        {.decimal = '1', .thousands = '.', .leading = 1}};
     batch batch;
     batch_start(&batch);
-    mr_csv csv = {.mask = dispatch->mask, .delimiter = ',', .quote = '"', .quotes = 1, .fields = FIELDS,
+    mr_csv csv = {.dialect = dialects[kind % 4], .mask = dispatch->mask,
+                  .delimiter = ',', .quote = '"', .quotes = 1, .fields = FIELDS,
                   .columns = FIELDS, .field = field, .guessed = guessed, .column = batch.column,
-                  .ends = fresh(MR_CSV_ENDS(FIELDS) * sizeof(uint32_t)), .lines = fresh((MR_CSV_SCAN + 1) * 4),
+                  .ends = fresh(MR_CSV_ENDS(FIELDS + 2) * sizeof(uint32_t)), .lines = fresh((MR_CSV_SCAN + 1) * 4),
                   .masks = fresh(MR_CSV_SCAN / MR_MASK_LANE * MR_MASK_BYTES * sizeof(uint64_t)), .spare = fresh(len)};
     uint64_t sum = 0;
     for (size_t at = 0; at < len;) {
@@ -212,10 +218,10 @@ void check_readers(void)
         uint8_t *rows = make_rows(&dice, csv, sizeof csv / sizeof *csv, len);
         uint8_t *lines = make_rows(&dice, json, sizeof json / sizeof *json, len);
         const mr_dispatch *scalar = mr_dispatch_at(MR_CPU_SCALAR);
-        uint64_t of_rows = read_csv(scalar, rows, len), of_lines = read_json(scalar, lines, len);
+        uint64_t of_rows = read_csv(scalar, rows, len, round / 2), of_lines = read_json(scalar, lines, len);
         for (int level = 0; level < MR_CPU_LEVELS; level++) {
             const mr_dispatch *dispatch = mr_dispatch_at((mr_cpu_level)level);
-            CHECK(!dispatch || read_csv(dispatch, rows, len) == of_rows);
+            CHECK(!dispatch || read_csv(dispatch, rows, len, round / 2) == of_rows);
             CHECK(!dispatch || read_json(dispatch, lines, len) == of_lines);
         }
         check_documents(lines, len, 1 + roll(&dice, len));
