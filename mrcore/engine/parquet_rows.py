@@ -18,10 +18,10 @@ from mrcore.errors import InputError, shown
 from mrcore.formats.arrow_arrays import native_type
 from mrcore.formats.arrow_ipc import open_table
 from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import has_own_type, output_type, type_of_array
+from mrcore.formats.arrow_types import STORED, has_own_type, output_type, type_of_array
 from mrcore.formats.row_form import PLAIN_TYPES, Arrow, Column, Columnar, Parquet
 from mrcore.kernels.arrow import ArrowReader
-from mrcore.kernels.columns import Columns
+from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.hash import drawn
 from mrcore.kernels.value import dicts_of
 from mrcore.storage.files import reading
@@ -71,6 +71,8 @@ class ParquetReader:
         self.columns = _TableColumns(types) if "json" in types else Columns(types)
         if isinstance(self.columns, _TableColumns):
             self.columns.objects = self._objects
+        is_stored = any(column.type == "binary" and column.arrow.startswith(STORED) for column in source.columns)
+        self._is_encoded = not source.whole and (is_stored or "json" in types)  # value by value, so in few rows at once
         self._reader = ArrowReader(self.columns)
         self._file: TableFile
         self._arrays = list[Any]()  # of the columns, in the last record batch
@@ -145,6 +147,10 @@ class ParquetReader:
 
     def take(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
         """Yields :attr:`columns` for the rows of a record batch, of which the first has this number in its file."""
+        if batch.num_rows > BATCH and self._is_encoded:
+            for start in range(0, batch.num_rows, BATCH):
+                yield from self.take(file, batch.slice(start, BATCH), first_row + start, path)
+            return
         self._file, self._first_row, kept = file, first_row, None
         self._numbers = range(first_row, first_row + batch.num_rows)
         if self._sample is not None:

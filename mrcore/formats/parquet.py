@@ -30,6 +30,7 @@ MEMORY = 96 << 20  # bytes that pyarrow takes with its buffers, for row groups o
 SIZE_BYTES = 4  # of the size before each string
 BATCH_ROWS = 1 << 16
 BATCH_BYTES = 32 << 20  # of rows that are so long that fewer of them make a batch
+INT96_ROWS = 1 << 10  # of a row group, in which nanoseconds are looked for
 BUFFER = 1 << 12  # with one, pyarrow opens columns without reading them
 _DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
 _BECOMES = {
@@ -379,10 +380,27 @@ class ParquetFile(TableFile):
             if names not in self._coded:
                 self._coded[names] = self._open(read_dictionary=list(names), metadata=file.metadata)
             file = self._coded[names]
+        self._check_int96(group, columns)
         rows = self._batch_rows(group, columns)
         batches = file.iter_batches(rows, row_groups=[group.number], columns=columns, use_threads=False)
         while (batch := self._try(lambda: next(batches, None))) is not None:
             yield batch
+
+    def _check_int96(self, group: RowGroup, columns: Sequence[str]) -> None:
+        """Reports if the first timestamps of type INT96 in a row group have nanoseconds, which are not read."""
+        names = [name for name, kind, _ in self._leaves if kind == "INT96" and name and name in columns]
+        if not names:
+            return
+        from pyarrow import compute  # which takes a while
+
+        def first(file: Any) -> Any:
+            return self._try(lambda: next(file.iter_batches(INT96_ROWS, [group.number], names, False), None))
+
+        coarse, int64 = first(self._file), self._arrow.int64()
+        fine = first(self._open(metadata=self._file.metadata, coerce_int96_timestamp_unit="ns"))
+        for name in names if coarse is not None else ():
+            if not compute.multiply(coarse[name].cast(int64), 1000).equals(fine[name].cast(int64)):  # both wrap around
+                report(Kind("times_cut", f"nanoseconds of INT96 column {name!r} are cut off"), 0, shown(self._path))
 
     def _batch_rows(self, group: RowGroup, columns: Sequence[str]) -> int:
         """Returns how many rows of a row group a batch may have, so that long texts do not leave the memory."""

@@ -27,10 +27,11 @@ from mrcore.formats.row_form import PLAIN_TYPES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from mrcore.formats.row_form import Column
 
+OBJECT_ROWS = 128  # that are Python objects at a time, which take ten times the memory of a vector of floats
 _OF_TEXT: dict[str, Callable[[str], Any]] = {
     "date": datetime.date.fromisoformat, "timestamp": datetime.datetime.fromisoformat, "binary": base64.b64decode,
 }  # fmt: skip
@@ -52,8 +53,13 @@ def stored_array(array: Any, wanted: Any) -> Any:
         array = array.cast(without_views(array.type, is_coded=True)).cast(without_views(wanted)).cast(wanted)
     if arrow.types.is_timestamp(wanted):
         return array.view(arrow.int64())
-    encode, values = msgspec.msgpack.Encoder().encode, array.view(_storage_type(wanted)).to_pylist()
+    encode, plain = msgspec.msgpack.Encoder().encode, array.view(_storage_type(wanted))
+    values = (value for piece in _pieces(plain) for value in piece)
     return arrow.array([None if value is None else encode(value) for value in values], arrow.large_binary())
+
+
+def _pieces(array: Any) -> Iterator[list[Any]]:
+    return (array.slice(start, OBJECT_ROWS).to_pylist() for start in range(0, len(array), OBJECT_ROWS))
 
 
 def _storage_type(kind: Any) -> Any:
@@ -84,9 +90,9 @@ def output_array(array: Any, column: Column, wanted: Any) -> Any:
         if array.null_count == len(array):
             return arrow.nulls(len(array), wanted)
         if column.arrow.startswith(STORED) and column.type == "binary":
-            decode = msgspec.msgpack.Decoder().decode
-            values = [None if cell is None else decode(cell) for cell in array.to_pylist()]
-            return arrow.array(values, _storage_type(wanted)).view(wanted)
+            decode, plain = msgspec.msgpack.Decoder().decode, _storage_type(wanted)
+            pieces = [arrow.array([cell and decode(cell) for cell in cells], plain) for cells in _pieces(array)]
+            return arrow.concat_arrays(pieces).view(wanted)
         if column.type in PLAIN_TYPES or wanted == arrow.string():
             return array if array.type == wanted else array.cast(wanted)
         return array_of([cell and _object_of(cell, wanted) for cell in array.to_pylist()], wanted)

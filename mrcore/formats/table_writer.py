@@ -100,14 +100,14 @@ class TableWriter:
         """Appends rows that have the columns already, perhaps in the types with which Parquet gives them back."""
         self._batches.append(batch if batch.schema == self._schema else batch.cast(self._schema))
         self._rows += batch.num_rows
-        self._held += batch.nbytes
+        self._held += batch.get_total_buffer_size()
         while rows := self._group_end():
             self._write(rows)
 
     def _group_end(self) -> int:
         """Returns how many rows the next group has, if it is complete; else 0.
 
-        That must not depend on the batches in which the rows came, as their ``nbytes`` does.
+        That must not depend on the batches in which the rows came, as the size of their buffers does.
         """
         arrow, most = self._arrow, min(self._rows, self.group_rows)
         if self._held >= GROUP_BYTES // 2:
@@ -132,7 +132,7 @@ class TableWriter:
         table = self._arrow.Table.from_batches(self._batches, self._schema)
         self._write_group(table.slice(0, rows))
         self._batches, self._rows = table.slice(rows).to_batches(), self._rows - rows
-        self._held, self._measured, self._size = sum([batch.nbytes for batch in self._batches]), 0, 0
+        self._held, self._measured, self._size = sum([one.get_total_buffer_size() for one in self._batches]), 0, 0
 
     def close(self) -> None:
         """Writes what is left, and the end of the file."""

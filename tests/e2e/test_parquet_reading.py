@@ -153,10 +153,14 @@ def test_uuids_are_keys_and_equal_their_text():
     assert values(mr.read_jsonl("out.jsonl")) == list(map(str, ids))
 
 
-def test_int96_has_all_years():
+def test_int96_has_all_years(capsys):
     times = [datetime.datetime(1, 1, 1), datetime.datetime(9999, 12, 31, 23, 59, 59, 999999)]
     rows = stored({"t": times}, use_deprecated_int96_timestamps=True, store_schema=False)
     assert values(rows) == values(rows.sort_by("t")) == times
+    assert capsys.readouterr().err == ""
+    fine = stored({"t": pa.array([1001], pa.timestamp("ns"))}, use_deprecated_int96_timestamps=True)
+    assert values(fine) == [datetime.datetime(1970, 1, 1, microsecond=1)]
+    assert "nanoseconds of INT96 column 't' are cut off: in.parquet" in capsys.readouterr().err
 
 
 def test_a_time_that_python_lacks_is_refused():

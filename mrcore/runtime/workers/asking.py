@@ -42,15 +42,11 @@ _LATER = (
 """Modules that a job needs. They are loaded until the answer is there."""
 
 
-def find_columns(
-    inputs: Sequence[Input], form: Parquet | Arrow, stated: tuple[Column, ...] | None = None
-) -> tuple[Column, ...]:
+def find_columns(inputs: Sequence[Input], form: Parquet | Arrow, stated: tuple[Column, ...] = ()) -> tuple[Column, ...]:
     """Returns the columns of files; see :func:`mrcore.formats.table_columns.find_table_columns`.
 
     This process looks itself if it has pyarrow already, or if it is a worker.
     """
-    if stated is None:
-        return tuple([column for column in find_columns(inputs, form, ()) if not column.path])
     if _may_ask():
         processes = min(resources.cores(), 1 + sum(source.size or 0 for source in inputs) // WORKER_BYTES)
         files = tuple([(source.path, source.size, source.state) for source in inputs])
