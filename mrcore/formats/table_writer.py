@@ -38,11 +38,11 @@ class _Target:
         self._write, self._size = write, 0
 
     def write(self, data: Any) -> int:
-        data = bytes(data)
-        if self.is_wanted:
-            self._write(data)
-        self._size += len(data)
-        return len(data)
+        view = memoryview(data).cast("B")  # a whole column of a group, which is too large to be copied at once
+        for start in range(0, len(view) if self.is_wanted else 0, 1 << 20):
+            self._write(bytes(view[start : start + (1 << 20)]))
+        self._size += len(view)
+        return len(view)
 
     def tell(self) -> int:
         return self._size
