@@ -10,7 +10,7 @@ from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import check_streams, options_of, settle_output
 from mrcore.cli.output import check_open, write_note, write_out
 from mrcore.errors import UsageError, shown
-from mrcore.plan.nodes import Collect, End, Node, Scan, Size, Sort
+from mrcore.plan.nodes import Apply, Collect, End, Node, Scan, Size, Sort
 from mrcore.plan.options import check_reducers
 from mrcore.runtime.sinks.names import TABLES, target_of
 from mrcore.runtime.sinks.spelling import COMMAND
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.names import Target
 
-_COLUMNS = {"wordcount": ("word", "count"), "top": ("word", "count"), "ngrams": ("ngram", "count")}
+_KEY_COLUMNS = {"wordcount": "word", "top": "word", "ngrams": "ngram"}  # of the verbs whose pairs can be rows
 
 
 def text_of(arguments: argparse.Namespace) -> Scan:
@@ -98,19 +98,19 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
 
 def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
     """Returns what is written of pairs, and its format. Counts become rows if a format of rows is asked for."""
-    names = _COLUMNS.get(arguments.verb)
-    form = arguments.to or (target.format if names and target.format in TABLES else "")
+    key = _KEY_COLUMNS.get(arguments.verb)
+    form = arguments.to or (target.format if key and target.format in TABLES else "")
     if not form:
-        other = "--to jsonl" if names is None else "--to " + target.format
+        other = "--to jsonl" if key is None else "--to " + target.format
         target.check_pairs(f"choose with --to tsv or {other}")
-    if form in ("", "tsv") or (names is None and form == "jsonl"):
+    if form in ("", "tsv") or (key is None and form == "jsonl"):
         return pairs, form or "tsv"
-    if names is None:
+    if key is None:
         remedy = "write --to tsv or --to jsonl" + ", or return rows, as named() makes them" * (arguments.verb == "run")
         raise UsageError(f"--to {form} of pairs, which have no columns: {remedy}")
-    from mrcore.dataflow.dataset import Dataset
+    from mrcore.plan.count_rows import CountRow
 
-    return Dataset[object](pairs).named(*names).plan, form
+    return Apply(pairs, "map", CountRow(key)), form
 
 
 def _refuse_terminal(sink: Sink, what: str) -> None:

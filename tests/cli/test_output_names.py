@@ -98,6 +98,13 @@ def test_parquet_is_not_put_inside_gzip_and_the_advice_works(shell, run):
     assert pq.read_table(shell.folder / "out.parquet.gz").num_rows == 2
 
 
+def test_a_word_that_is_no_text_has_no_row_and_the_advice_works(shell):
+    shell.write("latin.txt", b"caf\xe9")
+    refused = shell.run("wordcount", "-j0", "--to", "csv", "latin.txt")
+    assert b"b'caf\\xe9': it is not UTF-8: write --to tsv" in refused.err
+    assert shell.run("wordcount", "--to", "tsv", "latin.txt").out == b"caf\xe9\t1\n"
+
+
 def test_counts_stay_lines_under_the_name_of_csv_and_a_note_says_how_to_get_it(shell, run):
     assert b"choose with --to tsv or --to csv" in run("wordcount --single -o a.csv").err
     assert run("wordcount -o b.csv --to csv").err == run("wordcount -o c.parquet --to tsv").err == b""

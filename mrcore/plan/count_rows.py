@@ -1,0 +1,20 @@
+"""Makes rows of the counts of a verb, for an output in a format of rows."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.formats.row_form import Column
+from mrcore.plan.row_makers import Named
+
+
+class CountRow(Named):
+    """Returns the row of a key and its count. ``key`` names the first column."""
+
+    remedy = "it is not UTF-8: write --to tsv, which keeps all bytes, or convert the input with iconv"
+
+    def __init__(self, key: str) -> None:
+        super().__init__((Column(key, "string"), Column("count", "int")))
+
+    def __reduce__(self) -> tuple[type[Named], tuple[Any, ...]]:
+        return CountRow, (self.columns[0].name,)
