@@ -45,7 +45,7 @@ def _of_csv(source: Input, form: Csv, name: str, most: int) -> Iterator[list[str
         columns = Columns(["binary"])
         reader = reader_of(form, header, columns, [header.names.index(name)])
         base, size = header.end, PIECE_BYTES
-        while base < min(head.size, header.end + most) and size <= 2 * most:
+        while base < min(head.size, header.end + most) and size <= 2 * max(most, PIECE_BYTES):
             text, at = read_at(head.fd, size, base), 0
             is_end = base + len(text) >= head.size
             while at < len(text):
