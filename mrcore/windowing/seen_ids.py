@@ -29,6 +29,8 @@ class SeenIds:
         forgets: False if the watermarks do not ascend.
     """
 
+    _forgets = True  # snapshots of mrcore 0.9.0 lack it
+
     def __init__(self, within: int, *, forgets: bool = True) -> None:
         self._within, self._forgets = within, forgets
         self._times: dict[Any, int] = {}  # the greatest time with which each id came
