@@ -1,5 +1,7 @@
 #include "mr_time.h"
 
+#include <string.h>
+
 #include "mr_number.h"
 
 /* ---- the calendar ------------------------------------------------------------------------ */
@@ -59,8 +61,10 @@ mr_status mr_date_parse(const uint8_t *at, size_t len, int64_t *days)
 static int read_zone(const uint8_t *at, size_t len, int *minutes)
 {
     *minutes = 0;
-    if (!len || (len == 1 && (*at == 'Z' || *at == 'z')))
+    if (!len || (len == 1 && (*at == 'Z' || *at == 'z')) || (len == 4 && !memcmp(at, " UTC", 4)))
         return 1;
+    if (*at == ' ' && len > 1)
+        at++, len--;
     if ((*at != '+' && *at != '-') || (len != 3 && len != 5 && !(len == 6 && at[3] == ':')))
         return 0;
     int hour = digits(at + 1, 2), minute = len == 3 ? 0 : digits(at + len - 2, 2);

@@ -42,37 +42,41 @@ INLINE int take(cursor *in, unsigned byte)
 INLINE int take_blanks(cursor *in)
 {
     const uint8_t *first = in->at;
-    while (is_blank(peek(in, 0)))
+    take(in, ' ');
+    while (__builtin_expect(in->at != in->end && *in->at <= ' ' && is_blank(*in->at), 0))
         in->at++;
     return in->at != first;
 }
 
-/* Takes exactly so many digits. */
+/* Takes exactly so many digits, from one to four. */
 INLINE int take_digits(cursor *in, int count, int *value)
 {
     if (in->end - in->at < count)
         return 0;
-    int found = 0;
-    for (int i = 0; i < count; i++) {
-        if (!is_digit(in->at[i]))
-            return 0;
-        found = found * 10 + (in->at[i] - '0');
-    }
+    uint32_t found = 0; /* the digits side by side, the last one in the highest byte */
+    for (int i = 0; i < count; i++)
+        found |= (uint32_t)in->at[i] << 8 * (4 - count + i);
+    found ^= 0x30303030u << 8 * (4 - count);
+    if ((found | (found + 0x06060606)) & 0xF0F0F0F0)
+        return 0;
+    found = found * 10 + (found >> 8);
     in->at += count;
-    *value = found;
+    *value = (int)((found & 0xFF) * 100 + (found >> 16 & 0xFF));
     return 1;
 }
 
 /* Takes two digits if their number is no larger than `most`, and else one. */
 INLINE int take_number(cursor *in, int most, int *value)
 {
-    unsigned first = peek(in, 0) - '0', second = peek(in, 1) - '0';
-    if (first > 9)
-        return 0;
-    int both = second <= 9 && (int)(first * 10 + second) <= most;
-    *value = (int)(both ? first * 10 + second : first);
-    in->at += both ? 2 : 1;
-    return 1;
+    if (__builtin_expect(in->end - in->at >= 2, 1)) {
+        unsigned first = (unsigned)in->at[0] - '0', second = (unsigned)in->at[1] - '0';
+        if (__builtin_expect(first <= 9 && second <= 9 && first * 10 + second <= (unsigned)most, 1)) {
+            *value = (int)(first * 10 + second);
+            in->at += 2;
+            return 1;
+        }
+    }
+    return take_digits(in, 1, value);
 }
 
 /* Takes the digits of a fraction, of which there is one at least. Returns billionths. */
@@ -127,11 +131,13 @@ INLINE int take_name(cursor *in, const name *names, uint32_t places, int *number
     if (found->head != head || !head)
         return 0;
     in->at += 3;
+    *number = found->number;
+    if (!is_letter(peek(in, 0)))
+        return 1;
     ptrdiff_t same = 0;
     while (found->rest[same] && (peek(in, same) | 0x20) == (unsigned)found->rest[same])
         same++;
     in->at += found->rest[same] ? 0 : same;
-    *number = found->number;
     return 1;
 }
 
@@ -142,18 +148,22 @@ INLINE int take_weekday(cursor *in, int *day) { return take_name(in, weekdays, W
 
 INLINE int end_date(parts *time) { return mr_date_checked(time->year, time->month, time->day, &time->days); }
 
-static int64_t new_year(int year) { return mr_date_days((mr_date){year, 1, 1}); }
+INLINE int64_t new_year(int year)
+{
+    unsigned before = (unsigned)year + 399; /* years since -399, which is as far from a leap year as the year 1 */
+    return MR_DATE_MIN - 146097 + (before * 365 + before / 4 - before / 100 + before / 400);
+}
 
 /* Returns how many days a day is behind a Monday. */
-static int weekday_of(int64_t days) { return (int)((days % 7 + 10) % 7); }
+INLINE int weekday_of(int64_t days) { return (int)((uint32_t)(days + 7 * 200000 + 3) % 7); }
 
 /* The first week of ISO 8601 has the 4th of January. */
-static int64_t first_monday(int year) { return new_year(year) + 3 - weekday_of(new_year(year) + 3); }
+INLINE int64_t first_monday(int year) { return new_year(year) + 3 - weekday_of(new_year(year) + 3); }
 
 INLINE int end_week_date(parts *time, int week, int weekday)
 {
     time->days = first_monday(time->year) + (week - 1) * 7 + weekday - 1;
-    return week >= 1 && weekday >= 1 && weekday <= 7 && time->days < first_monday(time->year + 1);
+    return week >= 1 && weekday >= 1 && weekday <= 7 && (week < 53 || time->days < first_monday(time->year + 1));
 }
 
 INLINE int end_ordinal_date(parts *time, int day)
@@ -230,14 +240,33 @@ INLINE int take_half(cursor *in, int *is_pm)
     return 1;
 }
 
+/* Takes HH:MM:SS at once, whatever the numbers are. Most times have it. */
+INLINE int take_three_pairs(cursor *in, int *hour, int *minute, int *second)
+{
+    uint64_t found = 0;
+    if (in->end - in->at < 8)
+        return 0;
+    for (int i = 0; i < 8; i++)
+        found |= (uint64_t)in->at[i] << 8 * i;
+    found ^= UINT64_C(0x30303A30303A3030);
+    if ((found | (found + UINT64_C(0x0606000606000606))) & UINT64_C(0xF0F0FFF0F0FFF0F0))
+        return 0;
+    found = found * 10 + (found >> 8);
+    *hour = (int)(found & 0xFF), *minute = (int)(found >> 24 & 0xFF), *second = (int)(found >> 48 & 0xFF);
+    in->at += 8;
+    return 1;
+}
+
 /* Takes a time of day, and the blanks behind it. Its last part may have a fraction. Without `is_iso` it needs colons. */
 INLINE int take_clock(cursor *in, int is_iso, parts *time)
 {
     int hour = 0, minute = 0, second = 0, unit = 3600, is_pm = 0;
     const uint8_t *first = in->at;
-    if (!take_number(in, 99, &hour))
+    if (take_three_pairs(in, &hour, &minute, &second)) {
+        unit = 1;
+    } else if (!take_number(in, 99, &hour)) {
         return 0;
-    if (take(in, ':')) {
+    } else if (take(in, ':')) {
         unit = 60;
         if (!take_digits(in, 2, &minute))
             return 0;
@@ -359,7 +388,8 @@ INLINE int take_day_first(cursor *in, parts *time)
         return 0;
     if (take_digits(in, 4, &time->year))
         return end_date(time);
-    int has_zone = in->end - in->at > 8 && (in->end[-1] == 'T' || in->end[-5] == '+' || in->end[-5] == '-');
+    int has_zone = in->end - in->at > 8 &&
+                   (in->end[-1] == 'T' || in->end[-1] == ')' || in->end[-5] == '+' || in->end[-5] == '-');
     return has_zone && take_year(in, 1950, &time->year) && end_date(time);
 }
 
@@ -388,8 +418,8 @@ mr_status mr_time_parse_spelled(const uint8_t *at, size_t len, char first, mr_ti
         is_iso = is_read = take_behind_year(&in, &time);
     else if (is_letter(peek(&in, 0)))
         is_read = take_month_first(&in, &time);
-    else if (!(is_read = first && take_ordered(&in, (unsigned)first, &time)))
-        in = date, is_mail = is_read = take_day_first(&in, &time);
+    else if (!(is_mail = is_read = (is_letter(peek(&in, 3)) || !first) && take_day_first(&in, &time)))
+        in = date, is_read = first && take_ordered(&in, (unsigned)first, &time);
     if (!is_read)
         return MR_CORRUPT;
     if (time.clock < 0 && in.at != in.end) {
@@ -459,6 +489,21 @@ INLINE int take_directive(cursor *in, char letter, parts *time, fields *more)
     }
 }
 
+/* Takes what "%H:%M:%S" or "%I:%M:%S" stands for in one step, if the format goes on so and the text is regular. */
+INLINE int take_whole_clock(cursor *in, const char *format, fields *more)
+{
+    if ((*format != 'H' && *format != 'I') || format[1] != ':' || format[2] != '%' || format[3] != 'M' ||
+        format[4] != ':' || format[5] != '%' || format[6] != 'S')
+        return 0;
+    cursor behind = *in;
+    more->is_half = *format == 'I';
+    if (!take_three_pairs(&behind, &more->hour, &more->minute, &more->second) || more->minute > 59 ||
+        more->second > 60 || more->hour < more->is_half || more->hour > (more->is_half ? 12 : 23))
+        return 0;
+    *in = behind;
+    return 1;
+}
+
 /* Finds the day by the first of these that the format has: the day of the year, a week with its day, or the month. */
 INLINE int end_formatted_date(parts *time, const fields *more)
 {
@@ -484,9 +529,15 @@ static mr_status parse_formatted(const uint8_t *at, size_t len, const char *form
     parts time = {.year = 1900, .month = 1, .day = 1};
     fields more = {.weekday = -1, .week = -1, .of_year = -1, .iso_year = -1, .iso_week = -1};
     for (unsigned byte; (byte = (uint8_t)*format++);) {
-        if (byte == '%') {
+        if (byte == '%' && take_whole_clock(&in, format, &more)) {
+            format += sizeof "H:%M:%S" - 1;
+        } else if (byte == '%' && *format) {
             if (!take_directive(&in, *format++, &time, &more))
                 return MR_CORRUPT;
+            if (*format > '%' && take(&in, (unsigned)*format)) /* most have a mark or a blank behind them */
+                format++;
+            else if (*format == ' ' && format[1] == '%' && take_blanks(&in))
+                format++;
         } else if (byte <= ' ' && is_blank(byte)) {
             while (is_blank((uint8_t)*format))
                 format++;

@@ -1,5 +1,7 @@
 """Dates, timestamps and decimals in text: ns to read one in a column of CSV, beside what Python takes.
 
+Timestamps in each spelling and in formats: the same, beside ISO 8601 (``-k spelling``).
+
 And bytes in JSON: ns to read 48 of them in base64.
 
 The digest is that of the values.
@@ -46,6 +48,35 @@ def test_parse(benchmark, report, kind, way):
     found = benchmark(parse)
     values = found if way == "python" else found.values(0)
     report(xxhash.xxh3_64_hexdigest(repr(values).encode()), BATCH)
+
+
+SPELLINGS = {  # how each is written, and the format with which it is read
+    "ISO": ("%Y-%m-%dT%H:%M:%S", ""), "ISO with zone": ("%Y-%m-%dT%H:%M:%S+00:00", ""),
+    "ISO basic": ("%Y%m%dT%H%M%SZ", ""), "ISO week": ("%G-W%V-%uT%H:%M:%S", ""), "ISO ordinal": ("%Y-%jT%H:%M:%S", ""),
+    "ISO with UTC": ("%Y-%m-%d %H:%M:%S UTC", ""), "Python logging": ("%Y-%m-%d %H:%M:%S,000", ""),
+    "access log": ("%d/%b/%Y:%H:%M:%S +0000", ""), "Apache errors": ("%a %b %d %H:%M:%S.000000 %Y", ""),
+    "nginx errors": ("%Y/%m/%d %H:%M:%S", ""), "RFC 2822": ("%a, %d %b %Y %H:%M:%S +0000", ""),
+    "HTTP": ("%a, %d %b %Y %H:%M:%S GMT", ""), "day first": ("%d/%m/%Y %H:%M:%S", "DMY"),
+    "strptime": ("%d/%m/%Y %H:%M:%S", "%d/%m/%Y %H:%M:%S"),
+    "strptime with names": ("%d %b %Y %I:%M:%S %p", "%d %b %Y %I:%M:%S %p"),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("spelling", SPELLINGS)
+def test_spelling(benchmark, report, spelling):
+    benchmark.group = "read spellings of timestamps"
+    draw, (written, form) = random.Random(1013), SPELLINGS[spelling]
+    times = [START + datetime.timedelta(seconds=draw.randrange(10**8)) for _ in range(BATCH)]
+    text = "".join([time.strftime(written) + "\n" for time in times]).encode()
+    columns = Columns(["timestamp"], formats=[form])
+    reader = CsvReader(columns, 1, [0], delimiter=b"|", quote=b'"', nulls=[])
+
+    def parse():
+        reader.begin(text)
+        return reader.read(len(text), len(text), True)
+
+    assert benchmark(parse) == BATCH and columns.values(0) == times
+    report(xxhash.xxh3_64_hexdigest(repr(times).encode()), BATCH)
 
 
 @pytest.mark.parametrize("way", ["columns", "python"])

@@ -68,10 +68,43 @@ static void check_value(dice *dice, mr_type type, uint64_t bits)
     free(text);
 }
 
+/* Times in all spellings and formats: each is read, and its pieces and damaged copies are read or refused. */
+static void check_time_texts(dice *dice)
+{
+    static const char *const texts[][2] = {
+        {"[01/Mar/2026:03:00:01 -0700]", "DMY"}, {"Sun, 01 Mar 26 11:00:01 +0100 (CET)", "MDY"},
+        {"Sunday, 01-Mar-26 05:00:01 EST", "YMD"}, {"Sun Mar  1 10:00:01.0 UTC 2026", "DMY"},
+        {"2026-W09-7T11:00:01,0+01:00[Europe/Berlin]", "DMY"}, {"2026060T090001\xE2\x88\x92" "01", "DMY"},
+        {"3/1/26, 10:00:01 AM", "MDY"}, {"26.03.01 10:00:01Z", "YMD"}, {"1772359201", "%s"},
+        {"Sun March 01 26 10:00:01.0am +00:00", "%a %B %d %y %I:%M:%S.%f%p %z"},
+        {"2026 09 7 10:00:01 GMT%", "%G %V %u %H:%M:%S %Z%%"}, {"2026 09 0 100001", "%Y %U %w %H%M%S"},
+        {"2026 60 100001", "%Y %j %H%M%S"},
+    };
+    enum { COUNT = sizeof texts / sizeof *texts };
+    for (size_t round = 0; round < 300000; round++) {
+        const char *const *one = texts[round % COUNT];
+        int is_sound = round < COUNT;
+        size_t whole = strlen(one[0]), first = is_sound || roll(dice, 4) ? 0 : roll(dice, whole);
+        size_t len = whole - first - (is_sound || roll(dice, 2) ? 0 : roll(dice, whole - first + 1));
+        uint8_t *text = exact(one[0] + first, len);
+        for (size_t changes = is_sound ? 0 : roll(dice, 3); changes && len; changes--)
+            text[roll(dice, len)] = roll(dice, 8) ? (uint8_t)"0099-/:.,+ TWZ[]("[roll(dice, 17)] : (uint8_t)roll(dice, 256);
+        const char *format = is_sound || roll(dice, 8) ? one[1] : texts[roll(dice, COUNT)][roll(dice, 2)];
+        int64_t us = 0;
+        mr_status status = mr_time_parse(text, len, format, MR_TIME_TIMESTAMP, &us);
+        CHECK(!is_sound || (status == MR_OK && us == INT64_C(1772359201000000)));
+        CHECK(status || (mr_time_day(us) >= MR_DATE_MIN && mr_time_day(us) <= MR_DATE_MAX));
+        mr_date_parse(text, len, &us);
+        mr_timestamp_parse(text, len, &us);
+        free(text);
+    }
+}
+
 void check_number(void)
 {
     static const char letters[] = "0123456789012345678901234567890123456789..--+eEinfaty";
     dice dice = {17};
+    check_time_texts(&dice);
     for (size_t round = 0; round < 200000; round++) {
         char text[40];
         size_t len = roll(&dice, sizeof text), kinds = roll(&dice, 2) ? 42 : sizeof letters;
