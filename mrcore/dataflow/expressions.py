@@ -298,7 +298,7 @@ def lit(value: bool | int | float | str | bytes | datetime.date | Decimal | None
 def _literal(value: Any) -> Lit:
     if isinstance(value, datetime.datetime) and value.tzinfo is not None:
         value = value.astimezone(datetime.UTC).replace(tzinfo=None)
-    if isinstance(value, bytes | datetime.date | Decimal):
+    if isinstance(value, bytes | datetime.date | Decimal) or type(value) is float:
         found = literal_of(value)
         if found is None:
             raise UsageError(f"{value!r} in an expression: a decimal has 18 digits at most, and no exponent")

@@ -95,7 +95,8 @@ def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tupl
             raise UsageError(f"{show(expression)}: not of {found}{_remedy(found, wanted)}")
     alike = common([found for wanted, found in zip(operation.takes, given, strict=True) if wanted in _ALIKE])
     if alike is None:
-        raise UsageError(f"{show(expression)}: of {' and '.join(given)}: both sides are of one type")
+        remedy = "convert one, with cast(), date() or timestamp()"
+        raise UsageError(f"{show(expression)}: of {' and '.join(given)}: both sides are of one type: {remedy}")
     if name in _CASTS and given[0] == operation.gives:
         return arguments[0], given[0]
     if name in TIME_PARTS and given[0] == "string":
@@ -218,7 +219,8 @@ _EXAMPLES = {"date": "'2026-01-31'", "time": "'2026-01-31 12:30:00'", "deci": "'
 def _product(expression: Call, given: list[str]) -> str:
     places = sum(scale_of(kind) for kind in given)
     if places >= len(DECIMALS):
-        raise UsageError(f"{show(expression)}: {places} places, and decimals have {len(DECIMALS) - 1} at most")
+        what = f"{places} places, and decimals have {len(DECIMALS) - 1} at most"
+        raise UsageError(f"{show(expression)}: {what}: compute with floats, by cast(float) of one side")
     return DECIMALS[places]
 
 
@@ -272,6 +274,10 @@ def _fits(found: str, wanted: str) -> bool:
 
 def _remedy(found: str, wanted: str) -> str:
     if found == "binary" and wanted in ("string", "time", "plain"):
+        return ": make text of it, with cast(str)"
+    if found in ("string", "bool") and wanted in ("number", "float", "int"):
+        return f": make a number of it, with cast({'int' if wanted == 'int' else 'float'})"
+    if found != "json" and wanted in ("string", "long"):
         return ": make text of it, with cast(str)"
     return ": state the type of the column where it is read" if found == "json" else ""
 

@@ -66,7 +66,8 @@ class Lit(msgspec.Struct, frozen=True, array_like=True, tag="lit"):
 
     Attributes:
         value: the value itself, or what a date, timestamp or decimal counts (:mod:`mrcore.kernels.value`); of bytes a
-            text with a character for each, because a struct cannot hold both.
+            text with a character for each, because a struct cannot hold both; of NaN and infinities their text,
+            because JSON has none.
         kind: the type of such a value; else empty.
     """
 
@@ -76,6 +77,8 @@ class Lit(msgspec.Struct, frozen=True, array_like=True, tag="lit"):
     @property
     def object(self) -> Any:
         """The value as Python has it."""
+        if self.kind == "float" and isinstance(self.value, str):
+            return float(self.value)
         if self.kind == "binary" and isinstance(self.value, str):
             return self.value.encode("latin-1")
         return value_of(self.kind, self.value) if self.kind and type(self.value) is int else self.value
@@ -85,6 +88,8 @@ def literal_of(value: Any) -> Lit | None:
     """Returns the expression of a value; None if it is a decimal that columns cannot hold."""
     if isinstance(value, bytes):
         return Lit(value.decode("latin-1"), "binary")
+    if type(value) is float and not math.isfinite(value):
+        return Lit(repr(value), "float")
     if not isinstance(value, datetime.date | Decimal):
         return Lit(value)
     found = counted(value)
@@ -504,7 +509,7 @@ def out_of_range(expression: Expression) -> str:
     """Returns what an error says of an expression whose result no column can hold."""
     if isinstance(expression, Call) and expression.operation == "days_after":
         return f"a date left the range of years 1 to 9999: {show(expression)}"
-    return f"an int left the range of int64: {show(expression)}: compute with floats"
+    return f"an int left the range of int64: {show(expression)}: compute with floats, by cast(float) of a part"
 
 
 def not_a_number(expression: Call, text: str) -> str:

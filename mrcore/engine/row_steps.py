@@ -127,15 +127,16 @@ class _Compiler:
 
     def _constant(self, literal: Lit, wanted: str) -> int:
         kind = type_of_leaf(literal, {}).replace("null", wanted).replace("null", "string")
-        key = ("literal", kind, repr(literal.value))
+        value = literal.object if kind == "float" else literal.value
+        key = ("literal", kind, repr(value))
         if key in self._known:
             return self._known[key]
         register = self._new(kind)
-        if len(self.constants) < CONSTANTS_KEPT or literal.value is None:
+        if len(self.constants) < CONSTANTS_KEPT or value is None:
             self._known[key] = register
-            self.constants.append((register, literal.value))
+            self.constants.append((register, value))
         else:
-            self.sets.append((self._new(kind), [literal.value]))
+            self.sets.append((self._new(kind), [value]))
             self._add("repeat", register, (register + 1,), literal)
         return register
 

@@ -74,7 +74,11 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
     for a, b in zip(node.left_on, node.right_on, strict=True):
         kinds = left.get(a), right.get(b)
         if kinds[0] != kinds[1] and not all(kind in (JOINED_TYPES if "json" in kinds else NUMBERS) for kind in kinds):
-            raise UsageError(f"a join of {a!r}, which is {kinds[0]}, with {b!r}, which is {kinds[1]}: state one type")
+            other = b if kinds[0] == "string" else a
+            raise UsageError(
+                f"a join of {a!r}, which is {kinds[0]}, with {b!r}, which is {kinds[1]}: state one type for both where "
+                f"the files are read, as in --type {other}=string or types={{{other!r}: 'string'}}"
+            )
         found.append(kinds[0] != kinds[1])
     return tuple(found)
 

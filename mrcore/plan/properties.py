@@ -8,7 +8,6 @@ from __future__ import annotations
 import codecs
 
 from mrcore.engine import expressions, row_spec
-from mrcore.engine.expressions import Col
 from mrcore.engine.row_spec import Grouping, columns_after, columns_made, columns_used
 from mrcore.formats.row_form import PLAIN_TYPES, Column, JsonLines
 from mrcore.plan.nodes import (
@@ -209,13 +208,6 @@ def _inner(node: Node) -> tuple[Column, ...]:
     """Returns the columns inside the values of rows."""
     known = schema_of(node)
     return known.inner if known is not None and any(column.type == "json" for column in known.columns) else ()
-
-
-def step_of(node: Select, columns: Iterable[Column]) -> row_spec.Select:
-    """Returns the step of a node. If it keeps the other columns of rows, it names them: those given here."""
-    computed = dict(node.columns)
-    kept = {column.name: Col(column.name) for column in columns} if node.keeps else {}
-    return row_spec.Select(tuple({**kept, **computed}.items()))
 
 
 def partitioned_by(node: Node) -> str | None:
