@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     _Cases = tuple["_Cases", "Expr", "Expr"] | None  # the cases before the last one, its condition, and its value
 
 VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
+_DIGITS = "a decimal has 18 digits at most, and no exponent: to compare with a wider one, write it as text"
 
 
 class Expr:
@@ -298,15 +299,17 @@ def lit(value: bool | int | float | str | bytes | datetime.date | Decimal | None
 def _literal(value: Any) -> Lit:
     if isinstance(value, datetime.datetime) and value.tzinfo is not None:
         value = value.astimezone(datetime.UTC).replace(tzinfo=None)
+    if type(value).__name__ == "UUID":
+        return Lit(str(value))
     if isinstance(value, bytes | datetime.date | Decimal) or type(value) is float:
         found = literal_of(value)
         if found is None:
-            raise UsageError(f"{value!r} in an expression: a decimal has 18 digits at most, and no exponent")
+            raise UsageError(f"{value!r} in an expression: {_DIGITS}")
         return found
     if type(value) not in (bool, int, float, str, type(None)):
         raise UsageError(f"{value!r} in an expression: write a number, a str, bytes, a date, True, False or None")
     if type(value) is int and not -INT_MAX - 1 <= value <= INT_MAX:
-        raise UsageError(f"an int beyond int64 in an expression: {value}: write it as a float")
+        raise UsageError(f"an int beyond int64 in an expression: {value}: write it as a float, or for uint64 as text")
     return Lit(value)
 
 

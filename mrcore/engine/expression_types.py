@@ -26,7 +26,9 @@ from mrcore.engine.expressions import (
     show,
 )
 from mrcore.engine.float_bounds import compared_exactly
+from mrcore.engine.wide_types import common_wide, is_wide, typed_wide, widened
 from mrcore.errors import UsageError, did_you_mean
+from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.value import DECIMALS, read_value
 
 TYPE_CHECKING = False
@@ -76,6 +78,8 @@ def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
 
 def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
     """Returns a call as :func:`typed` does, and its type, given the same of its arguments."""
+    if is_wide(expression.operation, made):
+        return typed_wide(expression, made, typed_call)
     if expression.operation == IS_IN:
         return _typed_is_in(expression, *made[0]), "bool"
     if expression.operation in PARSES:
@@ -233,6 +237,8 @@ def converted(expression: Expression, found: str, wanted: str) -> Expression:
     """Returns a value of one type as the nearest one of another."""
     if found == "null" or found == wanted:
         return expression
+    if found in WIDE_TYPES or wanted in WIDE_TYPES:
+        return widened(expression, wanted)
     if wanted == "float":
         return to_float(expression)
     if wanted == "timestamp":
@@ -287,6 +293,8 @@ def common(types: list[str]) -> str | None:
     found = dict.fromkeys(kind for kind in types if kind != "null")
     if len(found) < 2:
         return next(iter(found), "null")
+    if any(kind in WIDE_TYPES for kind in found):
+        return common_wide(found)
     if all(kind in TIMES for kind in found):
         return "timestamp"
     if not all(kind in ("int", "float", *DECIMALS) for kind in found):

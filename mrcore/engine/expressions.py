@@ -24,6 +24,7 @@ import msgspec
 from xxhash import xxh3_64_hexdigest
 
 from mrcore.engine import json_values
+from mrcore.engine.wide_values import ARITHMETIC, WIDEN, widen
 from mrcore.errors import UsageError
 from mrcore.kernels.number import parse_float, parse_int
 from mrcore.kernels.unicode import change_case
@@ -449,6 +450,7 @@ OPERATIONS = {
     "to_int": Operation(("plain",), "int", _to_int),
     "round": Operation(("number", "int"), "number", _round),
     **{name: Operation(*about, native=False) for name, about in json_values.OPERATIONS.items()},
+    WIDEN: Operation(("any", "string"), "any", widen, native=False),
 }
 
 PARSES = {"parse_int": "int", "parse_float": "float"}
@@ -458,6 +460,9 @@ Unlike a cast, they fail on all other values, as an int does that leaves its ran
 
 IS_IN = "is_in"
 """The operation on a value and a literal of kind :data:`SET`."""
+OPERATIONS |= {  # see mrcore.engine.wide_types
+    f"wide_{name}": OPERATIONS[name]._replace(compute=compute, native=False) for name, compute in ARITHMETIC.items()
+}
 
 
 def show(expression: Expression, most: int = SHOWN_MAX) -> str:

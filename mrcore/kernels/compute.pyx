@@ -5,6 +5,7 @@ from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.columns cimport Columns
 from mrcore.kernels.memory cimport Pages
+from mrcore.kernels.value cimport number_of_type
 
 from mrcore.kernels.value import DECIMALS, TYPES
 
@@ -131,7 +132,7 @@ cdef class Computer:
         room = <_c.mr_room *>(at + self.columns * sizeof(mr_column))
         at += self.columns * (sizeof(mr_column) + sizeof(_c.mr_room))
         for index in range(self.columns):
-            kind = TYPES.index(types[index])
+            kind = number_of_type(types[index])
             column[index].type = <_c.mr_type>kind
         for index in with_rows:
             if _c.mr_type_is_text(column[index].type):

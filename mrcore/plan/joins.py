@@ -8,9 +8,10 @@ from typing import Any, NoReturn
 import msgspec
 
 from mrcore.engine.row_spec import Lookup
+from mrcore.engine.wide_values import key_of
 from mrcore.errors import UsageError
-from mrcore.formats.row_form import NUMBERS
-from mrcore.kernels.columns import encode_key
+from mrcore.formats.arrow_types import narrow_type
+from mrcore.formats.row_form import NUMBERS, WIDE_TYPES
 from mrcore.plan.row_functions import Packed, value_of_column
 
 TYPE_CHECKING = False
@@ -73,6 +74,8 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
     found = []
     for a, b in zip(node.left_on, node.right_on, strict=True):
         kinds = left.get(a), right.get(b)
+        if node.how not in ("right", "outer") or kinds[0] in WIDE_TYPES:  # keys of wide values are those of narrow ones
+            kinds = narrow_type(left.get(a, "")), narrow_type(right.get(b, ""))
         if kinds[0] != kinds[1] and not all(kind in (JOINED_TYPES if "json" in kinds else NUMBERS) for kind in kinds):
             other = b if kinds[0] == "string" else a
             raise UsageError(
@@ -103,7 +106,7 @@ class Side:
             return b"%d" % self.side, (self.side, packed)
         if self.floats:
             values = [float(value) if wanted else value for value, wanted in zip(values, self.floats, strict=True)]
-        return b"k" + encode_key(values), (self.side, packed)
+        return b"k" + key_of(values), (self.side, packed)
 
 
 @functools.lru_cache(1024)

@@ -16,7 +16,7 @@ from mrcore.engine.folder_parts import FolderRow
 from mrcore.engine.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
 from mrcore.engine.pruning import conditions_of
 from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, take_step, with_last_named
-from mrcore.formats.row_form import Column, Columnar, JsonLines, Parquet
+from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines, Parquet
 from mrcore.plan.best_rows import BestOf, GroupedPair, RowsOfBest
 from mrcore.plan.joins import LEFT, JoinedRows, Looked, Side
 from mrcore.plan.known_columns import KnownColumns
@@ -82,6 +82,8 @@ def columns_read(source: Source) -> tuple[Columns, bool]:
         if isinstance(call.code, ColumnOf) or not call.code.keeps:  # a value inside an object is in the object's column
             outer = {name[:at] for name in used for at, character in enumerate(f"{name}.") if character == "."}
             found = [one for one in read.columns if one.name in outer]
+            if isinstance(read, Rows) and isinstance(read.form, Columnar):  # which has fields as columns of their own
+                found = [one for one in (*read.columns, *read.inner) if one.name in used]
             return tuple(found) or read.columns[:1], False
     return read.columns, True
 
@@ -179,7 +181,7 @@ def feeding_of(source: Source) -> RowFeeding | None:
     if not isinstance(source.read, Rows | LeftRows) or batches_of(source):
         return None
     columns, _ = columns_read(source)
-    if isinstance(source.read.form, Columnar) and any(column.type == "json" for column in columns):
+    if isinstance(source.read.form, Columnar) and any(column.type not in PLAIN_TYPES for column in columns):
         return None  # native code has these values as text, which loses their types
     steps, inner = list[RowStep](), _looked_into(source, columns)
     after = _by_name((*columns, *inner))
@@ -290,7 +292,7 @@ def _steps(chain: Chain, columns: Columns) -> tuple[tuple[RowStep, ...], Columns
             return None
         steps.append(step)
         take_step(known, step)
-    if chain.hooks != Hooks() or any(column.type == "json" or not column.name for column in known.values()):
+    if chain.hooks != Hooks() or any(column.type not in PLAIN_TYPES or not column.name for column in known.values()):
         return None
     return with_last_named(columns, steps), tuple(known.values())
 
@@ -351,9 +353,9 @@ def _why_left(source: Source) -> str:
     """Returns what native code cannot do of the rows of a source, if it is a column or an expression."""
     if not isinstance(source.read, Rows | LeftRows):
         return ""
-    held = [column.name for column in columns_read(source)[0] if column.type == "json"]
+    held = [column for column in columns_read(source)[0] if column.type not in PLAIN_TYPES]
     if held:
-        return f"column {held[0]!r} is of type json"
+        return f"column {held[0].name!r} is of type {held[0].type}"
     for call in source.chain.calls:
         made = [call.code.expression] if isinstance(call.code, Condition) else []
         made += [one for _, one in call.code.columns] if isinstance(call.code, Computed) else []

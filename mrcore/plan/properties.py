@@ -9,7 +9,7 @@ import codecs
 
 from mrcore.engine import expressions, row_spec
 from mrcore.engine.row_spec import Grouping, columns_after, columns_made, columns_used
-from mrcore.formats.row_form import PLAIN_TYPES, Column, JsonLines
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, JsonLines
 from mrcore.plan.nodes import (
     Apply,
     Cache,
@@ -232,6 +232,8 @@ def is_native(node: Node) -> bool:
     below = node.inputs[0] if node.inputs else node
     if isinstance(node, GroupBy) and not isinstance(below, Table):
         return groups_left_rows(node)
+    if isinstance(node, GroupBy) and (wide := {one.name for one in node.columns if one.type in WIDE_TYPES}):
+        return wide.isdisjoint(columns_used(node.by, node.aggregates))
     if not isinstance(below, _TAKES.get(type(node), ())):
         return False
     if isinstance(node, Group) and not isinstance(node.aggregate, Counting | Postings):

@@ -7,6 +7,7 @@ import msgspec
 from mrcore.engine import row_spec
 from mrcore.engine.aggregates import Count
 from mrcore.engine.group_layout import has_series
+from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.plan import functions, row_functions
 from mrcore.plan.nodes import (
     Apply,
@@ -46,7 +47,8 @@ def in_python(node: Node) -> Node:
     if isinstance(node, GroupBy):
         rows = _steps_in_python(node.input) if isinstance(node.input, Table) and node.input.steps else node.input
         keyed = Apply(rows, "key_by", row_functions.KeyOfRow(node.by, has_series(node.aggregates)))
-        groups = Group(keyed, row_functions.RowOfGroup(node.by, node.aggregates, node.shown), early=True)
+        wide = tuple([column.name for column in node.columns if column.type in WIDE_TYPES])
+        groups = Group(keyed, row_functions.RowOfGroup(node.by, node.aggregates, node.shown, wide), early=True)
         return Apply(groups, "map", functions.value_of)
     if isinstance(node, Distinct) and not node.approx:
         return Apply(Group(_keyed(node.input), _COUNT, early=True), "map", functions.key_of)
