@@ -23,6 +23,7 @@ from mrcore.engine.expressions import (
     show,
 )
 from mrcore.errors import UsageError
+from mrcore.formats.time_formats import checked_format
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -182,13 +183,18 @@ class Expr:
         """Whether the text matches: ``%`` stands for any text, and ``_`` for one character."""
         return _call("like", self, pattern)
 
-    def date(self) -> Expr:
-        """The day of a timestamp, or of a text that begins with one, such as ``2026-01-31``; null of other text."""
-        return _call("to_date", self)
+    def date(self, format: str | None = None) -> Expr:  # noqa: A002 - the name that Polars and pandas have
+        """The day of a timestamp, or of a text such as ``2026-01-31``; ``format`` is as for :meth:`timestamp`."""
+        return _call("to_date", self) if format is None else _call("parse_date", self, checked_format(format))
 
-    def timestamp(self) -> Expr:
-        """The timestamp in a text such as ``2026-01-31T12:30:00Z``, in UTC; null of other text. A date begins then."""
-        return _call("to_timestamp", self)
+    def timestamp(self, format: str | None = None) -> Expr:  # noqa: A002
+        """The timestamp in a text such as ``2026-01-31T12:30:00Z``, in UTC; null of other text. A date begins then.
+
+        Args:
+            format: as ``strptime`` takes it, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of
+                day and month. None: a common spelling, and the order that the first values of a file's column show.
+        """
+        return _call("to_timestamp", self) if format is None else _call("parse_timestamp", self, checked_format(format))
 
     def year(self) -> Expr:
         """The year of a date or timestamp."""

@@ -105,6 +105,8 @@ def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tupl
         return arguments[0], given[0]
     if name in TIME_PARTS and given[0] == "string":
         arguments[0] = _folded("to_timestamp", (arguments[0],))
+    if name in ("parse_date", "parse_timestamp") and given[0] != "string":  # such as 20260131
+        arguments[0] = _folded("to_text", (arguments[0],))
     if name == "to_float" and given[0] == "bool":
         arguments[0] = _folded("to_int", (arguments[0],))
     gives = alike if operation.gives in _ALIKE else operation.gives

@@ -24,6 +24,7 @@ import msgspec
 from xxhash import xxh3_64_hexdigest
 
 from mrcore.engine import json_values
+from mrcore.engine.conversions import CONVERSIONS, failures_of, parser_of, report_failures
 from mrcore.engine.wide_values import ARITHMETIC, WIDEN, widen
 from mrcore.errors import UsageError
 from mrcore.kernels.number import parse_float, parse_int
@@ -33,6 +34,8 @@ from mrcore.kernels.value import counted, read_value, value_of
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
+
+    from mrcore.findings import Kind
 
 T = TypeVar("T")
 
@@ -433,6 +436,7 @@ OPERATIONS = {
     "part": Operation(("string", "int", "int"), "string", _part),
     "to_date": Operation(("time",), "date", _time("date")),
     "to_timestamp": Operation(("time",), "timestamp", _time("timestamp")),
+    **{f"parse_{kind}": Operation(("plain", "string"), kind, parser_of(kind)) for kind in TIMES},
     "days_after": Operation(("date", "int"), "date", _days_after, "+"),
     "days_between": Operation(("date", "date"), "int", lambda a, b: (a - b).days, "-"),
     "seconds_between": Operation(("timestamp", "timestamp"), "float", _seconds_between, "-"),
@@ -528,6 +532,12 @@ def not_a_number(expression: Call, text: str) -> str:
     )
 
 
+def kind_of_failures(call: Expression) -> Kind:
+    """Returns what the user is told of the values that a conversion makes null."""
+    assert isinstance(call, Call)
+    return failures_of(call.operation, [show(one) for one in call.arguments])
+
+
 def is_native(expression: Expression) -> bool:
     """Whether native code can compute an expression; otherwise functions do."""
     if not isinstance(expression, Call):
@@ -598,6 +608,7 @@ def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Ca
         return lambda row: chosen(*[function(row) for function in functions])
     are_alike = "number" in known.takes or "same" in known.takes
     may_mix = expression.operation in ("add", "subtract", "less", "equal")
+    failures = kind_of_failures(expression) if expression.operation in CONVERSIONS else None
 
     def compute(row: Any) -> Any:
         values = [function(row) for function in functions]
@@ -609,7 +620,10 @@ def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Ca
             values = [float(value) if type(value) in (int, Decimal) else value for value in values]
         try:
             if Decimal not in map(type, values):
-                return known.compute(*values)
+                made = known.compute(*values)
+                if made is None and failures is not None:  # in a LET, the row is the first of a list
+                    report_failures(failures, 1, values[0], row[0] if type(row) is list else row)
+                return made
             with localcontext(_EXACT):
                 return known.compute(*values)
         except OverflowError:

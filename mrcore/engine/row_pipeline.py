@@ -9,6 +9,7 @@ import msgspec
 
 from mrcore.engine.row_spec import BOUNDS, TIMES, Clock, Lookup, Pieces, Select, TooLate, Where, Windows, columns_after
 from mrcore.engine.row_steps import RowProgram
+from mrcore.engine.untimed import run_clock
 from mrcore.errors import BudgetError
 from mrcore.formats.row_form import Pairs
 from mrcore.kernels import lookup, sessions, windows
@@ -53,6 +54,7 @@ class RowPipeline:
         together: bool = False, closed: bool = False,
     ) -> None:  # fmt: skip
         self._stages: list[RowProgram | _Stage] = []
+        self._times: dict[int, tuple[str, int]] = {}  # name and index of the column of each clock, by its stage
         for is_plain, group in itertools.groupby(steps, lambda step: isinstance(step, Where | Select)):
             taken = tuple(group)
             if is_plain:
@@ -60,6 +62,8 @@ class RowPipeline:
                 columns = columns_after(columns, taken)
                 continue
             for step in taken:
+                if isinstance(step, Clock):
+                    self._times[len(self._stages)] = step.time, [one.name for one in columns].index(step.time)
                 self._stages.append(_stage(columns, step, tables, together=together, closed=closed))
                 columns = columns_after(columns, (step,))
 
@@ -127,7 +131,8 @@ class RowPipeline:
             elif at == len(self._stages):
                 yield batch
             else:
-                made = self._stages[at].run(batch)
+                stage = self._stages[at]
+                made = run_clock(stage, batch, *self._times[at]) if type(stage) is windows.Clock else stage.run(batch)
                 left.append(iter((made,) if isinstance(made, Columns) else made))
 
 

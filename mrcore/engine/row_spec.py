@@ -183,7 +183,7 @@ class Clock(msgspec.Struct, frozen=True, array_like=True, tag="clock"):
     @property
     def is_ordered(self) -> bool:
         """Whether a task must read whole files, because a row depends on those before it."""
-        return self.disorder >= 0 or self.future >= 0
+        return self.disorder >= 0 or self.future >= 0 or bool(self.ids)
 
 
 class Windows(msgspec.Struct, frozen=True, array_like=True, tag="windows"):

@@ -10,8 +10,20 @@ from __future__ import annotations
 import collections
 from typing import Any, NamedTuple
 
+from mrcore.engine.conversions import may_fail_on, report_failures
 from mrcore.engine.expression_types import type_of, type_of_leaf, typed, typed_call
-from mrcore.engine.expressions import IS_IN, Call, Col, Expression, Lit, entries_of, fold, not_a_number, out_of_range
+from mrcore.engine.expressions import (
+    IS_IN,
+    Call,
+    Col,
+    Expression,
+    Lit,
+    entries_of,
+    fold,
+    kind_of_failures,
+    not_a_number,
+    out_of_range,
+)
 from mrcore.engine.row_spec import RowStep, Select, Where
 from mrcore.kernels.compute import Computer
 
@@ -35,7 +47,8 @@ class RowProgram:
         made = _Compiler(columns, steps, numbered=numbered)
         self._faults = [step.expression for step in made.steps]
         program = [step[:-1] for step in made.steps]
-        self._computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets)
+        watched = [at for at, one in enumerate(made.steps) if may_fail_on(one.operation.split()[0], made.types[one.a])]
+        self._computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
 
     def run(self, columns: Columns) -> Columns:
         """Returns the new columns of a batch, which are valid until the next one.
@@ -44,10 +57,15 @@ class RowProgram:
             OverflowError: an int or a date left its range, or a text is no number; the text names the expression.
         """
         try:
-            return self._computer.run(columns)
+            made = self._computer.run(columns)
         except OverflowError as error:
             call: Any = self._faults[error.args[0]]
             raise OverflowError(not_a_number(call, error.args[1]) if error.args[1:] else out_of_range(call)) from None
+        if self._computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
+            found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self._computer.failures)}
+            for kind, (_, count, first) in found.items():
+                report_failures(kind, count, first)
+        return made
 
 
 class _Step(NamedTuple):

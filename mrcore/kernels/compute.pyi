@@ -5,6 +5,7 @@ from mrcore.kernels.columns import Columns
 OPERATIONS: dict[str, int]
 
 class Computer:
+    failures: list[tuple[int, int, str | bytes | float]]
     def __init__(
         self,
         types: Sequence[str],
@@ -13,5 +14,6 @@ class Computer:
         steps: Sequence[tuple[str, int, int, int, int]],
         results: Sequence[int],
         sets: Sequence[tuple[int, Sequence[bool | int | float | str]]] = (),
+        watched: Sequence[int] = (),
     ) -> None: ...
     def run(self, columns: Columns) -> Columns: ...

@@ -63,6 +63,8 @@ _name(_c.MR_MINUTE, "minute", *TIMES)
 _name(_c.MR_SECOND, "second", *TIMES)
 _name(_c.MR_TO_TIME, "to_date", "string", *TIMES)
 _name(_c.MR_TO_TIME, "to_timestamp", "string", *TIMES)
+_name(_c.MR_TO_TIME, "parse_date", "string")
+_name(_c.MR_TO_TIME, "parse_timestamp", "string")
 _name(_c.MR_ADD_INT, "days_after", "int")
 _name(_c.MR_SUBTRACT_INT, "days_between", "date")
 _name(_c.MR_SECONDS, "seconds_between", "timestamp")
@@ -94,8 +96,14 @@ cdef class Computer:
         steps: operation, result, and three arguments, which are columns.
         results: the columns that come out.
         sets: pairs of a column and its values, for ``is_in`` and ``repeat``. Such a column has no rows.
+        watched: the numbers of the steps that may make a value null, in ascending order.
+
+    Attributes:
+        failures: for each of these that has done so in the last batch: its number, how often, and the first value.
     """
 
+    cdef readonly list failures
+    cdef tuple watched
     cdef Columns results
     cdef Pages memory, made
     cdef list texts
@@ -104,7 +112,7 @@ cdef class Computer:
     cdef size_t read, count, columns
     cdef _c.mr_computer computer
 
-    def __init__(self, types, size_t read, constants, steps, results, sets=()):
+    def __init__(self, types, size_t read, constants, steps, results, sets=(), watched=()):
         cdef size_t at, index, size = 0
         cdef list with_rows
         cdef int kind
@@ -113,6 +121,7 @@ cdef class Computer:
         cdef _c.mr_room *room
         self.columns, self.read, self.count = len(types), read, len(steps)
         self.wanted, self.texts = tuple(results), []
+        self.watched, self.failures = tuple([number for number in watched if 0 <= number < self.count]), []
         self.results = Columns([types[index] for index in self.wanted])
         self.steps = bytearray((self.count + 1) * sizeof(_c.mr_step))
         step = <_c.mr_step *><uint8_t *>self.steps
@@ -222,6 +231,21 @@ cdef class Computer:
         self.computer.text.at, self.computer.text.room = <uint8_t *>self.made.address, self.made.size
         return 0
 
+    cdef int watch(self, size_t step, const mr_column *given, const mr_column *made) except -1:
+        """Notes the values that a step has made null."""
+        cdef size_t row, first = 0, count = 0
+        if made.nulls == given.nulls:
+            return 0
+        for row in range(self.computer.rows if made.nulls else 0):
+            if made.null[row] and not (given.nulls and given.null[row]):
+                first, count = first if count else row, count + 1
+        if count and _c.mr_type_is_text(given.type):
+            text = (<const char *>given.strings[first].at)[:given.strings[first].size]
+            self.failures.append((step, count, text if given.type == _c.MR_TYPE_BINARY else text.decode()))
+        elif count:
+            self.failures.append((step, count, float("nan")))  # the only number that no int stands for
+        return 0
+
     def run(self, Columns columns not None):
         """Returns the results for a batch. They are valid until the next one.
 
@@ -231,7 +255,7 @@ cdef class Computer:
         """
         cdef mr_column *column = self.computer.column
         cdef const _c.mr_step *steps = <_c.mr_step *><uint8_t *>self.steps
-        cdef size_t index, failed = 0
+        cdef size_t index, start, stop, failed = 0
         cdef _c.mr_status status = _c.MR_NEED_ROOM
         cdef mr_string text
         if columns.count != self.read:
@@ -245,8 +269,17 @@ cdef class Computer:
             for index in range(self.read):
                 column[index] = columns.column[index]
             self.computer.rows, self.computer.text.used = columns.rows, 0
-            with nogil:
-                status = _c.mr_compute(&self.computer, steps, self.count, &failed)
+            self.failures, start = [], 0
+            for index in range(<size_t>len(self.watched) + 1):
+                stop = self.watched[index] + 1 if index < <size_t>len(self.watched) else self.count
+                with nogil:
+                    status = _c.mr_compute(&self.computer, steps + start, stop - start, &failed)
+                if status:
+                    failed += start
+                    break
+                if index < <size_t>len(self.watched):
+                    self.watch(stop - 1, &column[steps[stop - 1].a], &column[steps[stop - 1].out])
+                start = stop
         if status == _c.MR_CORRUPT:
             text = column[steps[failed].a].strings[self.computer.rows]
             found = (<const char *>text.at)[:text.size].decode(errors="replace")
