@@ -45,7 +45,8 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
         return f"{HIDDEN}bucket {self.column}" if self.function == "approx_quantile" else ""
 
     def __str__(self) -> str:
-        return f"{self.name}={self.function}({', '.join(filter(None, (self.column, self.argument)))})"
+        shown = [one.rpartition(HIDDEN)[2] for one in (self.column, self.argument) if one]  # see plan.text_numbers
+        return f"{self.name}={self.function}({', '.join(shown)})"
 
 
 FUNCTIONS = (
@@ -99,12 +100,19 @@ class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
     @property
     def results(self) -> tuple[Column, ...]:
         """The columns of the result."""
-        keys = [Column(name, self.columns[self.index_of(name)].type) for name in self.shown or self.by]
-        return (*keys, *[Column(one.name, self._type_of(one)) for one in self.aggregates])
+        keys = [_copy_of(self.columns[self.index_of(name)], name) for name in self.shown or self.by]
+        return (*keys, *map(self._result_of, self.aggregates))
 
-    def _type_of(self, aggregate: RowAggregate) -> str:
-        """Returns the type of a result; if the function does not decide it, that of its column."""
-        return _TYPES.get(aggregate.function) or self.type_of(aggregate.column)
+    def _result_of(self, aggregate: RowAggregate) -> Column:
+        """Returns the column of a result; if the function does not decide its type, that of the values."""
+        if aggregate.function in ("first", "last"):
+            return _copy_of(self.columns[self.index_of(aggregate.column)], aggregate.name)
+        return Column(aggregate.name, _TYPES.get(aggregate.function) or self.type_of(aggregate.column))
+
+
+def _copy_of(column: Column, name: str) -> Column:
+    """Returns a column with the values of another: what is known of these holds, but not how a file has them."""
+    return Column(name, column.type, numbers=column.numbers, markers=column.markers, separators=column.separators)
 
 
 class Sampling(msgspec.Struct, frozen=True, array_like=True):
@@ -301,8 +309,8 @@ def take_step(known: dict[str, Column], step: RowStep) -> None:
     if isinstance(step, Where):
         check_condition(step.condition, TypesOf(known))
     elif isinstance(step, Lookup):
-        held = {column.name: column.type for column in step.columns}
-        made = [Column(new, held[old]) for new, old in step.taken]
+        held = {column.name: column for column in step.columns}
+        made = [_copy_of(held[old], new) for new, old in step.taken]
     elif isinstance(step, Clock):
         made = [Column(name, "int") for name in TIMES]
     elif isinstance(step, Windows | Sessions | Pieces):

@@ -6,6 +6,7 @@ from mrcore.engine.expression_types import common, converted
 from mrcore.engine.expressions import Col
 from mrcore.plan.nodes import Select, Union
 from mrcore.plan.properties import columns_of, has_all_columns, inner_of_union, maker_of
+from mrcore.plan.text_numbers import fit_branches
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ def union_of(branches: Sequence[Node]) -> Union:
     An int becomes a float if another branch has floats in its column. Otherwise 2 and 2.0 would be two groups. Rows of
     other columns, and of types that do not go together, stay as they are; :func:`difference` names them.
     """
+    branches = fit_branches(branches)
     made = _alike(branches, [columns_of(branch) for branch in branches])
     columns = columns_of(Union(made))
     return Union(made, columns, True, inner_of_union(Union(made)) if columns else ())
