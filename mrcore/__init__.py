@@ -18,6 +18,7 @@ _HOMES = {
     **dict.fromkeys(("Cluster", "Dask", "Inline", "Local", "Ray"), "mrcore.dataflow.executors"),
     "JobResult": "mrcore.runtime.results",
     "JobResults": "mrcore.runtime.results",
+    "PipelineResult": "mrcore.runtime.results",
     "Context": "mrcore.engine.context",
     "MapReduce": "mrcore.dataflow.mapreduce",
     "run": "mrcore.dataflow.running",
@@ -137,6 +138,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.handle import JobHandle as JobHandle
     from mrcore.runtime.results import JobResult as JobResult
     from mrcore.runtime.results import JobResults as JobResults
+    from mrcore.runtime.results import PipelineResult as PipelineResult
     from mrcore.version import __version__ as __version__
     from mrcore.windowing.windows import Sessions as Sessions
     from mrcore.windowing.windows import Sliding as Sliding

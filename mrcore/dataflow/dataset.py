@@ -24,6 +24,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
+    from mrcore.dataflow.executors import Executor
     from mrcore.engine.aggregates import Count, First, Max, Mean, Min, Sum
     from mrcore.engine.function_aggregates import Aggregate
     from mrcore.engine.list_aggregates import Collect, TopK
@@ -176,14 +177,24 @@ class Dataset(RowMethods[T_co]):
 
     # ---- steps: equal elements or keys come together ------------------------------------------
 
-    def count(self, *, min_count: int = 1) -> Dataset[tuple[T_co, int]]:
+    @overload
+    def count(self, *, min_count: int = 1) -> Dataset[tuple[T_co, int]]: ...
+    @overload
+    def count(self, executor: Executor) -> int: ...
+    def count(self, executor: Executor | None = None, *, min_count: int = 1) -> Dataset[tuple[T_co, int]] | int:
         """Counts how often each distinct element occurs: pairs ``(element, count)``, sorted by element.
 
-        :meth:`size` returns the number of all elements.
+        :meth:`size` returns the number of all elements. So do ``distinct(approx=True).count()`` and
+        ``distinct().count(executor)``, for programs that were written for mrcore 0.1.0.
 
         Args:
+            executor: only after :meth:`distinct`.
             min_count: leave out elements that occur fewer times.
         """
+        if isinstance(self._plan, nodes.Distinct) and (self._plan.approx or executor is not None) and min_count == 1:
+            return self.size(executor)
+        if executor is not None:
+            raise TypeError("count() is a step and takes no executor: pass that to an end, such as collect() or size()")
         return self._step(nodes.Group, nodes.Counting(whole_number(min_count, 1, "a min_count of")))
 
     @overload
@@ -213,7 +224,7 @@ class Dataset(RowMethods[T_co]):
                 one with the same values before, and time has not gone on by ``within`` since. So is a row that is
                 further behind, because nobody can know it. Rows that lack a value always count.
             within: such as ``"1h"``.
-            approx: only estimate how many there are; :meth:`size` is then the only end. The estimate is that of
+            approx: only estimate how many there are; :meth:`size` then returns that number. The estimate is that of
                 HyperLogLog, with a standard error of 0.81 %, and takes 16 KiB per task.
         """
         if columns or within is not None:

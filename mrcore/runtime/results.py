@@ -63,6 +63,16 @@ class JobResult(NamedTuple):
         words = f"{records:,} {'record' if records == 1 else 'records'}"
         return f"<JobResult: {words}, {self.seconds.get('total', 0.0):.3f} s, {where}>"
 
+    @property
+    def distinct(self) -> int | None:
+        """The name that ``number`` had in mrcore 0.1.0, where only ``distinct()`` computed one."""
+        return self.number
+
+    @property
+    def types(self) -> tuple[tuple[str | None, ...], ...]:
+        """The column types of each output, as the manifest lists them; empty unless functions wrote pairs or text."""
+        return tuple(map(_types_of, self.readers))
+
     def read(self) -> Iterator[Any]:
         """Yields the elements of the output with their types, part after part.
 
@@ -75,6 +85,9 @@ class JobResult(NamedTuple):
             if (dataset := dataset_of(os.fsencode(path))) is not None:
                 raise InputError(f"on the disks of workers: cluster:{shown(dataset)}: read it with mr.read_text(), say")
             yield from read(path)
+
+
+PipelineResult = JobResult  # the result of Python functions was a class of its own in mrcore 0.1.0
 
 
 class JobResults(tuple[JobResult, ...]):
@@ -163,6 +176,12 @@ def _read_typed(types: tuple[str | None, ...], path: str) -> Iterator[Any]:
     from mrcore.formats.typed_text import read_typed
 
     return read_typed(os.fsencode(path), types)
+
+
+def _types_of(read: object) -> tuple[str | None, ...]:
+    if not isinstance(read, functools.partial):
+        return ()
+    return tuple(read.args[0]) if read.func is _read_typed else _types_of(read.args[0])
 
 
 def _read_rows(columns: tuple[Column, ...], delimiter: str, path: str) -> Iterator[Any]:
