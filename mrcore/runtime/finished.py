@@ -13,6 +13,8 @@ import msgspec
 
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.inputs import OUTPUT_IDENTITY
+from mrcore.notes import note
+from mrcore.runtime.sinks.directory import DirectorySink
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,10 +32,13 @@ class Finished(NamedTuple):
     path: bytes
     parts: list[Part]
     counters: dict[str, int]  # what that run counted
+    outdated: str = ""  # the mrcore or Python that made it, if this one may make other output
 
 
 def find_finished(sinks: SinkGroup, identity: Callable[[], Identity]) -> list[Finished | None] | None:
-    """Returns what this same job left in each place, whatever the size of its splits; None if it did not end.
+    """Returns what this same job left in each place, whatever the size of its splits; None if it has to run.
+
+    It has to if it did not end, or if an upgrade may change its result. The sinks then replace what is there.
 
     In the list, None stands for a result that goes to the caller or into a single file, of which nothing is known.
 
@@ -53,7 +58,15 @@ def find_finished(sinks: SinkGroup, identity: Callable[[], Identity]) -> list[Fi
                 sinks.main.spelling.overwrite,
             )  # fmt: skip
         found.append(known)
-    return found
+    outdated = next((one for one in found if one is not None and one.outdated), None)
+    if outdated is None:
+        return found
+    why = "because the upgrade may change the result"
+    note(f"{shown(outdated.path)}: the output was made with {outdated.outdated}: it is made again, {why}")
+    for sink in sinks.sinks:
+        if isinstance(sink, DirectorySink):
+            sink.replace_finished()
+    return None
 
 
 def _find(sink: Sink, identity: Callable[[], Identity]) -> Finished | None:
@@ -68,15 +81,17 @@ def _find(sink: Sink, identity: Callable[[], Identity]) -> Finished | None:
             sink.path, "it is complete, and does not say what it was made from", sink.spelling.overwrite
         )
     known, now = _undivided(known), _undivided(identity())
-    changed = difference(known, now)
-    if changed is None and (older := upgraded_from(known, now)) and len(kept_stages(known, now)) < len(now.stages):
-        raise OutputExistsError(
-            f"cannot resume: {shown(sink.path)}: it is complete, but was made with {older}, and the upgrade may change "
-            f"the result: keep it as it is, or make it again with {sink.spelling.overwrite}"
-        )
-    if (changed := changed or changed_code(known, now)) is not None:
+    older = upgraded_from(known, now)
+    if older:  # the output may be replaced, so all must be the same but the code, and files that are skipped now
+        paths = {state.path for state in now.inputs}
+        inputs = tuple([state for state in known.inputs if state.path in paths])
+        job = {name: known.job.get(name, value) for name, value in now.job.items()}
+        changed = difference(msgspec.structs.replace(now, job=job, inputs=inputs), now)
+    else:
+        changed = difference(known, now) or changed_code(known, now)
+    if changed is not None:
         raise cannot_resume(sink.path, changed, sink.spelling.overwrite)
-    return Finished(sink.path, parts, known.counters)
+    return Finished(sink.path, parts, known.counters, older if len(kept_stages(known, now)) < len(now.stages) else "")
 
 
 def _undivided(identity: Identity) -> Identity:

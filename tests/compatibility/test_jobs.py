@@ -94,9 +94,15 @@ def test_resuming_finished_output_does_nothing_unless_the_upgrade_may_change_it(
     before = (shell.folder / "wordcount/_identity").read_bytes()
     assert shell.run(*cases.OUTPUTS["wordcount"].split(), "-o", "wordcount", "--resume").status == 0
     assert (shell.folder / "wordcount/_identity").read_bytes() == before
-    words = *cases.ROW_OUTPUTS["aggregate"].split(), "-o", "aggregate"
-    assert shell.run(*words, "--resume").failed(4, "complete, but was made with mrcore 0.9.0", "--overwrite")
-    assert shell.run(*words, "--overwrite").status == shell.run(*words, "--resume").status == 0
+    words, rows = cases.ROW_OUTPUTS["aggregate"].split(), files_of(shell.folder / "aggregate")
+    assert shell.run(*words, "-o", "aggregate", "--resume", "--by", "day").failed(4, "--by is ", "--overwrite")
+    shutil.copy(shell.folder / "sales.csv", shell.folder / "other.csv")
+    other = [word.replace("sales", "other") for word in words]
+    assert shell.run(*other, "-o", "aggregate", "--resume").failed(4, "input is new: other.csv")
+    done = shell.run(*words, "-o", "aggregate", "--resume")
+    assert done.status == 0 and b"aggregate: the output was made with mrcore 0.9.0: it is made again" in done.err
+    assert files_of(shell.folder / "aggregate") == rows
+    assert shell.run(*words, "-o", "aggregate", "--resume")[:3] == (0, b"", b"")
 
 
 # ---- history ------------------------------------------------------------------------------------
