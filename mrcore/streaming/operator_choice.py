@@ -46,6 +46,9 @@ def operator_of(
         memory: bytes that it may hold.
         folder: takes what does not fit.
     """
+    if isinstance(functions, RowFunctions | PairFunctions | PassedFunctions) and not isinstance(program, CountProgram):
+        # The functions were planned at this start, but rows have the columns with which the stream began.
+        functions = functions._replace(reading=functions.reading._replace(source=program.source))
     if isinstance(functions, PassedFunctions):
         return RowsBeside(PassedElements(functions, program.output, memory, folder), None)
     once = _once(program)

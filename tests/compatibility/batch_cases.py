@@ -82,6 +82,22 @@ INTERRUPTED_ROWS = {
 }
 
 
+def datasets():
+    """Returns what a client may pickle into a bundle. No function travels as bytecode, so any Python loads them."""
+    import mrcore as mr
+    from mrcore import col
+
+    words, sales = mr.read_text("text", encoding="utf-8").words(lower=True), mr.read_csv("sales.csv")
+    totals = sales.where(col("shop").is_in(["a", "b"]) & (col("amount") > 3)).group_by("shop").agg(n=mr.sum("price"))
+    days = sales.with_time("day").window(mr.Tumbling("1d"))
+    return {
+        "top": words.count().top(3), "functions": words.map(str.upper).key_by(len).reduce_by_key(mr.TopK(2)),
+        "join": sales.with_columns(half=col("amount") / 2).join(totals, on="shop").sort_by("amount").limit(3),
+        "windows": days.agg(n=mr.count(), median=mr.median("price")), "items": mr.from_items([1, 1]).distinct(),
+        "extracted": mr.read_text("text", encoding="utf-8").extract(r"word(?P<n>\d)", {"n": int}).sample(0.9, 1),
+    }  # fmt: skip
+
+
 def write_inputs(folder):
     for name, content in {**TEXTS, **GAPS, "sales.csv": SALES, "faulty.csv": SALES + "a,b\n", "jobs.py": JOBS}.items():
         write_input(folder / name, content)

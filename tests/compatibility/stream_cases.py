@@ -45,11 +45,17 @@ def lines(part, delimiter=",", header=True):
 def append_part(part):
     """Appends a part of the events to each input in the current folder."""
     Path("days").mkdir(exist_ok=True)
+    odd = "".join(
+        f"{ts},{user},3.1{'0' * (n % 2)},{'NA' if n < 2 else n**3},{ts.replace('T', ' ')}.5\n"
+        for ts, _, user, n, *_ in events(part)
+    )  # which later releases read in another way
     texts = {
         "in.csv": lines(part, header=not part), "other.csv": lines(part, header=not part),
         "in.ssv": lines(part, ";", header=False), "in.tsv": lines(part, "\t", header=not part),
         "in.log": lines(part, " ", header=False), f"days/{part}.csv": lines(part),
         "in.jsonl": "".join(json.dumps(dict(zip(COLUMNS, row, strict=True))) + "\n" for row in events(part)),
+        "semicolons.csv": lines(part, ";", header=not part), "odd.csv": "ts,user,version,ms,at\n" * (not part) + odd,
+        "odd.jsonl": "".join(json.dumps({"user": {"name": row[2]}, "tags": [row[3]]}) + "\n" for row in events(part)),
     }  # fmt: skip
     for name, text in texts.items():
         with open(name, "a") as file:
@@ -110,6 +116,10 @@ def series(groups):
         median=mr.median("n"), about=mr.quantile("price", 0.9, approx=True), pages=mr.distinct("page"),
         ids=mr.distinct("id", approx=True), all=mr.collect("n"),
     )  # fmt: skip
+
+
+def odd_series(groups):
+    return groups.agg(least=mr.min("ms"), most=mr.max("version"), kinds=mr.distinct("version"), last=mr.last("at"))
 
 
 def by_user(source, windows=None, **options):
@@ -202,6 +212,20 @@ CASES = {
     "jsonl": Case(lambda: out(totals(by_user(mr.read_jsonl("in.jsonl", follow=True))))),
     "tsv": Case(lambda: out(totals(by_user(rows("in.tsv"))))),
     "given-dialect": Case(lambda: out(totals(by_user(rows("in.ssv", **GIVEN))))),
+    "one-column": Case(lambda: out(rows("semicolons.csv").map(str), "jsonl")),
+    "odd-rows": Case(lambda: out(rows("odd.csv").where(col("ms") != "NA"))),
+    "odd-python-rows": Case(lambda: out(rows("odd.csv").map(same), "jsonl")),
+    "odd-groups": Case(lambda: out(rows("odd.csv").group_by("version").agg(n=mr.min("ms")).changes()), 1),
+    "odd-series": Case(lambda: out(odd_series(rows("odd.csv").group_by("version")).changes(), "jsonl"), 1),
+    "odd-dedup": Case(
+        lambda: out(odd_series(rows("odd.csv").with_time("at").distinct("ts", within="1m").group_by("user")).changes()),
+        1,
+    ),
+    "odd-windows": Case(lambda: out(odd_series(by_user(rows("odd.csv"))).filter(bool), "jsonl")),
+    "odd-python-windows": Case(lambda: out(odd_series(by_user(rows("odd.csv").filter(bool))), "jsonl")),
+    "odd-json": Case(
+        lambda: out(mr.read_jsonl("odd.jsonl", follow=True).group_by("user.name").agg(n=mr.count()).changes()), 1
+    ),
     "folder": Case(lambda: out(totals(rows("days").group_by("user")).changes()), 1),
     "two-workers": Case(lambda: out(totals(by_user(rows(["in.csv", "other.csv"])))), workers=2),
     "for-each-epoch": Case(
@@ -261,4 +285,4 @@ def _rows_in(path):
         values = [one.values() if isinstance(one, dict) else one if isinstance(one, list) else [one] for one in values]
         return [[str(value) for value in row] for row in values]
     found = list(csv.reader(io.StringIO(path.read_text()), delimiter="," if path.suffix == ".csv" else "\t"))
-    return [row for row in found if row[0] not in ("ts", "id", "user", "window_start")]  # without the header
+    return [row for row in found if row[0] not in ("ts", "id", "user", "version", "window_start")]  # no headers

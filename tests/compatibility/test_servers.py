@@ -2,11 +2,14 @@
 
 import contextlib
 import json
+import pickle
 import re
+import zipfile
 from collections import Counter
 
 import pytest
 
+import mrcore as mr
 from tests.compatibility.archives import cases_in, releases_with, unpack
 from tests.compatibility.batch_cases import TEXTS
 from tests.compatibility.cluster_case import DETACHED, Cluster
@@ -42,6 +45,13 @@ def test_the_service_has_its_jobs_tokens_keys_and_bundles_and_runs_what_waited(r
         assert service.ended(resumed)["state"] == "succeeded"
         assert lines_in(service.data / "held-counts") == ["be\t1", "hold\t1", "to\t1"]
         assert service.get("jobs")["total"] == 4
+
+
+@pytest.mark.parametrize(("release", "name"), [case for case in cases_in("bundles") if "bundle" in case[1]])
+def test_a_dataset_that_a_client_has_pickled_into_a_bundle_gives_the_same_elements(release, name, tmp_path):
+    with contextlib.chdir(unpack(release, "bundles", tmp_path)), zipfile.ZipFile(f"{name}/bundle.zip") as bundle:
+        dataset = pickle.loads(bundle.read("submitted_object.pickle"))
+        assert repr(dataset.collect(mr.Inline())) == (tmp_path / name / "elements").read_text()
 
 
 @pytest.mark.parametrize(("release", "log"), cases_in("clusters"))

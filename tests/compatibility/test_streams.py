@@ -1,5 +1,6 @@
 """Streams and views that a release has left go on to the rows that the release itself came to."""
 
+import contextlib
 import json
 from pathlib import Path
 
@@ -8,7 +9,7 @@ import pytest
 import mrcore as mr
 from mrcore.runtime.streams.stored import StoredStream
 from mrcore.streaming.sources.cut import Cut
-from tests.compatibility.archives import cases_in, same_everywhere, unpack
+from tests.compatibility.archives import cases_in, same_everywhere, unpack, write_input
 from tests.compatibility.stream_cases import CASES, SECONDS, VIEWS, lines, start, view_case, written_rows
 
 
@@ -65,3 +66,24 @@ def test_a_batch_job_fits_the_view_of_a_stream_whose_digest_an_upgrade_has_chang
         finally:
             stream.drain()
         assert repr(mr.serve("view").scan()) == expected()["drained"]
+
+
+@pytest.mark.parametrize("in_python", [False, True])
+@pytest.mark.parametrize(("first", "later"), [("10", "NA"), ("NA", "10")])
+def test_a_stream_goes_on_with_its_types_although_others_are_inferred_now(in_python, first, later, tmp_path):
+    def run(day, value):
+        for old in tmp_path.glob("in/*"):
+            old.unlink()
+        write_input(tmp_path / "in" / f"{day}.csv", f"ts,ms\n{day},{value}\n{day},{day + 8}\n{day},100\n")
+        rows = mr.read_csv(tmp_path / "in", follow=True).where(mr.col("ms") > 1)
+        windows = (rows.filter(bool) if in_python else rows).with_time("ts", unit="s").window(mr.Tumbling("1h"))
+        ends = [windows.agg(least=mr.min("ms"), rows=mr.count()).write_csv(tmp_path / "out", run=False)]
+        return mr.submit(ends, state=tmp_path / "state")
+
+    stream = run(1, first)
+    while not (stream.begun_state() and sum(one.rows for one in stream.stream.partitions) == 3):
+        stream.cut()
+    stream.stop()
+    run(2, later).drain()
+    with contextlib.chdir(tmp_path):
+        assert [row.split("|")[2:] for row in written_rows(0)["out"]] == [["9", "5"]]

@@ -23,7 +23,7 @@ import mrcore as mr
 ROOT = str(Path(__file__).resolve().parents[2])
 sys.path.append(ROOT)  # last, so that the installed mrcore comes first
 
-from tests.compatibility import archives, batch_cases  # noqa: E402
+from tests.compatibility import archives, batch_cases, surface  # noqa: E402
 
 IS_FIRST_RELEASE = mr.__version__ == "0.1.0"  # which had no rows, streams, service or cluster
 KILLER = """
@@ -183,6 +183,17 @@ def service(folder):
     (folder / "known.json").write_text(json.dumps(known, indent=1))
 
 
+def bundles(folder):
+    """Datasets as ``mr.Client`` sends them, and their elements."""
+    from mrcore.client.bundle import bundle_of_object
+
+    batch_cases.write_inputs(folder)
+    with contextlib.chdir(folder), mock.patch("mrcore.client.bundle._modules", return_value=()):
+        for name, dataset in batch_cases.datasets().items():
+            archives.write_input(f"bundle-{name}/bundle.zip", bundle_of_object(dataset))
+            archives.write_input(f"bundle-{name}/elements", repr(dataset.collect(mr.Inline())))
+
+
 def clusters(folder):
     """For each log: a dataset that was put, one that a job wrote, one that was removed, and jobs without a driver."""
     from tests.compatibility import cluster_case
@@ -209,8 +220,13 @@ def clusters(folder):
 
 
 def main():
-    kinds = [outputs, history, interrupted] + ([] if IS_FIRST_RELEASE else [streams, views, service, clusters])
+    kinds = [outputs, history, interrupted] + ([] if IS_FIRST_RELEASE else [streams, views, service, bundles, clusters])
     os.umask(0o022)
+    if "surface" in sys.argv[1:] or not sys.argv[1:]:
+        found = surface.describe()
+        keys = [key for key in found if IS_FIRST_RELEASE or not key.startswith(surface.OBJECTS)]
+        lines = [f"{json.dumps(key)}: {json.dumps(found[key])}" for key in keys]
+        archives.write_input(archives.FIXTURES / mr.__version__ / "surface.json", "{\n" + ",\n".join(lines) + "\n}\n")
     for kind in kinds:
         if kind.__name__ in sys.argv[1:] or not sys.argv[1:]:
             with tempfile.TemporaryDirectory() as scratch:

@@ -21,7 +21,7 @@ from typing import Protocol
 import msgspec
 
 from mrcore.epochs.records import Epoch, Record, Snapshot, decode, encode
-from mrcore.errors import CorruptionError, OutputExistsError, UsageError, shown
+from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.storage.disk import RealDisk
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.journal import open_journal
@@ -38,8 +38,9 @@ if TYPE_CHECKING:
 
     from mrcore.storage.journal_file import Position
 
-VERSION, READABLE = 2, (1, 2)
-"""Of ``program.json``. In version 1, no end gets what its epochs add to keys."""
+VERSION, READABLE = 3, (1, 2, 3)
+"""Of ``program.json``. Version 2 lacks fields of readers, steps and outputs, whose defaults mean what it did. In
+version 1, no end gets what its epochs add to keys. A stream keeps the version with which it began."""
 SYNC_S = 1.0
 _PROGRAM, _RUNS = b"program.json", b"runs"
 
@@ -70,6 +71,14 @@ class Identity(msgspec.Struct, frozen=True):
     output: str
     steps: str
     program: StreamProgram
+
+
+def read_begun(state: bytes) -> Identity | None:
+    """Returns with what the stream of a state began; None if it has not, or if :class:`StateFolder` will refuse it."""
+    try:
+        return msgspec.json.decode(read_own_file(os.path.join(state, _PROGRAM)) or b"", type=Identity)
+    except (MrcoreError, msgspec.MsgspecError):
+        return None
 
 
 class Spooled(Protocol):
