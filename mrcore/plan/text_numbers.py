@@ -196,7 +196,8 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
             return name
         value, new = as_number(rows, column), f"{PARSED}number{HIDDEN}{name}"
         if function in _COUNTS:  # texts that differ stay apart
-            value, new = Call("choose", (Call("is_null", (value,)), Lit(None), Col(name))), f"{PARSED}text{HIDDEN}{name}"
+            value = Call("choose", (Call("is_null", (value,)), Lit(None), Col(name)))
+            new = f"{PARSED}text{HIDDEN}{name}"
         made[new] = value
         return new
 
