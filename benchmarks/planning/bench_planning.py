@@ -22,7 +22,7 @@ from typing import Any
 
 import mrcore as mr
 
-A = mr.col("a")
+a = mr.col("a")
 
 
 def rows() -> Any:
@@ -50,7 +50,7 @@ def unions(size: int) -> Any:
 
 
 def when(size: int) -> Any:
-    cases = functools.reduce(lambda made, n: made.when(A == n).then(n), range(1, size), mr.when(A == 0).then(0))
+    cases = functools.reduce(lambda made, n: made.when(a == n).then(n), range(1, size), mr.when(a == 0).then(0))
     return rows().select(r=cases.otherwise(-1))
 
 
@@ -59,22 +59,22 @@ def days(size: int) -> list[datetime.date]:
 
 
 CASES: dict[str, tuple[int, Callable[[int], Any]]] = {
-    "new-columns": (1000, chain(lambda made, n: made.with_columns(**{f"c{n}": A + n}))),
+    "new-columns": (1000, chain(lambda made, n: made.with_columns(**{f"c{n}": a + n}))),
     "dependent-columns": (1000, chain(lambda made, n: made.with_columns(**{f"a{n + 1}": mr.col(f"a{n or ''}") + 1}))),
-    "same-column": (1000, chain(lambda made, _: made.with_columns(a=(A + A) // 2))),
-    "where": (1000, chain(lambda made, n: made.where(A > -n))),
-    "select": (1000, chain(lambda made, _: made.select("s", a=A + 1))),
+    "same-column": (1000, chain(lambda made, _: made.with_columns(a=(a + a) // 2))),
+    "where": (1000, chain(lambda made, n: made.where(a > -n))),
+    "select": (1000, chain(lambda made, _: made.select("s", a=a + 1))),
     "map": (1000, chain(lambda made, _: made.map(dict))),
     "sort": (1000, chain(lambda made, _: made.sort_by("a"))),
     "join": (1000, joins),
     "union": (1000, unions),
     "when": (1000, when),
-    "or": (1000, lambda size: rows().where(functools.reduce(operator.or_, [A == n for n in range(size)]))),
-    "shared": (1000, lambda size: rows().select(r=functools.reduce(lambda e, _: (e + e) // 2, range(size), A))),
-    "is-in-ints": (100_000, lambda size: rows().where(A.is_in(range(size)))),
+    "or": (1000, lambda size: rows().where(functools.reduce(operator.or_, [a == n for n in range(size)]))),
+    "shared": (1000, lambda size: rows().select(r=functools.reduce(lambda e, _: (e + e) // 2, range(size), a))),
+    "is-in-ints": (100_000, lambda size: rows().where(a.is_in(range(size)))),
     "is-in-texts": (100_000, lambda size: rows().where(mr.col("s").is_in([f"w{n}" for n in range(size)]))),
     "is-in-dates": (100_000, lambda size: rows().where(mr.col("d").is_in(days(size)))),
-    "columns": (10_000, lambda size: wide(size).with_columns(b=A + 1)),
+    "columns": (10_000, lambda size: wide(size).with_columns(b=a + 1)),
     "aggregates": (1000, lambda size: wide(size).group_by("a").agg(**{f"s{n}": mr.sum(f"c{n}") for n in range(size)})),
     "keys": (1000, lambda size: wide(size).group_by(*[f"c{n}" for n in range(size)]).agg(n=mr.count())),
 }

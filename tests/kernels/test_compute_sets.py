@@ -38,7 +38,7 @@ CASES = {  # the values of a column, and those that they are compared with
     "date": ([DAY, datetime.date(1, 1, 1), datetime.date(2000, 1, 1)], TIMES),
     "timestamp": ([NOON, MIDNIGHT, datetime.datetime(1969, 1, 1)], TIMES),
 }
-X = mr.col("x")
+x = mr.col("x")
 
 
 def natively(steps, kind, values):
@@ -65,7 +65,7 @@ def in_both(expression, kind, values):
 def test_is_in_gives_what_comparisons_give(kind):
     values, others = [*CASES[kind][0], None], [*CASES[kind][1], None]
     for wanted in [*itertools.combinations(others, 2), others, others[:-1]]:
-        made, spelled = X.is_in(wanted).made, functools.reduce(operator.or_, [X == one for one in wanted]).made
+        made, spelled = x.is_in(wanted).made, functools.reduce(operator.or_, [x == one for one in wanted]).made
         assert in_both(made, kind, values) == in_both(spelled, kind, values), wanted
         unknown = [function_of(one, dict.get) for one in (made, spelled)]  # as behind map()
         assert [unknown[0]({"x": one}) for one in values] == [unknown[1]({"x": one}) for one in values], wanted
@@ -76,24 +76,24 @@ def test_is_in_gives_what_comparisons_give(kind):
 def test_each_value_of_a_set_is_found_and_no_other(count):
     numbers = [-TOP - 1, TOP, *range(-20, 20), *range(2020, 2060)]
     wanted = {2 * n - 4 for n in range(count)}
-    assert in_both(X.is_in(wanted).made, "int", numbers) == [one in wanted for one in numbers]
-    assert in_both(X.is_in(map(str, wanted)).made, "string", [*map(str, numbers)]) == [one in wanted for one in numbers]
+    assert in_both(x.is_in(wanted).made, "int", numbers) == [one in wanted for one in numbers]
+    assert in_both(x.is_in(map(str, wanted)).made, "string", [*map(str, numbers)]) == [one in wanted for one in numbers]
 
 
 def test_a_set_of_another_type_is_refused_as_a_comparison_is():
     with pytest.raises(mr.UsageError, match=r"\(x == 'b'\): of int and string"):
-        typed(X.is_in([1, "b"]).made, {"x": "int"})
+        typed(x.is_in([1, "b"]).made, {"x": "int"})
 
 
 def test_long_sets_that_differ_in_one_value_have_different_texts():
-    assert len({show(X.is_in([*range(999), last]).made, SHOWN_WHOLE) for last in (-1, -2)}) == 2
+    assert len({show(x.is_in([*range(999), last]).made, SHOWN_WHOLE) for last in (-1, -2)}) == 2
 
 
 @pytest.mark.parametrize(("condition", "is_wanted"), [
-    (X.is_in(range(0, 9000, 10)), False), (X.is_in(range(0, 9000, 5)), True), (X.is_in([0.5, 11.0]), True),
-    (X.is_in([1, None]), False), (~X.is_in([1, None]), False), (~X.is_in([11, 19]), True),
-    (functools.reduce(operator.or_, [X == n for n in range(0, 9000, 10)]), False),
-    (functools.reduce(operator.or_, [X == n for n in range(0, 900, 5)]), True),
+    (x.is_in(range(0, 9000, 10)), False), (x.is_in(range(0, 9000, 5)), True), (x.is_in([0.5, 11.0]), True),
+    (x.is_in([1, None]), False), (~x.is_in([1, None]), False), (~x.is_in([11, 19]), True),
+    (functools.reduce(operator.or_, [x == n for n in range(0, 9000, 10)]), False),
+    (functools.reduce(operator.or_, [x == n for n in range(0, 900, 5)]), True),
 ])  # fmt: skip
 def test_large_conditions_prune(condition, is_wanted):
     assert may_be_true(typed(condition.made, {"x": "int"}), {"x": Range(11, 19)}) is is_wanted
@@ -102,14 +102,14 @@ def test_large_conditions_prune(condition, is_wanted):
 @pytest.mark.parametrize("seed", range(3))
 def test_random_programs_that_share_results_and_registers(seed):
     dice, values = random.Random(seed), [*range(-5, 9), None]
-    made = [(X, values)]
+    made = [(x, values)]
     for _ in range(300):
         (a, first), (b, second), number = made[-1], dice.choice(made), dice.randrange(1, 500)
         if dice.random() < 0.7:
             results = [None if None in pair else (sum(pair) + number) % 97 for pair in zip(first, second, strict=True)]
             made.append(((a + b + number) % 97, results))
         else:
-            results = [y if x is not None and x < 50 else number for x, y in zip(first, second, strict=True)]
+            results = [q if p is not None and p < 50 else number for p, q in zip(first, second, strict=True)]
             made.append((mr.when(a < 50).then(b).otherwise(number), results))
     (condition, tested), (last, wanted) = made[150], made[-1]
     assert last.made.operation == LET and in_both(last.made, "int", values) == wanted
@@ -118,14 +118,14 @@ def test_random_programs_that_share_results_and_registers(seed):
 
 
 def test_the_registers_of_a_long_choice_do_not_grow_with_its_cases():
-    cases = functools.reduce(lambda made, n: made.when(X == n).then(f"v{n}"), range(1000), mr.when(X < 0).then(""))
+    cases = functools.reduce(lambda made, n: made.when(x == n).then(f"v{n}"), range(1000), mr.when(x < 0).then(""))
     before = mapped_bytes()
     program = RowProgram((Column("x", "int"),), (Select((("y", cases.otherwise(None).made),)),))
     assert program and mapped_bytes() - before <= 4 << 20
 
 
 def test_infinities_survive_the_json_of_a_streams_program():
-    made = msgspec.json.decode(msgspec.json.encode((X < math.inf).made), type=Expression)
+    made = msgspec.json.decode(msgspec.json.encode((x < math.inf).made), type=Expression)
     assert in_both(made, "float", [1.0, math.inf]) == [True, False] and show(made) == "(x < inf)"
 
 

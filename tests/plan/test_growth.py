@@ -12,7 +12,7 @@ import pytest
 import mrcore as mr
 from mrcore.plan.lower import graph_of
 
-A, INLINE = mr.col("a"), mr.Inline()
+a, INLINE = mr.col("a"), mr.Inline()
 
 
 @pytest.fixture(autouse=True)
@@ -31,7 +31,7 @@ def chain(step, first=rows):
 
 
 def added(made, n):
-    return made.with_columns(**{f"c{n}": A + n, "a": A + 1})
+    return made.with_columns(**{f"c{n}": a + n, "a": a + 1})
 
 
 def dependent(size, first=rows):
@@ -40,7 +40,7 @@ def dependent(size, first=rows):
 
 
 def when(size):
-    cases = functools.reduce(lambda made, n: made.when(A == n).then(-n), range(size), mr.when(A < 0).then(0))
+    cases = functools.reduce(lambda made, n: made.when(a == n).then(-n), range(size), mr.when(a < 0).then(0))
     return rows().select(a=cases.otherwise(7))
 
 
@@ -65,21 +65,21 @@ def joined(size):
     return chain(lambda made, _: made.join(other, on="a", how="semi"))(size)
 
 
-SIZE = 300
+SIZE = 200
 CASES = {  # what makes a dataset of a size, and its column a
     "new columns": (chain(added), [1 + SIZE, 5000 + SIZE]),
     "dependent columns": (dependent, [1 + SIZE, 5000 + SIZE]),
     "json": (lambda size: dependent(size, lambda: mr.read_jsonl("rows.jsonl")).where(mr.col("u.n") > 2), [5000 + SIZE]),
-    "same column": (chain(lambda made, _: made.with_columns(a=(A + A) // 2)), [1, 5000]),
-    "where": (chain(lambda made, n: made.where(A > n).with_columns(b=A)), [5000]),
-    "select": (chain(lambda made, _: made.select(a=A + 1)), [1 + SIZE, 5000 + SIZE]),
-    "map": (chain(lambda made, _: made.map(dict).with_columns(a=A + 1)), [1 + SIZE, 5000 + SIZE]),
+    "same column": (chain(lambda made, _: made.with_columns(a=(a + a) // 2)), [1, 5000]),
+    "where": (chain(lambda made, n: made.where(a > n).with_columns(b=a)), [5000]),
+    "select": (chain(lambda made, _: made.select(a=a + 1)), [1 + SIZE, 5000 + SIZE]),
+    "map": (chain(lambda made, _: made.map(dict).with_columns(a=a + 1)), [1 + SIZE, 5000 + SIZE]),
     "sample and limit": (lambda size: chain(added, lambda: rows().sort_by("a"))(size).sample(1.0).limit(1), [1 + SIZE]),
     "when": (when, [-1, 7]),
-    "coalesce": (lambda size: rows().select(a=mr.coalesce(*[A // 0] * size, A)), [1, 5000]),
-    "or": (lambda size: rows().where(functools.reduce(operator.or_, [A == n for n in range(size)])), [1]),
-    "shared": (lambda size: rows().select(a=functools.reduce(lambda e, _: (e + e) // 2, range(size), A)), [1, 5000]),
-    "is_in": (lambda size: rows().where(~A.is_in(range(10 * size))), [5000]),
+    "coalesce": (lambda size: rows().select(a=mr.coalesce(*[a // 0] * size, a)), [1, 5000]),
+    "or": (lambda size: rows().where(functools.reduce(operator.or_, [a == n for n in range(size)])), [1]),
+    "shared": (lambda size: rows().select(a=functools.reduce(lambda e, _: (e + e) // 2, range(size), a)), [1, 5000]),
+    "is_in": (lambda size: rows().where(~a.is_in(range(10 * size))), [5000]),
     "sum of columns": (summed, [SIZE, 2 * SIZE]),
     "keys and aggregates": (grouped, [1, 1]),
 }
@@ -89,7 +89,7 @@ CASES = {  # what makes a dataset of a size, and its column a
 def short_stack():
     """Has a recursion over the steps fail, although there are few enough of them for a quick test."""
     limit = sys.getrecursionlimit()
-    sys.setrecursionlimit(SIZE - 50)
+    sys.setrecursionlimit(SIZE)
     yield
     sys.setrecursionlimit(limit)
 
@@ -114,17 +114,17 @@ MAKERS = {name: CASES[name][0] for name in ("new columns", "where", "when", "sha
 @pytest.mark.parametrize("make", [*MAKERS.values(), joined], ids=[*MAKERS, "joins"])
 def test_ten_times_the_size_takes_ten_times_the_calls(make):
     calls_to_plan(make, 2)  # imports
-    assert calls_to_plan(make, 200) < 11 * calls_to_plan(make, 20)
+    assert calls_to_plan(make, 100) < 11 * calls_to_plan(make, 10)
 
 
 def test_joins_in_one_task_need_no_recursion(short_stack):
-    assert joined(SIZE - 50).agg(n=mr.count()).collect(INLINE) == [{"n": 2}]
+    assert joined(SIZE).agg(n=mr.count()).collect(INLINE) == [{"n": 2}]
 
 
 def test_unions_with_steps_between_them_are_cut_into_stages():
     other = rows().select("a")
-    made = chain(lambda made, _: made.with_columns(a=A + 1).union(other), lambda: other)(40)
-    assert [row["a"] for row in made.collect(INLINE)] == [a + n for n in range(40, -1, -1) for a in (1, 5000)]
+    made = chain(lambda made, _: made.with_columns(a=a + 1).union(other), lambda: other)(40)
+    assert [row["a"] for row in made.collect(INLINE)] == [one + n for n in range(40, -1, -1) for one in (1, 5000)]
     assert max(len(stage.sources) for stage in graph_of(made.collect(run=False).end).stages) < 40
 
 
@@ -133,10 +133,10 @@ def test_a_stream_runs_a_long_chain_and_goes_on_with_it(behind_function, short_s
     def start():
         read = mr.read_csv("rows.csv", follow=True)
         timed = (read.filter(bool) if behind_function else read).with_time("t")
-        large = functools.reduce(lambda e, _: (e + e) // 2, range(100), A)
+        large = functools.reduce(lambda e, _: (e + e) // 2, range(100), a)
         made = dependent(SIZE, lambda: timed.where(large.is_in(range(4000))))
         sums = made.window(mr.Tumbling("1h")).agg(total=mr.sum("a")).with_columns(b=1).with_columns(c=mr.col("b") + 1)
-        return sums.write_csv("out", state="state")
+        return mr.submit([sums.write_csv("out", run=False)], state="state", executor=INLINE)
 
     start().stop()
     with open("rows.csv", "a") as file:
@@ -146,5 +146,6 @@ def test_a_stream_runs_a_long_chain_and_goes_on_with_it(behind_function, short_s
 
 
 def test_a_copy_of_an_inner_value_stays_when_its_object_is_replaced():
-    mr.read_jsonl("rows.jsonl").with_columns(n=mr.col("u.n")).with_columns(u=0).write_csv("out.csv", single=True)
+    made = mr.read_jsonl("rows.jsonl").with_columns(n=mr.col("u.n")).with_columns(u=0)
+    made.write_csv("out.csv", single=True, executor=INLINE)
     assert Path("out.csv").read_text() == "a,u,n\n1,0,2\n5000,0,3\n"

@@ -26,6 +26,7 @@ int main(void)
         {"number", check_number},
         {"moments", check_moments},
         {"readers", check_readers},
+        {"compute", check_compute},
         {"convert", check_convert},
         {"windows", check_windows},
         {"seen", check_seen},

@@ -107,6 +107,7 @@ void check_hyperloglog(void);
 void check_number(void);
 void check_moments(void);
 void check_readers(void);
+void check_compute(void);
 void check_convert(void);
 void check_windows(void);
 void check_seen(void);
