@@ -7,8 +7,9 @@ import contextlib
 from mrcore.errors import UsageError, shown
 from mrcore.notes import note
 from mrcore.plan.begun_columns import changed_column, with_begun_columns
+from mrcore.plan.stream_ends import code_of_ends
 from mrcore.runtime.streams.state_folder import read_begun
-from mrcore.streaming.program import CountProgram
+from mrcore.streaming.program import CountProgram, PairProgram, PythonProgram
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,14 +28,27 @@ def as_begun(sinks: Sequence[Sink], state: bytes) -> Sequence[Sink]:
     beside = begun.program.output.beside
     columns = (*begun.program.source.columns, *(() if beside is None else beside.source.columns))
     columns = tuple({column.name: column for column in columns}.values())
-    changed = changed_column(sinks[0].end, columns)
+    is_python = isinstance(begun.program, PythonProgram | PairProgram)  # whose functions may get whole rows
+    added = sorted(_names_read(sinks) - {column.name for column in columns}) if is_python else []
+    changed = changed_column(sinks[0].end, columns) or next(iter(added), None)
     if changed is None:
         return sinks
-    with contextlib.suppress(UsageError):  # it is another program, which the state refuses
+    with contextlib.suppress(UsageError, KeyError):  # it is another program, which the state refuses
         parses = begun.version >= _PARSES_SINCE
-        sinks = [sink._replace(end=with_begun_columns(sink.end, columns, parses=parses)) for sink in sinks]
+        fitted = [sink._replace(end=with_begun_columns(sink.end, columns, added, parses=parses)) for sink in sinks]
+        code_of_ends([sink.end for sink in fitted])
         note(
-            f"{shown(state)}: the stream reads column {changed!r} as it did when it began, whatever is detected now: "
-            "to change that, name a new state and a new output"
+            f"{shown(state)}: the stream keeps the columns with which it began, although a new one would read "
+            f"{changed!r} in another way: for that, name a new state and a new output"
         )
+        return fitted
     return sinks
+
+
+def _names_read(sinks: Sequence[Sink]) -> set[str]:
+    """Returns the columns that a new stream would read."""
+    with contextlib.suppress(UsageError):
+        program = code_of_ends([sink.end for sink in sinks]).program
+        if not isinstance(program, CountProgram) and program.source is not None:
+            return {column.name for column in program.source.columns}
+    return set()

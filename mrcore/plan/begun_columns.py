@@ -17,7 +17,7 @@ from mrcore.plan.time_nodes import InSessions, InWindows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from mrcore.engine.expressions import Expression
     from mrcore.formats.row_form import Column
@@ -35,10 +35,11 @@ def _reading(column: Column) -> tuple[object, ...]:
     return column.type, column.numbers, column.separators, bool(column.numbers and column.markers)
 
 
-def with_begun_columns(end: End, begun: Sequence[Column], *, parses: bool) -> End:
+def with_begun_columns(end: End, begun: Sequence[Column], added: Collection[str], *, parses: bool) -> End:
     """Returns an end whose source has these columns, which may be only some of them.
 
     Args:
+        added: columns that the source did not have then.
         parses: whether text stands for its numbers, as :mod:`mrcore.plan.text_numbers` has it; not in mrcore 0.9.0.
 
     Raises:
@@ -51,7 +52,7 @@ def with_begun_columns(end: End, begun: Sequence[Column], *, parses: bool) -> En
 
     def change(node: Node) -> Node:
         if isinstance(node, Table):
-            return _table(node, begun)
+            return _table(node, begun, added)
         if isinstance(node, Where):
             return replace(node, condition=fitted(node.input, node.condition))
         if isinstance(node, Select) and node.columns and all(name.startswith(PARSED) for name, _ in node.columns):
@@ -73,12 +74,12 @@ def with_begun_columns(end: End, begun: Sequence[Column], *, parses: bool) -> En
     return made
 
 
-def _table(table: Table, begun: Sequence[Column]) -> Table:
+def _table(table: Table, begun: Sequence[Column], added: Collection[str]) -> Table:
     known = {column.name: column for column in begun}
     if known.keys().isdisjoint([column.name for column in (*table.columns, *table.inner)]):  # another delimiter
         return replace(table, columns=tuple(begun), inner=())
-    columns, inner = [tuple([known.get(one.name, one) for one in some]) for some in (table.columns, table.inner)]
-    return replace(table, columns=columns, inner=inner)
+    columns = tuple([known.get(one.name, one) for one in table.columns if one.name not in added])
+    return replace(table, columns=columns, inner=tuple([known.get(one.name, one) for one in table.inner]))
 
 
 def _without_parsing(call: Call, arguments: list[Expression]) -> Expression:

@@ -113,8 +113,9 @@ def _command(name, parser):
 def _option(action):
     counts = {None: ["1"], "?": ["0", "1"], "*": ["0", "1", "more"], "+": ["1", "more"]}
     facts = {"values": counts.get(action.nargs, [str(action.nargs)])}
-    facts |= {"required": True} if action.required and action.nargs != "*" else {}
-    facts |= {"default": _shown(action.default)} if action.nargs != 0 and not action.required else {}
+    if action.nargs not in ("*", argparse.REMAINDER) or action.option_strings:  # what these are depends on Python
+        facts |= {"required": True} if action.required else {}
+        facts |= {"default": _shown(action.default)} if action.nargs != 0 and not action.required else {}
     return facts | ({"choices": sorted(map(str, action.choices))} if action.choices else {})
 
 

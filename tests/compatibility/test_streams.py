@@ -87,3 +87,17 @@ def test_a_stream_goes_on_with_its_types_although_others_are_inferred_now(in_pyt
     run(2, later).drain()
     with contextlib.chdir(tmp_path):
         assert [row.split("|")[2:] for row in written_rows(0)["out"]] == [["9", "5"]]
+
+
+def test_functions_of_a_stream_get_the_columns_with_which_it_began(tmp_path, capsys):
+    def run(day, text):
+        write_input(tmp_path / "in" / f"{day}.jsonl", text)
+        ends = [mr.read_jsonl(tmp_path / "in", follow=True).filter(bool).write_csv(tmp_path / "out", run=False)]
+        return mr.submit(ends, state=tmp_path / "state")
+
+    stream = run(2, '{"a": 1}\n')
+    stream.begun_state()
+    stream.stop()
+    run(1, '{"b": 5, "a": 2}\n').drain()
+    assert sorted(row["a"] for row in mr.read_csv(tmp_path / "out").collect(mr.Inline())) == [1, 2]
+    assert "keeps the columns with which it began, although a new one would read 'b'" in capsys.readouterr().err
