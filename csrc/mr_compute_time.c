@@ -32,8 +32,9 @@ static int64_t converted(mr_type to, mr_type from, int64_t value)
 static int read_time(mr_type type, mr_string text, const char *format, int64_t *value)
 {
     *value = 0;
+    mr_time_kind kind = type == MR_TYPE_DATE ? MR_TIME_DAY : MR_TIME_TIMESTAMP;
     if (format)
-        return !mr_time_parse(text.at, text.size, format, type == MR_TYPE_DATE ? MR_TIME_DAY : MR_TIME_TIMESTAMP, value);
+        return mr_time_parse(text.at, text.size, format, kind, value) == MR_OK;
     if (mr_value_parse(MR_TYPE_TIMESTAMP, text, value) != MR_OK)
         return 0;
     *value = converted(type, MR_TYPE_TIMESTAMP, *value);

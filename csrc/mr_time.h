@@ -4,8 +4,8 @@
  *   timestamp := date | date ('T' | ' ') HH:MM [:SS [.digits]] [zone]
  *   zone      := 'Z' | ('+' | '-') HH [:] MM | ('+' | '-') HH
  *
- * mr_time_text.c reads the other spellings that mean one time wherever they were written; docs/times.md lists them. They
- * are the other forms of ISO 8601, and those with the year first or with the name of the month, as logs and mail have.
+ * mr_time_text.c reads the other spellings that mean the same everywhere; docs/times.md lists them. They are the other
+ * forms of ISO 8601, and those with the year first or with the name of the month, as logs and mail have.
  *
  * A date counts days, and a timestamp microseconds; digits behind the sixth are cut off. A time with a zone becomes that
  * of UTC. The calendar is the Gregorian one for all years, which are 0001 to 9999 in text.
@@ -43,8 +43,8 @@ static inline int mr_date_checked(int year, int month, int day, int64_t *days)
     if (month == 2 && day == 29 && !(year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)))
         return 0;
     unsigned of_march = (unsigned)year - (month <= 2), months = (unsigned)(month > 2 ? month - 3 : month + 9);
-    *days = (int64_t)(of_march * 365 + of_march / 4 - of_march / 100 + of_march / 400 + (153 * months + 2) / 5) + day - 1 -
-            MR_DATE_EPOCH;
+    unsigned before = of_march * 365 + of_march / 4 - of_march / 100 + of_march / 400 + (153 * months + 2) / 5;
+    *days = (int64_t)before + day - 1 - MR_DATE_EPOCH;
     return 1;
 }
 
@@ -63,7 +63,7 @@ typedef enum {
     MR_TIME_DAY = 2   /* the date of a timestamp                     */
 } mr_time_kind;
 
-/* Reads a time by a format: one of strptime, as Python has it in the C locale, but without the directives that stand for
+/* Reads a time by a format: one of strptime, as Python has it in the C locale, but without directives that stand for
  * several; or "DMY", "MDY" or "YMD", which take the common spellings, and dates of three numbers in that order. */
 mr_status mr_time_parse(const uint8_t *at, size_t len, const char *format, mr_time_kind kind, int64_t *value);
 

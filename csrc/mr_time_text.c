@@ -1,6 +1,6 @@
 /* Reads times in the spellings of mr_time.h other than the usual one of ISO 8601, and by the formats of strptime.
  *
- * All readers fill in the same parts, from left to right, and never go back. They are inlined into the two entry points,
+ * All readers fill in the same parts, from left to right. They are inlined into the two entry points,
  * so that the cursor and the parts stay in registers.
  */
 #include <string.h>
@@ -54,9 +54,8 @@ INLINE int take_digits(cursor *in, int count, int *value)
     if (in->end - in->at < count)
         return 0;
     uint32_t found = 0; /* the digits side by side, the last one in the highest byte */
-    for (int i = 0; i < count; i++)
-        found |= (uint32_t)in->at[i] << 8 * (4 - count + i);
-    found ^= 0x30303030u << 8 * (4 - count);
+    memcpy(&found, in->at, (size_t)count);
+    found = (found ^ 0x30303030) << 8 * (4 - count);
     if ((found | (found + 0x06060606)) & 0xF0F0F0F0)
         return 0;
     found = found * 10 + (found >> 8);
@@ -246,8 +245,7 @@ INLINE int take_three_pairs(cursor *in, int *hour, int *minute, int *second)
     uint64_t found = 0;
     if (in->end - in->at < 8)
         return 0;
-    for (int i = 0; i < 8; i++)
-        found |= (uint64_t)in->at[i] << 8 * i;
+    memcpy(&found, in->at, 8);
     found ^= UINT64_C(0x30303A30303A3030);
     if ((found | (found + UINT64_C(0x0606000606000606))) & UINT64_C(0xF0F0FFF0F0FFF0F0))
         return 0;
@@ -257,7 +255,7 @@ INLINE int take_three_pairs(cursor *in, int *hour, int *minute, int *second)
     return 1;
 }
 
-/* Takes a time of day, and the blanks behind it. Its last part may have a fraction. Without `is_iso` it needs colons. */
+/* Takes a time of day, and blanks behind it. Its last part may have a fraction. Without `is_iso` it needs colons. */
 INLINE int take_clock(cursor *in, int is_iso, parts *time)
 {
     int hour = 0, minute = 0, second = 0, unit = 3600, is_pm = 0;
@@ -375,7 +373,7 @@ INLINE int take_month_first(cursor *in, parts *time)
     return take_digits(in, 4, &time->year) && end_date(time);
 }
 
-/* Takes a date in which the name of the month stands behind the day. Only one that a zone follows may have a short year,
+/* Takes a date in which the month's name stands behind the day. Only one with a zone may have a short year,
  * as in RFC 2822 and RFC 850, because 01-Feb-03 alone may begin with its year. */
 INLINE int take_day_first(cursor *in, parts *time)
 {
@@ -512,7 +510,7 @@ INLINE int end_formatted_date(parts *time, const fields *more)
     if (more->of_year >= 0)
         return end_ordinal_date(time, more->of_year);
     if (more->week >= 0) {
-        int before = (weekday_of(new_year(time->year)) + 8 - more->week_start) % 7; /* days of week 0 in the last year */
+        int before = (weekday_of(new_year(time->year)) + 8 - more->week_start) % 7; /* of week 0 in the last year */
         int start = more->week ? (7 - before) % 7 + 7 * (more->week - 1) : -before;
         time->days = new_year(time->year) + start + (more->weekday + 7 - more->week_start) % 7;
         return time->year > 0;

@@ -11,7 +11,7 @@ import re
 
 import msgspec
 
-from mrcore.engine.expressions import TIME_PARTS, Call, Col, Lit, compact, fold, literal_of
+from mrcore.engine.expressions import TIME_PARTS, Call, Col, Lit, columns_in, compact, fold, literal_of
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.formats.time_formats import ORDERS, TIMES, TimeSample, type_option
@@ -101,11 +101,12 @@ def fit_times(rows: Node, expression: Expression) -> Expression:
         UsageError: as of :func:`detected_format`.
     """
     schema, changed = schema_of(rows), list[Call]()
-    if schema is None:
+    texts = {name for name in columns_in(expression) if schema and name in schema and schema[name].type == "string"}
+    if not texts:
         return expression
 
     def is_text(one: Expression) -> bool:
-        return isinstance(one, Col) and one.name in schema and schema[one.name].type == "string"
+        return isinstance(one, Col) and one.name in texts
 
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
         first, made = arguments[0], None

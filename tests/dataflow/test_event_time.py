@@ -86,7 +86,7 @@ def test_native_code_puts_rows_into_windows(events):
     rows = clocked.window(mr.Sliding("12ms", every="5ms"))
     made = rows.group_by("user").agg(n=mr.count())
     assert "stage 0    native" in made.explain() and "stage 1" not in made.explain()
-    assert ".with_time('ts', unit='ms').window(Sliding('12ms', every='5ms')).group_by(" in repr(made)
+    assert ".with_time('ts', unit='ms', disorder=None).window(Sliding('12ms', every='5ms')).group_by(" in repr(made)
     assert rows.agg(n=mr.count()).take(1) == [{"window_start": EPOCH - 10 * MS, "window_end": EPOCH + 2 * MS, "n": 8}]
 
 
@@ -161,13 +161,13 @@ def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
 @pytest.mark.parametrize(("make", "message"), [
     (lambda rows: rows.window(mr.Tumbling("1s")), r"write with_time\('column'\) before it"),
     (lambda rows: rows.with_time("ts"), "write one of s, ms, us, ns"),
-    (lambda rows: rows.with_time("user", unit="s"), "which is string: leave the unit out"),
+    (lambda rows: rows.with_time("user", unit="days"), "which is string: leave the unit out"),
     (lambda rows: rows.with_time("tz", unit="s"), "no column 'tz'"),
     (lambda rows: rows.with_time("ts", unit="s", disorder=5), "disorder=5 is no duration"),
     (lambda rows: rows.with_time("ts", unit="s").window("10s"), "write mr.Tumbling"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1d", zone="Mars")), "no such time zone"),
     (lambda rows: rows.with_time("ts", unit="s").map(len).window(mr.Tumbling("1s")), "may stand between"),
-    (lambda rows: rows.sort_by("v").with_time("ts", unit="s").window(mr.Tumbling("1s")), "disorder=None"),
+    (lambda rows: rows.sort_by("v").with_time("ts", unit="s", disorder="5s").window(mr.Tumbling("1s")), "disorder=None"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).group_by("no"), "no column 'no'"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(window_end=mr.count()), "two columns"),
     (lambda rows: rows.select("ts", window_end=mr.col("v")).with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(

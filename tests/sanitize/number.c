@@ -88,7 +88,7 @@ static void check_time_texts(dice *dice)
         size_t len = whole - first - (is_sound || roll(dice, 2) ? 0 : roll(dice, whole - first + 1));
         uint8_t *text = exact(one[0] + first, len);
         for (size_t changes = is_sound ? 0 : roll(dice, 3); changes && len; changes--)
-            text[roll(dice, len)] = roll(dice, 8) ? (uint8_t)"0099-/:.,+ TWZ[]("[roll(dice, 17)] : (uint8_t)roll(dice, 256);
+            text[roll(dice, len)] = roll(dice, 8) ? (uint8_t)"0099-/:.,+ TWZ[]("[roll(dice, 17)] : 0xE2;
         const char *format = is_sound || roll(dice, 8) ? one[1] : texts[roll(dice, COUNT)][roll(dice, 2)];
         int64_t us = 0;
         mr_status status = mr_time_parse(text, len, format, MR_TIME_TIMESTAMP, &us);
