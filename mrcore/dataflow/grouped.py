@@ -11,7 +11,7 @@ from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import fields_of, schema_of
-from mrcore.plan.text_numbers import OF_NUMBERS, PARSED, fit_aggregates, fit_order, tell_of_keys, why_text
+from mrcore.plan.text_numbers import NO_COLUMNS, OF_NUMBERS, PARSED, fit_aggregates, fit_order, tell_of_keys, why_text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -104,7 +104,8 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
             if types is not None and types[column] == UNSEEN and made.function not in _OF_ANY_TYPE:
                 raise UsageError(f"no value of {column!r} in the first MiB: state its type, {_as_floats(column)}")
             if types is not None and made.function in OF_NUMBERS and types[column] not in _NUMERIC:
-                remedy = why_text((schema_of(plan) or {})[column]) or f"read them as numbers, {_as_floats(column)}"
+                why = why_text((schema_of(plan) or NO_COLUMNS)[column])
+                remedy = why or f"read them as numbers, {_as_floats(column)}"
                 raise UsageError(f"{made.name}={given!r} of values that are no numbers: {remedy}")
     return plan, aggregates
 
@@ -188,6 +189,7 @@ def order_of(
     descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
     if not columns or len(descends) != len(columns):
         raise UsageError(f"{name}() needs one column or more, and descending for all of them or for each")
+    types = None if known is None else types_of(known) | {one.name: one.numbers for one in known if one.numbers}
     for column in columns:
-        check_column(column, None if known is None else types_of(known))
+        check_column(column, types)
     return tuple(zip(columns, descends, strict=True))

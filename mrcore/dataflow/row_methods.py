@@ -139,7 +139,7 @@ class RowMethods(TimeMethods[T_co]):
         """
         from mrcore.dataflow.grouped import check_column, types_of
         from mrcore.plan.joins import HOWS, check_keys
-        from mrcore.plan.text_numbers import fit_columns, tell_of_keys
+        from mrcore.plan.text_numbers import NO_COLUMNS, fit_columns, tell_of_keys
 
         if how not in HOWS:
             raise UsageError(f"no join {how!r}: write one of {', '.join(HOWS)}")
@@ -148,7 +148,7 @@ class RowMethods(TimeMethods[T_co]):
             raise UsageError("join() without a key: write on='column', or left_on and right_on with as many columns")
         sides = []
         for rows, names, partner, partners in zip((self, other), keys, (other, self), keys[::-1], strict=True):
-            schema = schema_of(partner.plan) or {}
+            schema = schema_of(partner.plan) or NO_COLUMNS
             met = {name: schema[one] for name, one in zip(names, partners, strict=True) if one in schema}
             tell_of_keys(rows.plan, names)
             sides.append(fit_columns(rows.plan, met))

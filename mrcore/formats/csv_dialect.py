@@ -260,7 +260,10 @@ def describe(form: Csv, *, only_detected: bool = False) -> dict[str, str | int |
         if (value := getattr(form, field)) != getattr(plain, field) and (field in form.detected or not only_detected):
             found[name] = value
     if form.encoding.endswith(CR_LINES) and "encoding" in found:
-        found |= {"encoding": form.encoding.removesuffix(CR_LINES) or "utf-8", "line end": "\r"}
+        del found["encoding"]
+        found["line end"] = "\r"
+        if encoding := form.encoding.removesuffix(CR_LINES):
+            found["encoding"] = encoding
     if form.delimiter == "\t" and "lazy_quotes" in form.detected:  # which is the default for TSV
         found.pop("lazy_quotes", None)
     return found

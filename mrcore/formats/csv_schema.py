@@ -25,6 +25,7 @@ from mrcore.kernels.columns import Columns
 from mrcore.kernels.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
 from mrcore.notes import note
 from mrcore.storage.files import reading
+from mrcore.storage.mapped import STDIN, shown_name
 from mrcore.storage.remote_files import read_at
 
 TYPE_CHECKING = False
@@ -40,6 +41,7 @@ DIALECT_FILES_MAX = 8  # of which the dialect is detected
 COLUMNS_MAX = 100_000
 DELIMITERS = ",;\t|:"  # that are common
 
+_COLUMNS_AT_ONCE = 500  # because each takes 17 KiB in a batch
 _KEPT_BYTES = 4 << 20  # of the texts of floats, among which equal numbers are looked for
 _DECIMAL_COMMA = re.compile(r"[-+]?(?:\d+|\d{1,3}(?:\.\d{3})+),\d+(?:[eE][-+]?\d+)?")
 _BOTH_SEPARATORS = re.compile(r"[-+]?[1-9]\d{0,2}(?:,\d{3})+\.\d+")
@@ -83,7 +85,7 @@ def find_dialect(
     form, layout = detect(form, options, texts, is_own=is_own)
     if options.decimal is None and not is_own:
         form = _with_separators(form, options, texts, types)
-    place = shown(texts[0].path) + " and others" * (len(inputs) > 1)
+    place = _name_of(texts[0].path) + " and others" * (len(inputs) > 1)
     if (found := describe(form, only_detected=True)) and not is_own:
         note(f"{place}: detected {show_dialect(found)}: options override this, and --no-detect turns it off")
     if layout.is_data and options.header is None:
@@ -92,8 +94,12 @@ def find_dialect(
         note(f"{place}: the header looks like a row of data: {line!r}: if it is one, write --no-header (header=False)")
     if texts[0].is_whole and (total := _TOTAL.match(texts[0].head.rstrip(b",;\t\r\n").rpartition(b"\n")[2])):
         line = total.string[:80].decode(errors="replace")
-        note(f"{shown(texts[0].path)}: the last row looks like a total, and counts as a row: {line!r}")
+        note(f"{_name_of(texts[0].path)}: the last row looks like a total, and counts as a row: {line!r}")
     return form
+
+
+def _name_of(path: bytes) -> str:
+    return "standard input" if shown_name(path) == STDIN else shown(path)
 
 
 def _ends_lines_in_cr(source: Input, form: Csv) -> bool:
@@ -214,7 +220,7 @@ def find_columns(
         name, why = next(iter(found.kept_as_text.items()))
         others = ", ".join(list(found.kept_as_text)[1:6])
         note(
-            f"column {name!r} of {shown(first)} is read as text, because {why}"
+            f"column {name!r} of {_name_of(first)} is read as text, because {why}"
             f"{f' (likewise {others})' * bool(others)}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
         )
     return columns
@@ -273,6 +279,10 @@ class Sample:
         """
         header = header if isinstance(header, Header) else Header(header, 0)
         places = [place for place, name in enumerate(header.names) if name not in self._stated]
+        for first in range(0, len(places), _COLUMNS_AT_ONCE):
+            self._read(text, header, places[first : first + _COLUMNS_AT_ONCE], at, is_whole=is_whole, is_cut=is_cut)
+
+    def _read(self, text: bytes, header: Header, places: list[int], at: int, *, is_whole: bool, is_cut: bool) -> None:
         columns, short = Columns(["binary"] * len(places)), bytearray()
         reader = reader_of(self._form, header, columns, places)
         while at < len(text):
@@ -294,7 +304,7 @@ class Sample:
                 short += fill_row(text[reader.next : at], missing, self._form)
         reader.end()
         if short:
-            self.read(bytes(short), header, 0, is_whole=True)
+            self._read(bytes(short), header, places, 0, is_whole=True, is_cut=False)
 
     @property
     def is_to_come(self) -> bool:

@@ -40,6 +40,7 @@ OF_NUMBERS = ("sum", "mean", "var", "std", "corr", "median", "quantile_cont", "a
 """The aggregates that take only numbers."""
 PARSED = f"{HIDDEN}parsed "
 """Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
+NO_COLUMNS: Mapping[str, Column] = {}
 _OF_ORDER = ("min", "max", "quantile", "top")
 _COUNTS = ("count", "distinct", "approx_distinct")
 _NUMERIC = (*NUMBERS, *DECIMALS)
@@ -87,7 +88,7 @@ def _tell_of_text(rows: Node, column: Column) -> None:
 
 def tell_of_keys(rows: Node, names: Sequence[str]) -> None:
     """Says so if keys of floats may be different texts, behind the sample."""
-    schema = schema_of(rows) or {}
+    schema = schema_of(rows) or NO_COLUMNS
     for column in [schema[name] for name in names if name in schema]:
         if column.type == "float" and column.is_sampled and column.markers:
             typed = shlex.quote(f"{column.name}=string")
@@ -180,7 +181,7 @@ def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[C
 
 def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node, tuple[RowAggregate, ...]]:
     """Returns rows with a parsed column for each text column that aggregates read as numbers, and these aggregates."""
-    schema, made = schema_of(rows) or {}, dict[str, "Expression"]()
+    schema, made = schema_of(rows) or NO_COLUMNS, dict[str, "Expression"]()
 
     def column_for(function: str, name: str) -> str:
         column = schema.get(name)
@@ -217,7 +218,7 @@ def _unused(name: str, schema: Mapping[str, Column]) -> str:
 
 def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> Node:
     """Returns the node that ``make`` builds on rows and an order, in which text columns of numbers count as these."""
-    schema, made, fitted = schema_of(rows) or {}, dict[str, "Expression"](), []
+    schema, made, fitted = schema_of(rows) or NO_COLUMNS, dict[str, "Expression"](), []
     for name, descends in order:
         if (column := schema.get(name)) is not None and column.numbers:
             made[name := _unused(f"{name} as number", schema)] = as_number(rows, column)
@@ -228,7 +229,10 @@ def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> 
         fitted.append((name, descends))
     if not made:
         return make(rows, order)
-    kept = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
+    from mrcore.plan.known_columns import without_others
+
+    columns = columns_of(rows) or ()
+    rows, kept = without_others(rows, columns), tuple([(column.name, Col(column.name)) for column in columns])
     return Select(make(Select(rows, tuple(made.items()), True), tuple(fitted)), kept)
 
 

@@ -61,6 +61,11 @@ def test_gaps_in_windows_joins_and_unions(read):
     assert column(clean.union(rows).agg(v=mr.sum("v"))) == [118]
 
 
+def test_gaps_in_json(tmp_path):
+    (tmp_path / "a.jsonl").write_text('{"v":100}\n{"v":"NA"}\n{"v":9}\n')
+    assert column(mr.read_jsonl(tmp_path / "a.jsonl").sort_by("v")) == ["NA", 9, 100]
+
+
 def test_gaps_among_decimal_commas(read):
     assert column(read("k;v\na;1,5\nb;NA\nc;10,25\n").agg(v=mr.sum("v"))) == [11.75]
 

@@ -219,3 +219,11 @@ def test_the_schema_names_the_dialect_and_reads_back(tmp_path, capfd):
     assert out.splitlines()[-1] == "# dialect: delimiter=';', decimal=','"
     (tmp_path / "schema").write_text(out)
     assert _run(capfd, "convert", "-j", 0, "--schema", tmp_path / "schema", path)[1] == "k,v\na,1.5\n"
+
+
+def test_columns_beyond_the_memory_are_refused_with_advice_that_works(tmp_path, capfd):
+    names = ",".join([f"c{number}" for number in range(6000)])
+    (path := tmp_path / "a.csv").write_text(text := f"{names}\n{'1,' * 5999}2\n")
+    status, _, err = _run(capfd, "convert", "-j", 0, "--memory", "64M", path)
+    assert status == 5 and "6,000 columns" in err and "raise --memory" in err
+    assert _run(capfd, "convert", "-j", 0, "--memory", "1G", path)[:2] == (0, text)
