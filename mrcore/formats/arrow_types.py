@@ -53,7 +53,7 @@ def type_of_array(types: Any, kind: Any) -> str:
     if types.is_decimal(kind) and 0 <= kind.scale < len(DECIMALS):
         return str(DECIMALS[kind.scale])
     if types.is_decimal(kind) and 0 <= kind.scale <= kind.precision <= WIDE_DIGITS:
-        return WIDE_DECIMALS[kind.scale]
+        return str(WIDE_DECIMALS[kind.scale])
     if types.is_fixed_size_binary(kind):
         return "binary"
     return "json" if types.is_nested(kind) else _KINDS.get(str(kind), "json")

@@ -116,7 +116,7 @@ def _widened(shape: Shape, value: Any, depth: int) -> Shape:
             for item in value:
                 items = _widened(items, item, depth + 1)
             return [items]
-        known = shape or dict.fromkeys(value)
+        known: Any = shape or dict.fromkeys(value)
         if known.keys() != value.keys() or not 0 < len(known) <= KEYS_MAX:  # Parquet has no struct without fields
             raise _NoShapeError
         return {key: _widened(one, value[key], depth + 1) for key, one in known.items()}

@@ -126,8 +126,9 @@ class TableFile:
         """Returns the type of a column, or of a field of a struct; None if the file has none."""
         kind = self.schema.field(path[0]).type if path[0] in self.types else None
         for name in path[1:]:
-            index = kind.get_field_index(name) if kind is not None and self._arrow.types.is_struct(kind) else -1
-            kind = None if index < 0 else kind.field(index).type
+            if kind is None or not self._arrow.types.is_struct(kind) or kind.get_field_index(name) < 0:
+                return None
+            kind = kind.field(name).type
         return kind
 
     def path_of(self, column: Column) -> Path:

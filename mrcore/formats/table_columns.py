@@ -93,6 +93,13 @@ def columns_and_inner(
     return tuple([one for one in made.values() if not one.path]), tuple([one for one in made.values() if one.path])
 
 
+def as_growing(column: Column) -> Column:
+    """Returns a column of a stream. Files that are still to come may lack it, or have its first values."""
+    if column.is_empty:
+        column = replace(column, type="string", unseen=True, arrow="", is_empty=False)
+    return replace(column, optional=True)
+
+
 def _fields_of(fields: Any, above: Path) -> Iterator[tuple[Path, Any]]:
     is_struct = import_pyarrow().types.is_struct
     for field in fields:
@@ -118,7 +125,7 @@ class _Look:
         optional = len(groups) < schemas or is_inner
         groups = [files for files in groups if not types.is_null(files.fields[path])]
         if not groups:
-            return Column(name, "string", unseen=True, path=path * is_inner, arrow="null", optional=optional)
+            return Column(name, "int", path=path * is_inner, arrow="null", optional=optional, is_empty=True)
         if len({type_of_array(types, files.fields[path]) for files in groups}) > 1:
             filled = [files for files in groups if not all(file.is_null(path) for file in self._opened(files))]
             groups = filled or groups[:1]

@@ -164,7 +164,7 @@ def test_damaged_files_and_values_that_do_not_fit(shell, folder):
     pq.write_table(pa.table({"k": odd, "v": [1, 2]}), "odd.parquet")
     assert shell.run(*what, "odd.parquet").failed(3, "text that is not UTF-8: odd.parquet, row 2, column k")
     refused = shell.run(*what, "--type", "v=int", "x.parquet")
-    assert refused.failed(2, "--type is for CSV and JSON")
+    assert refused.failed(2, "--type is for CSV, JSON and partition columns")
 
 
 def test_without_pyarrow_the_error_names_the_extra(folder, monkeypatch):

@@ -217,6 +217,13 @@ def test_files_with_a_wider_type_or_without_values(first, second, kind):
     assert (table["v"].type, table["v"].to_pylist()) == (kind, wanted)
 
 
+def test_a_column_of_type_null_fits_every_type():
+    rows = stored({"v": pa.nulls(1)})
+    assert values(rows.agg(s=mr.sum("v"), m=mr.max("v"))) == [None, None]
+    assert values(rows.where(col("v") > 1)) == values(rows.where(col("v") == "x")) == []
+    assert rows.union(stored({"v": ["x"]}, "2.parquet")).to_arrow(HERE).to_pydict() == {"v": [None, "x"]}
+
+
 def test_the_advice_for_types_that_do_not_go_together():
     stored({"v": [1], "k": [1]}, "1.parquet")
     stored({"v": ["x"], "k": [2]}, "2.parquet")

@@ -62,6 +62,7 @@ class _Origin(NamedTuple):
     is_list: bool = False
 
 
+_Origins = dict[str, tuple[_Origin, ...]]
 _NO_VALUE = _Origin(Column("", "json"), is_list=True)
 
 
@@ -75,7 +76,7 @@ class _Rows(NamedTuple):
     """
 
     node: Node
-    origins: dict[str, tuple[_Origin, ...]]
+    origins: _Origins
     stored: dict[str, Column]
 
 
@@ -164,7 +165,7 @@ def _trace(node: Node, inputs: list[_Rows], named: dict[str, bool]) -> _Rows:
     return _Rows(node, _passed_on(node, rows.origins), {})
 
 
-def _passed_on(node: Node, origins: dict[str, tuple[_Origin, ...]]) -> dict[str, tuple[_Origin, ...]]:
+def _passed_on(node: Node, origins: _Origins) -> _Origins:
     """Returns the origins of the columns behind a step that takes no hidden column along."""
     if isinstance(node, GroupBy):
         made = {name: origins[name] for name in node.by if name in origins}
@@ -187,15 +188,13 @@ def _passed_on(node: Node, origins: dict[str, tuple[_Origin, ...]]) -> dict[str,
 
 def _read(table: Table, named: dict[str, bool]) -> _Rows:
     fields, in_json = (*table.columns, *table.inner), table if isinstance(table.form, JsonLines) else None
-    if not table.is_bounded:  # a column without values may get some
-        fields = tuple([one for one in fields if one.arrow != "null"])
-    origins = {one.name: (_Origin(one, in_json if one.type == "json" else None),) for one in fields}
+    origins: _Origins = {one.name: (_Origin(one, in_json if one.type == "json" else None),) for one in fields}
     stored = {}
     for column in [one for one in fields if not one.path or one.name in named]:
         if not isinstance(table.form, Columnar) or column.in_path or (column.type == "json" and not column.arrow):
             continue
         is_time = column.type == "timestamp" and output_type(column).unit == "ns"
-        if is_time or column.type not in PLAIN_TYPES or column.arrow == "null":
+        if is_time or column.type not in PLAIN_TYPES:
             name = f"{HIDDEN}stored {column.name}" if column.path or named.get(column.name) else ""
             kind = "int" if is_time else "binary"
             arrow, path = STORED + name_of(output_type(column), ""), column.path or (column.name,)
@@ -291,8 +290,9 @@ def _type_of(origin: _Origin, shapes: dict[bytes, dict[str, Any]]) -> Any:
     if origin.table is not None:
         found = shapes.get(origin.table.digest, {}).get(column.path[0]) if column.guessed else None
         for key in column.path[1:]:
-            is_there = found is not None and arrow.types.is_struct(found) and key in found.names
-            found = found.field(key).type if is_there else None
+            if found is None or not arrow.types.is_struct(found) or key not in found.names:
+                return None
+            found = found.field(key).type
         return found
     if column.type == "json" and not has_own_type(column):
         return None
