@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from mrcore.engine.row_spec import HIDDEN
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.stages import Different, Text, Top
 
@@ -34,13 +35,18 @@ def _describe_native(stage: Stage) -> dict[str, object]:
     (source,) = stage.sources
     if (grouping := stage.grouping) is not None:
         aggregates = [
-            f"{one.name}={one.function}:{one.column}{':' * bool(one.argument)}{one.argument}"
+            f"{one.name}={one.function}:{_named(one.column)}{':' * bool(one.argument)}{_named(one.argument)}"
             for one in grouping.aggregates
         ]
         return {"verb": "aggregate", "by": list(grouping.by), "agg": aggregates}
     assert isinstance(source.read, Text)
     about = _describe_text(source.read.keys, stage)
     return about if source.read.column is None else {**about, "field": source.read.column.name}
+
+
+def _named(column: str) -> str:
+    """Returns the column that the user has named, if an aggregate reads a hidden one with its parsed values."""
+    return column.rpartition(HIDDEN)[2]
 
 
 def _describe_text(keys: KeyExtraction, stage: Stage) -> dict[str, object]:
