@@ -203,7 +203,8 @@ def _marked(head: bytes) -> str:
 
 
 def _named(path: bytes) -> str | None:
-    suffix = os.path.splitext(path)[1]
+    at = path.rfind(b".")  # os.path.splitext takes ten times as long, for each file of a folder
+    suffix = path[at:] if at > 0 and path[at - 1 : at] != b"/" else b""
     return _SUFFIXES.get(suffix if suffix == b".Z" else suffix.lower())
 
 

@@ -9,10 +9,12 @@ input with any option (:mod:`mrcore.formats.inputs`).
 from __future__ import annotations
 
 import fnmatch
+import itertools
 import os
 import re
 
 from mrcore.errors import InputError, shown
+from mrcore.formats.compressed import has_packed_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,17 +26,15 @@ INCLUDE = "--all-files, in Python all_files=True"
 EXAMPLES = 3  # paths in a note
 
 _FOLDERS = (b".git", b".hg", b".svn", b".ipynb_checkpoints", b"_temporary", b"_spark_metadata", b"__MACOSX")
-_FILES = re.compile(rb"_SUCCESS|\.git|\.DS_Store|\._.*|_(committed|started)_(vacuum)?[0-9]+|.*\.crc", re.DOTALL)
-_BESIDE_TABLES = re.compile(
-    rb"""
+# The patterns are compiled when a name needs them, because every job loads this module.
+_FILES = rb"(?s)_SUCCESS|\.git|\.DS_Store|\._.*|_(committed|started)_(vacuum)?[0-9]+"
+_BESIDE_TABLES = rb"""(?sx)
       (?i: readme([-_. ].*)? | (licen[cs]e|copying)(\.txt)? | .*\.(md|markdown|rst) )
     | (LICEN[CS]E|COPYING|NOTICE|CITATION|CHANGELOG|AUTHORS)([-.].*)?
     | (dataset_infos?|dataset_dict|dataset-metadata|datapackage)\.json
-    | ~\$.* | .*~ | .*_\$folder\$ | Thumbs\.db | desktop\.ini
-    """,
-    re.DOTALL | re.VERBOSE,
-)
-_TABLE = re.compile(rb"[^~].*\.(csv|tsv|jsonl|ndjson|parquet|pq|arrow|feather|ipc)(\.\w+)?", re.DOTALL | re.IGNORECASE)
+    | .*~ | .*_\$folder\$ | Thumbs\.db | desktop\.ini
+"""
+_TABLES = (b"csv", b"tsv", b"jsonl", b"ndjson", b"parquet", b"pq", b"arrow", b"feather", b"ipc")
 _DESCRIPTION, _STATE = b"dataset_info.json", b"state.json"  # Hugging Face's save_to_disk() writes both
 _UNFINISHED = (b".tmp", b".part")
 _SKIPPED = "skipped as not data"
@@ -48,6 +48,7 @@ class Skipping:
     def __init__(self, paths: Paths) -> None:
         self._paths, self._is_table = paths, paths.reader == "table"
         self.skipped: dict[bytes, None] = {}
+        self._last: tuple[bytes, Sequence[bytes], bool] = b"", (), False  # a folder, what was asked, and the answer
 
     def skips(self, path: bytes, *, is_folder: bool) -> bool:
         """Whether a file or folder that was found is skipped.
@@ -60,7 +61,7 @@ class Skipping:
         folder, _, name = path.rpartition(b"/")
         if is_folder and self._is_table and (kind := _format_by_log(path)):
             raise _versioned(kind, folder or b".")
-        is_skipped = name in _FOLDERS if is_folder else _FILES.fullmatch(name) is not None
+        is_skipped = name in _FOLDERS if is_folder else _is_bookkeeping(name)
         is_skipped |= name == b"_work" and os.path.lexists(path + b"/lock")  # of an unfinished job of mrcore
         if self._is_table and not is_skipped:
             is_skipped = is_beside_tables(name, is_folder=is_folder)
@@ -79,14 +80,13 @@ class Skipping:
         """
         if self._paths.all_files:
             return False
-        names = match.rstrip(b"/").split(b"/")
-        hidden = [part for part in asked if part.startswith((b".", b"_", b"~"))]
-        for count, name in enumerate(names, 1):
-            if name in asked or not name or any(fnmatch.fnmatchcase(name, part) for part in hidden):
-                continue
-            if self.skips(b"/".join(names[:count]), is_folder=is_folder or count < len(names)):
-                return True
-        return False
+        match = match.rstrip(b"/")
+        folder = match.rpartition(b"/")[0]
+        if self._last[:2] != (folder, asked):  # most matches are in the same folder as the one before
+            above = itertools.accumulate(folder.split(b"/"), lambda path, name: path + b"/" + name)
+            is_skipped = any(not _is_asked(one, asked) and self.skips(one, is_folder=True) for one in above)
+            self._last = folder, asked, is_skipped
+        return self._last[2] or (not _is_asked(match, asked) and self.skips(match, is_folder=is_folder))
 
     def tell(self) -> None:
         """Says in one note what was skipped; of a stream, only the first time."""
@@ -95,11 +95,24 @@ class Skipping:
             self._paths.tell(f"{_SKIPPED}: {some_of(self.skipped)}: to read everything, add {INCLUDE}")
 
 
+def _is_asked(path: bytes, asked: Sequence[bytes]) -> bool:
+    name = path.rpartition(b"/")[2]
+    if not name or name in asked:
+        return True
+    return name[0] in b"._~" and any(part[:1] == name[:1] and fnmatch.fnmatchcase(name, part) for part in asked)
+
+
+def _is_bookkeeping(name: bytes) -> bool:
+    return name.endswith(b".crc") or (name.startswith((b".", b"_")) and re.fullmatch(_FILES, name) is not None)
+
+
 def is_beside_tables(name: bytes, *, is_folder: bool = False) -> bool:
     """Whether a name is hidden, or that of documentation, a description of a dataset, a lock file or a backup."""
-    if name.startswith((b".", b"_")):
+    if name.startswith((b".", b"_", b"~$")):
         return not (is_folder and b"=" in name)
-    return not is_folder and _BESIDE_TABLES.fullmatch(name) is not None and _TABLE.fullmatch(name) is None
+    plain = os.path.splitext(name)[0] if has_packed_name(name) else name
+    is_table = plain.rpartition(b".")[2].lower() in _TABLES
+    return not is_folder and not is_table and re.fullmatch(_BESIDE_TABLES, name) is not None
 
 
 def some_of(paths: Iterable[bytes]) -> str:

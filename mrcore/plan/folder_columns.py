@@ -13,8 +13,6 @@ import msgspec
 from mrcore.engine.pruning import may_be_true
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.column_ranges import Range
-from mrcore.formats.csv_header import encode_row
-from mrcore.formats.csv_schema import Sample
 from mrcore.formats.folders import columns_in, value_of
 from mrcore.formats.inputs import OUTPUT_MANIFEST
 from mrcore.formats.paths import options_of
@@ -51,14 +49,16 @@ def find_folder_columns(
         UsageError: a type is ``binary``, because names of folders are text.
     """
     options, given = options_of(paths), [os.fsencode(path) for path in paths]
-    folders = dict.fromkeys([source.path[: source.path.rfind(b"/") + 1] for source in inputs])
+    folders: dict[bytes, bytes] = {}  # each with its first file
+    for source in inputs:
+        folders.setdefault(source.path[: source.path.rfind(b"/") + 1], source.path)
     if options.hive_partitioning is False or not any(b"=" in folder for folder in folders):
         return ()
     roots = [b""] if options.hive_partitioning else [os.path.join(path, b"") for path in given if _is_folder(path)]
-    sure = _columns_below(folders, roots)
+    sure = _columns_below(folders.values(), roots)
     if (odd := _odd_one(sure)) is not None:
         raise InputError(f"files in folders of other columns: {odd}: read them apart, or add {_OFF}")
-    found = _columns_below(folders, [*roots, *_roots_of_patterns(given, options)])
+    found = _columns_below(folders.values(), [*roots, *_roots_of_patterns(given, options)])
     if (odd := _odd_one(found)) is not None:
         options.tell(f"folders name=value are no columns here, because they differ in their names: {odd}")
         found = sure
@@ -120,21 +120,21 @@ def _roots_of_patterns(given: Sequence[bytes], options: Paths) -> list[bytes]:
     return [b"".join([name + b"/" for name in names]) for names in heads]
 
 
-def _columns_below(folders: Iterable[bytes], roots: Sequence[bytes]) -> dict[bytes, dict[str, str | None]]:
-    """Returns for each folder the columns below the outermost root that it is in."""
+def _columns_below(files: Iterable[bytes], roots: Sequence[bytes]) -> dict[bytes, dict[str, str | None]]:
+    """Returns for each file the columns below the outermost root that it is in."""
     known, found = set(roots), {}
-    for folder in folders:
-        names = folder.split(b"/")[:-1]
+    for file in files:
+        names = file.split(b"/")[:-1]
         inside = itertools.accumulate(names, lambda path, name: path + name + b"/", initial=b"")
-        found[folder] = columns_in(names[next((at for at, path in enumerate(inside) if path in known), len(names)) :])
+        found[file] = columns_in(names[next((at for at, path in enumerate(inside) if path in known), len(names)) :])
     return found
 
 
 def _odd_one(found: Mapping[bytes, Mapping[str, str | None]]) -> str | None:
-    """Returns, for a message, a folder with other columns than the first one."""
+    """Returns, for a message, a file in folders of other columns than the first one."""
     first, names = next(iter(found.items()))
-    odd = next((folder for folder, columns in found.items() if list(columns) != list(names)), None)
-    return None if odd is None else f"{shown(odd or b'./')}, unlike {shown(first or b'./')}"
+    odd = next((file for file, columns in found.items() if list(columns) != list(names)), None)
+    return None if odd is None else f"{shown(odd)}, unlike {shown(first)}"
 
 
 def _written_columns(folders: Iterable[bytes]) -> dict[str, Column]:
@@ -172,6 +172,9 @@ def _fit(texts: Iterable[str | None], kind: str) -> bool:
 
 
 def _inferred(name: str, texts: Iterable[str | None], types: Mapping[str, str]) -> Column:
+    from mrcore.formats.csv_header import encode_row
+    from mrcore.formats.csv_schema import Sample
+
     found = Sample((name,), Csv(), types)
     found.read(b"".join([encode_row([text]) for text in texts]), (name,), 0, is_whole=True)
     return found.columns()[0]
@@ -186,14 +189,14 @@ def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Co
         return column
     numbers = {text: value_of(text, column.type) for text in values} if _fit(values, column.type) else {}
     places = {len(text.partition(".")[2]) for text in values}
-    spellings: dict[float, str] = {}
+    first: dict[float, str] = {}  # spelling of each number
     for text in values:
         number = numbers.get(text)
         is_padded = len(places) > 1 and re.fullmatch(r".*\.[0-9]+0", text) is not None  # unlike prices
         is_code = re.fullmatch(r"[0-9]+[eE][0-9]+", text) is not None
         is_exact = number is not None and (not math.isfinite(number) or Decimal(text) == Decimal(repr(number)))
         is_long = isinstance(number, int) and not -(1 << 63) <= number < 1 << 63
-        if number is None or is_padded or is_code or is_long or not is_exact or spellings.setdefault(number, text) != text:
+        if number is None or is_padded or is_code or is_long or not is_exact or first.setdefault(number, text) != text:
             options.tell(
                 f"the folders' column {column.name} is text, because as a number {text!r} would lose digits or equal "
                 f"another value: for numbers, state its type: --type {column.name}=float, or in a schema"

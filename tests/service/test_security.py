@@ -141,6 +141,15 @@ def test_a_path_outside_the_roots_is_refused_after_its_links(service):
         assert "not allowed" in service.ended(service.submit(inputs=inputs))["error"]
 
 
+def test_a_link_counts_if_the_job_would_read_it(service):
+    (service.folder / "secret").write_text("secret\n")
+    (service.data / "project" / ".git").mkdir(parents=True)
+    (service.data / "project" / "text").write_text("a\n")
+    (service.data / "project" / ".git" / "link").symlink_to(service.folder / "secret")
+    assert service.ended(service.submit(inputs=["project"]))["state"] == "succeeded"
+    assert "not allowed" in service.ended(service.submit(inputs=["project"], options={"all-files": True}))["error"]
+
+
 def test_an_output_gives_no_other_file(service):
     identity = service.ended(service.submit(output="swapped"))["id"]
     out, path = service.data / "swapped", f"jobs/{identity}/output"
