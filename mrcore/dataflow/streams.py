@@ -68,6 +68,7 @@ def stream_of(sinks: Sequence[Sink], executor: Executor | None, how: Mapping[str
     Raises:
         UsageError: an argument is wrong, or streams do not have a step of the dataset.
     """
+    from mrcore.dataflow.begun_streams import as_begun
     from mrcore.epochs.options import Options
     from mrcore.plan.passing_programs import is_passing
     from mrcore.plan.stream_ends import code_of_ends
@@ -87,13 +88,13 @@ def stream_of(sinks: Sequence[Sink], executor: Executor | None, how: Mapping[str
     on_gap = how.get("on_gap", "fail")
     if on_gap not in ("fail", "skip"):
         raise UsageError(f"on_gap={on_gap!r}: write 'fail' or 'skip'")
-    sinks = sorted(sinks, key=lambda sink: is_passing(sink.end))
+    state = os.path.abspath(os.fsencode(path_of(how["state"])))  # type: ignore[arg-type]
+    sinks = as_begun(sorted(sinks, key=lambda sink: is_passing(sink.end)), state)
     compact = _compact_of(how.get("compact"), sinks)
     ends = tuple([_end_of(sink, compact) for sink in sinks])
     if len({end.name for end in ends}) < len(ends):
         raise UsageError("two ends of one name: each needs a directory or a name of its own")
     code = _with_views(code_of_ends([sink.end for sink in sinks]), ends)
-    state = os.path.abspath(os.fsencode(path_of(how["state"])))  # type: ignore[arg-type]
     resources = options_of(executor)
     if resources.cluster is not None:
         raise UsageError("a stream on a cluster: one process reads it: leave out the executor, or use mr.Local()")
