@@ -639,6 +639,7 @@ cdef extern from "mr_json.h" nogil:
         uint8_t in_array
     size_t mr_json_to_lines(mr_json_place *place, const uint8_t *text, size_t size, uint8_t *out)
     size_t mr_json_outline(mr_json_place *place, const uint8_t *text, size_t size, uint64_t depth_max, uint8_t *out)
+    size_t mr_json_shapes(const uint8_t *text, size_t size, uint8_t *out)
     void mr_json_index(mr_json_object *object)
     ctypedef struct mr_json:
         const mr_json_null *null

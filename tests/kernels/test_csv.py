@@ -176,7 +176,8 @@ def test_times_that_come_again():
 
 
 DIALECT_PIECES = st.sampled_from([
-    b",", b",", b"\t", b"\n", b"\n", b"\r\n", b'"', b'""', b'"a,b"', b'"x\ny"', b'\\"', b"\\", b"#", b"h,i\n", b" ", b"1",
+    b",", b",", b"\t", b"\n", b"\n", b"\r\n", b'"', b'""', b'"a,b"', b'"x\ny"', b'\\"', b"\\", b"#", b"h,i\n", b" ",
+    b"1",
     b"a,b\n" * 20, b"x" * 70,
 ])  # fmt: skip
 DIALECTS = st.fixed_dictionaries({}, optional={
