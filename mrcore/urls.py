@@ -8,16 +8,19 @@ import re
 from mrcore.errors import UsageError, shown
 
 _URL = r"(?s)((?:[A-Za-z][A-Za-z0-9+.-]*::)*[A-Za-z][A-Za-z0-9+.-]*)://(.*)"  # fsspec chains schemes with ::
+_FOLDED = r"^(s3a?|gs|gcs|az|abfss?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
 _PASSWORD = r"^[^/@]*@"
 
 
-def refuse_url(path: str | bytes, what: str = "path") -> None:
+def refuse_url(path: str | bytes | os.PathLike[str], what: str = "path") -> None:
     """Raises UsageError if a path begins with ``scheme://``. ``cluster:NAME`` and ``HOST:PATH`` are no URLs.
 
     Args:
         what: the role of the path, for the message: ``input``, ``output``, or the option that names it.
     """
     text = os.fsdecode(path)
+    if not isinstance(path, str | bytes):
+        text = re.sub(_FOLDED, r"\1://", text)
     if "://" not in text or (found := re.fullmatch(_URL, text)) is None:
         return
     scheme, rest = found.groups()

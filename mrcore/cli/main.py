@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     Perform = Callable[[argparse.Namespace, set[int]], int]
 
-_PLACES = ("output", "state", "tmp", "skipped", "dir", "out", "jobs_dir", "token_file")  # that verbs write to
+_PLACES = ("output", "state", "tmp", "skipped", "dir", "folder", "out", "jobs_dir", "token_file")  # for writing
 
 
 def main(argv: list[str] | None = None, requests: Requests | None = None, instead: Perform | None = None) -> int:

@@ -41,7 +41,7 @@ def path_of(path: Path) -> str | bytes:
         found = os.fspath(path)
     except TypeError:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
-    refuse_url(found)
+    refuse_url(path)
     return found
 
 

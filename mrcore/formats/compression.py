@@ -62,6 +62,11 @@ class Compressor:
         return self._compress(b"") if is_empty or self._compression == "gzip" else b""
 
 
+def compression_in(name: str) -> str:
+    """Returns the compression that the name of a part file says; empty: none."""
+    return next((compression for compression, ending in ENDINGS.items() if name.endswith(ending)), "")
+
+
 def block_bytes(compression: str) -> int:
     """Returns how many bytes of text each block but the last one has."""
     return _BGZF_BYTES if compression == "gzip" else BLOCK_BYTES

@@ -69,7 +69,7 @@ def test_the_command_knows_them_by_name_and_by_content(shell, monkeypatch):
     assert shell.run("convert", "--to", "arrow", "-o", "out", "x.feather").status == 0
     (part,) = (shell.folder / "out").glob("part-*")
     assert ipc.open_file(part.read_bytes()).read_all() == table
-    assert shell.run("convert", "--to", "arrow", "x.feather").failed(2, "Arrow into one file or standard output")
+    assert ipc.open_file(shell.run("convert", "--to", "arrow", "x.feather").out).read_all() == table
 
 
 @pytest.mark.parametrize("executor", [mr.Inline(), mr.Local(workers=2)])

@@ -14,7 +14,9 @@ from typing import Annotated, NamedTuple
 import msgspec
 
 from mrcore.errors import CorruptionError, InputError, shown
+from mrcore.formats.compression import compression_in
 from mrcore.formats.inputs import OUTPUT_EXTRAS, OUTPUT_MANIFEST, OUTPUT_RECEIPT, find_inputs
+from mrcore.formats.text_encoder import plain_copy
 from mrcore.runtime.pbft.membership import Membership, decode_membership
 from mrcore.runtime.transport.signatures import SignatureBook
 from mrcore.storage.files import replace_file
@@ -218,11 +220,20 @@ def _misdescribed(receipt: _Receipt, folder: bytes) -> Iterable[str]:
         yield f"{manifest} does not list the parts of the receipt"
         return
     for part in parts:
-        size, check, lines = measure_file(os.path.join(folder, os.fsencode(part.file)))
+        size, check, lines = measure_file(file := os.path.join(folder, os.fsencode(part.file)))
         if (size, check) != (part.bytes, part.xxh3):
             yield f"{manifest} has another size or checksum for {part.file}"
-        elif has_lines and lines != part.records:
+        elif has_lines and _lines_of_text(file, lines) != part.records:
             yield f"{manifest} has another number of records for {part.file}"
+
+
+def _lines_of_text(path: bytes, lines: int) -> int:
+    """Returns how many lines a part has, whose bytes have so many line ends and may be compressed."""
+    compression = compression_in(os.fsdecode(path))
+    if not compression:
+        return lines
+    with plain_copy(path, compression) as copy:
+        return measure_file(copy)[2]
 
 
 def _unsigned(receipt: _Receipt, folder: bytes) -> Iterable[str]:

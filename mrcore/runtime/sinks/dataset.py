@@ -111,11 +111,11 @@ class DatasetSink(Unresumed):
         return [self._source(name, part) for name, part in with_names(self._parts, self.ending)]
 
     def _source(self, name: str, part: TaskResult) -> PartSource:
-        from mrcore.formats.compression import ENDINGS
+        from mrcore.formats.compression import compression_in
         from mrcore.runtime.datasets.dataset_writer import PartSource
         from mrcore.wire.dataset_messages import PartFacts
 
-        packing = next((kind for kind, ending in ENDINGS.items() if name.endswith(ending)), "")
+        packing = compression_in(name)
         if os.path.lexists(part.output) or not part.check:
             return PartSource(name, part.output, packing)
         output = os.path.basename(part.output).decode()

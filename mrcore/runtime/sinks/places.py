@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 
 from mrcore.errors import UsageError
 from mrcore.runtime.sinks.dataset import dataset_sink
@@ -16,8 +15,6 @@ from mrcore.urls import refuse_url
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
-
-_FOLDED_URL = rb"^(s3a?|gs|gcs|az|abfss?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
 
 
 def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
@@ -32,7 +29,7 @@ def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
     if not target:
         raise UsageError("output without a name: '': name a directory, or with single=True a file")
-    refuse_url(target if isinstance(path, str | bytes) else re.sub(_FOLDED_URL, rb"\1://", target), "output")
+    refuse_url(path, "output")
     return target
 
 

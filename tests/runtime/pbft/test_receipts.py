@@ -1,5 +1,6 @@
 """Receipts, and the files with keys."""
 
+import gzip
 import json
 import os
 
@@ -69,6 +70,12 @@ def check(output):
 def test_an_output_is_what_was_signed(output):
     found = check(output)
     assert (found.parts, found.bytes, found.signed) == (2, 8, 3)
+
+
+def test_the_records_of_a_compressed_part_are_the_lines_of_its_text(keys, tmp_path):
+    assert check(write_output(keys, tmp_path / "one", {"part-00000.gz": gzip.compress(b"a\t1\n", mtime=0)})).parts == 1
+    with pytest.raises(CorruptionError, match="another number of records"):
+        check(write_output(keys, tmp_path / "two", {"part-00000.gz": gzip.compress(b"a\t1\nb\t2\n", mtime=0)}))
 
 
 def test_anybody_can_check_an_output(output, monkeypatch):
