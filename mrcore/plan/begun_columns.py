@@ -68,8 +68,8 @@ def with_begun_columns(end: End, begun: Sequence[Column], added: Collection[str]
             return replace(node, input=rows if windows is None else windows.reading((rows,)), aggregates=aggregates)
         return node
 
-    made = end.reading((rebuild(end.inputs[0], change),))
-    if isinstance(made, Write) and made.columns == columns_of(end.inputs[0]):
+    made = replace(end, input=rebuild(end.input, change))
+    if isinstance(made, Write) and made.columns == columns_of(end.input):
         return replace(made, columns=columns_of(made.input) or ())
     return made
 
