@@ -91,7 +91,8 @@ def _find(sink: Sink, identity: Callable[[], Identity]) -> Finished | None:
         changed = difference(known, now) or changed_code(known, now)
     if changed is not None:
         raise cannot_resume(sink.path, changed, sink.spelling.overwrite)
-    return Finished(sink.path, parts, known.counters, older if len(kept_stages(known, now)) < len(now.stages) else "")
+    is_outdated = older and len(kept_stages(known, now)) < len(now.stages)
+    return Finished(sink.path, parts, known.counters, older if is_outdated else "")
 
 
 def _undivided(identity: Identity) -> Identity:

@@ -7,11 +7,13 @@ digests left (:func:`kept_stages`). Inputs are compared by path, size, time of t
 are not read.
 
 After an upgrade of mrcore the same digests decide. They do not cover its version, but a revision, which a release
-raises if its tasks leave other bytes than those of the release before.
+raises if its tasks leave other bytes than those of the release before. Nothing is reused then of a job with compressed
+or recoded input.
 """
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from collections.abc import Mapping
@@ -20,7 +22,7 @@ from typing import Any
 import msgspec
 from xxhash import xxh3_128_hexdigest
 
-from mrcore.errors import CorruptionError, plain_text, shown
+from mrcore.errors import CorruptionError, InputError, plain_text, shown
 from mrcore.plan.describe import describe
 from mrcore.plan.stages import Earlier, LeftRows, Lines, Rows, Stored, Text
 from mrcore.storage.mapped import shown_name
@@ -40,12 +42,12 @@ STREAM = -1
 VALUE_CHARS = 60  # longest value of an option in a message
 
 TEXT_REVISION = 0
-"""Of what tasks make of uncompressed text and of Python objects. It is 0 since mrcore 0.9.0.
+"""Of what tasks make of plain text and of Python objects. It is 0 since mrcore 0.9.0.
 
 Raise it if a release cuts such input into other tasks or partitions, or corrects a result: then no stage is reused.
 """
 ROWS_REVISION = 1
-"""The same of all other stages: those with rows, and those of jobs with compressed or recoded input. 0.9.0 had 0."""
+"""The same of stages with rows. It was 0 in mrcore 0.9.0."""
 _FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
 _FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # how many fields a struct had in 0.9.0, if it has got more
 
@@ -89,22 +91,17 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input]) ->
     about |= {"reducers": parts if len(parts) > 1 else parts[0], "split": options.split}
     if any(files.form is not None for files in graph.inputs) or not all(stage.is_native for stage in graph.stages):
         about["skip_bad"] = options.retries.skip_bad
-    digests = stage_digests(graph, is_plain=not any(source.packing for source in inputs))
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return Identity(__version__, python, _plain(about), digests, input_states(inputs))
+    return Identity(__version__, python, _plain(about), stage_digests(graph), input_states(inputs))
 
 
-def stage_digests(graph: StageGraph, *, is_plain: bool = True) -> tuple[str, ...]:
-    """Returns the digest of each stage: XXH3-128 of what it does and of the digests of the stages that it reads.
-
-    Args:
-        is_plain: no input of the job is compressed or recoded.
-    """
+def stage_digests(graph: StageGraph) -> tuple[str, ...]:
+    """Returns the digest of each stage: XXH3-128 of what it does and of the digests of the stages that it reads."""
     made: list[str] = []
     for index, stage in enumerate(graph.stages):
         exchange = stage.exchange and (stage.exchange.by, stage.exchange.partitions)
         parts = [f"({exchange!r}, {_text_of(stage.emit)}, {stage.ordered!r})"]
-        revisions = TEXT_REVISION, 0 if is_plain and not _has_rows(stage) else ROWS_REVISION
+        revisions = TEXT_REVISION, ROWS_REVISION if _has_rows(stage) else 0
         if any(revisions):
             parts.append(f"revisions {revisions}")
         for source in stage.sources:
@@ -209,7 +206,22 @@ def kept_stages(old: Identity, new: Identity) -> set[int]:
         release = tuple([int(number) for number in re.findall(r"\d{1,9}", old.version)])
         if release < _FIRST_REUSED or (old.python, old.job, old.inputs) != (new.python, new.job, new.inputs):
             return set()
+        if not all(_is_plain(state.path) for state in new.inputs):
+            return set()
     return {index for index, pair in enumerate(zip(old.stages, new.stages, strict=False)) if pair[0] == pair[1]}
+
+
+def _is_plain(path: bytes) -> bool:
+    """Whether tasks take the bytes of a file as they are. They decide that themselves, so no digest covers it."""
+    from mrcore.formats.compressed import HEAD_BYTES, packing_of
+    from mrcore.formats.content import content_of
+    from mrcore.storage.small_files import read_beginning
+
+    try:
+        head = read_beginning(os.path.realpath(path), HEAD_BYTES)
+        return head is not None and not packing_of(path, head) and not content_of(path, head, is_text=True)
+    except InputError:
+        return False
 
 
 def upgrade_note(old: Identity, new: Identity, kept: Collection[int]) -> str:

@@ -1,5 +1,6 @@
 """What a job is: written and read back, and what is said where it is another one."""
 
+import gzip
 import os
 import re
 from pathlib import Path
@@ -265,6 +266,20 @@ def test_what_is_first_is_said():
     assert said == ["the job is 'index', was 'wordcount'", "input is gone: dir/a.txt"]
 
 
+@pytest.fixture
+def in_folder_of_a(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "dir").mkdir()
+    (tmp_path / "dir/a.txt").write_text("to be")
+
+
+@pytest.mark.parametrize("content", ["to be".encode("utf-16"), gzip.compress(b"to be"), b"PAR1\x15\x04\x15\0"])
+def test_after_an_upgrade_nothing_is_reused_of_input_that_is_not_plain_text(content, in_folder_of_a):
+    Path("dir/a.txt").write_bytes(content)
+    new = Identity("0.10.0", "3.11", {"verb": "wordcount"}, STAGES, (A,))
+    assert (kept_stages(msgspec.structs.replace(new, version="0.9.0"), new), kept_stages(new, new)) == (set(), {0})
+
+
 @pytest.mark.parametrize(("change", "refusal", "kept"), [
     ({}, None, {0}),
     ({"version": "0.8.0"}, None, set()),
@@ -275,7 +290,9 @@ def test_what_is_first_is_said():
     ({"inputs": (InputState(b"dir/README", 1, 1, 1), A)}, None, set()),
     ({"inputs": (msgspec.structs.replace(A, mtime_ns=1),)}, "input changed: dir/a.txt: it was written to", set()),
 ])  # fmt: skip
-def test_after_an_upgrade_changes_of_the_user_are_refused_and_those_of_the_release_run_again(change, refusal, kept):
+def test_after_an_upgrade_changes_of_the_user_are_refused_and_those_of_the_release_run_again(
+    change, refusal, kept, in_folder_of_a
+):  # fmt: skip
     new = Identity("0.10.0", "3.11", {"verb": "wordcount", "reducers": 1}, STAGES[:1], (A,))
     old = msgspec.structs.replace(new, **{"version": "0.9.0"} | change)
     assert (difference(old, new), kept_stages(old, new)) == (refusal, kept)
