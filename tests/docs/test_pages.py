@@ -126,6 +126,7 @@ PAGES: dict[str, dict[str, How]] = {
         "import mrcore as mr": How(NOT, ENGINES),
     },
     "docs/types.md": {},
+    "docs/writing.md": {},
     "docs/aggregates.md": {},
     "docs/cluster.md": {
         " worker ─ bytes": How(NOT, "a picture"),
