@@ -180,7 +180,7 @@ static int take_value(line_walk *walk, size_t from, const mr_json_key *key)
 static inline int take_short_number(line_walk *walk, size_t from, uint32_t column)
 {
     mr_json *json = walk->json;
-    if (column == MR_JSON_NONE || json->column[column].type > MR_TYPE_FLOAT || from >= *walk->mark || has_nulls(json))
+    if (column == MR_JSON_NONE || json->column[column].type > MR_TYPE_FLOAT || from >= *walk->mark || json->nulls)
         return 0;
     from += walk->text[from] == ' ';
     json->seen[column] = (uint32_t)walk->row + 1;

@@ -9,8 +9,6 @@
  *   A missing key and the value null are null. An empty line is left out.
  *   NaN, Infinity and -Infinity are floats, as Python writes them.
  *   Of keys that are not wanted, only the structure is checked: they may be there twice, and their values of any depth.
- *   A column of strings whose type the user stated takes all values, as they are written; one of floats takes
- *   numbers in quotes, too.
  */
 #ifndef MR_JSON_H
 #define MR_JSON_H
@@ -68,8 +66,14 @@ typedef struct {
 /* A string, number or word that stands for null. */
 typedef struct {
     mr_string text;
-    uint32_t column; /* MR_JSON_NONE: in all of them */
 } mr_json_null;
+
+/* What a column takes beside the values of its type. */
+typedef enum {
+    MR_JSON_STATED = 0,  /* strings take all values as they are written, and floats numbers in quotes       */
+    MR_JSON_GUESSED = 1, /* nothing, and floats take no int that they would round                           */
+    MR_JSON_PARSED = 2   /* ints and floats take numbers in quotes, and markers (mr_missing.h), which are null */
+} mr_json_taking;
 
 /* The hash of a key that is no column, and the line that has it. */
 typedef struct {
@@ -81,11 +85,11 @@ typedef struct {
     uint32_t columns;
     uint32_t rest;          /* a column of JSON that has the whole line if it has a key that is not wanted, and else
                              * null; MR_JSON_NONE: there is none                                     */
-    const uint8_t *guessed; /* for each column, whether its type was guessed                        */
+    const uint8_t *guessed; /* for each column, an mr_json_taking                                   */
     mr_column *column;      /* with room for MR_BATCH rows; types are set                           */
     uint32_t *seen;         /* for each column, 1 + the last row that has a value for it            */
     uint8_t *spare;         /* room for strings with escapes in them, as large as the text          */
-    const mr_json_null *null; /* those for all columns come first                                   */
+    const mr_json_null *null;
     uint32_t nulls;
     mr_json_other *other;   /* a hash table of 2 * MR_JSON_OTHERS, all zero at first, if there is a `rest` */
     uint64_t line;          /* counts the lines that were walked through                            */

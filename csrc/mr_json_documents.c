@@ -1,5 +1,10 @@
 #include "mr_json_documents.h"
 
+#include <string.h>
+
+#include "mr_json_text.h"
+#include "mr_missing.h"
+
 static inline int is_blank(uint8_t byte) { return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n'; }
 static inline int opens(uint8_t byte) { return byte == '{' || byte == '['; }
 static inline int closes(uint8_t byte) { return byte == '}' || byte == ']'; }
@@ -85,5 +90,68 @@ size_t mr_json_outline(mr_json_place *kept, const uint8_t *text, size_t len, uin
             *out++ = byte;
     }
     *kept = place;
+    return (size_t)(out - begin);
+}
+
+/* Returns the end of the string whose quote is at `at`: its closing quote, or the end of its line or of the text. */
+static const uint8_t *string_end(const uint8_t *at, const uint8_t *end)
+{
+    for (at++; at < end && *at != '"' && *at != '\n'; at++)
+        at += *at == '\\' && at + 1 < end && at[1] != '\n';
+    return at;
+}
+
+/* Does the same for an array. */
+static const uint8_t *array_end(const uint8_t *at, const uint8_t *end)
+{
+    for (size_t depth = 0; at < end && *at != '\n'; at++) {
+        if (*at == '"' && ((at = string_end(at, end)) == end || *at == '\n'))
+            break;
+        depth += (size_t)((*at == '[') - (*at == ']'));
+        if (!depth)
+            break;
+    }
+    return at;
+}
+
+/* Returns what stands for the value or key that begins at `at`, and sets *behind. */
+static mr_string shape_of(const uint8_t *at, const uint8_t *end, const uint8_t **behind)
+{
+    const uint8_t *last = at;
+    if (*at == '"' || *at == '[') {
+        last = *at == '"' ? string_end(at, end) : array_end(at, end);
+        int is_closed = last < end && *last != '\n';
+        const uint8_t *next = *behind = last + is_closed;
+        if (is_closed && *at == '[')
+            return (mr_string){(const uint8_t *)"[]", 2};
+        while (next < end && *next != '\n' && is_blank(*next))
+            next++;
+        mr_string content = {at + 1, (size_t)(last - at - 1)};
+        if (is_closed && next < end && *next != ':' && !mr_is_missing(content) &&
+            (content.size > 16 || !memchr(content.at, '\\', content.size)))
+            return (mr_string){(const uint8_t *)"\"x\"", 3};
+        return (mr_string){at, (size_t)(*behind - at)};
+    }
+    int is_int = 1;
+    for (; last < end && *last > ' ' && *last != ',' && *last != '}' && *last != '"'; last++)
+        is_int &= *last <= '9' && *last != '.';
+    mr_string text = {at, (size_t)((*behind = last) - at)};
+    if (!mr_json_is_number(text) || (is_int && text.size >= 16))
+        return text;
+    return (mr_string){(const uint8_t *)"1.5", is_int ? 1 : 3};
+}
+
+size_t mr_json_shapes(const uint8_t *text, size_t len, uint8_t *out)
+{
+    uint8_t *begin = out;
+    for (const uint8_t *end = text + len; text < end;) {
+        if (*text != '"' && *text != '[' && *text != '-' && (*text < '0' || *text > '9')) {
+            *out++ = *text++;
+            continue;
+        }
+        mr_string shape = shape_of(text, end, &text);
+        memcpy(out, shape.at, shape.size);
+        out += shape.size;
+    }
     return (size_t)(out - begin);
 }

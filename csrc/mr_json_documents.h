@@ -1,5 +1,5 @@
-/* Two passes over JSON that know only its strings and brackets. Both take a text in pieces of any size, and keep nothing
- * of it. Neither checks the text: mr_json.h does that.
+/* Passes over JSON that know little more than its strings and brackets. Those with a place take a text in pieces of any
+ * size, and keep nothing of it. None checks the text: mr_json.h does that.
  */
 #ifndef MR_JSON_DOCUMENTS_H
 #define MR_JSON_DOCUMENTS_H
@@ -28,5 +28,10 @@ size_t mr_json_to_lines(mr_json_place *place, const uint8_t *text, size_t len, u
  * the members of objects that are more than `depth_max` deep. `out` has room for len bytes. Returns the number of bytes
  * written. */
 size_t mr_json_outline(mr_json_place *place, const uint8_t *text, size_t len, uint64_t depth_max, uint8_t *out);
+
+/* Writes lines so that those with the same keys and types are equal: arrays are empty, and a string or number stands for
+ * all of its type. Only markers (mr_missing.h) and ints of 16 digits or more stay. `out` has room for len bytes. Returns
+ * the number of bytes written. */
+size_t mr_json_shapes(const uint8_t *text, size_t len, uint8_t *out);
 
 #endif

@@ -230,7 +230,7 @@ static size_t take_flat_line(line_walk *walk, size_t start, size_t len)
 static int is_flat(const mr_json *json)
 {
     const mr_json_object *object = &json->object[0];
-    if (!object->known_count || object->known_count > MR_JSON_GAPS || has_nulls(json))
+    if (!object->known_count || object->known_count > MR_JSON_GAPS || json->nulls)
         return 0;
     for (uint32_t i = 0; i < object->known_count; i++) {
         const mr_json_key *key = &object->known[i];

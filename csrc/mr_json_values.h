@@ -7,6 +7,7 @@
 #include "mr_base64.h"
 #include "mr_json.h"
 #include "mr_json_text.h"
+#include "mr_missing.h"
 #include "mr_number.h"
 #include "mr_utf8.h"
 #include "mr_value.h"
@@ -145,15 +146,11 @@ static int is_plain(mr_string text)
            is_not_finite(text);
 }
 
-/* Whether some texts stand for null in all columns. Then each value has to be compared with them. */
-static inline int has_nulls(const mr_json *json) { return json->nulls && json->null->column == MR_JSON_NONE; }
-
 /* Makes a value null if its text stands for that; returns whether it does. */
 static int put_null(line_walk *walk, uint32_t c, mr_string text)
 {
     for (const mr_json_null *null = walk->json->null, *end = null + walk->json->nulls; null < end; null++)
-        if ((null->column == c || null->column == MR_JSON_NONE) && null->text.size == text.size &&
-            !memcmp(null->text.at, text.at, text.size)) {
+        if (null->text.size == text.size && !memcmp(null->text.at, text.at, text.size)) {
             set_null(&walk->json->column[c], walk->row);
             return 1;
         }
@@ -191,7 +188,7 @@ static int put_number(line_walk *walk, uint32_t c, mr_string text)
         memcpy(&column->numbers[walk->row], &whole, sizeof whole);
     else
         memcpy(&column->numbers[walk->row], &real, sizeof real);
-    if (column->type == MR_TYPE_FLOAT && (real >= 0x1p53 || real <= -0x1p53) && walk->json->guessed[c] && is_long_int(text))
+    if ((real >= 0x1p53 || real <= -0x1p53) && walk->json->guessed[c] == MR_JSON_GUESSED && is_long_int(text))
         return fail(walk, MR_JSON_INEXACT, (size_t)(text.at - walk->text), c);
     if (status == MR_OK)
         return 1;
@@ -241,7 +238,7 @@ static int put_plain(line_walk *walk, uint32_t c, mr_string text)
         set_null(column, walk->row);
         return 1;
     }
-    if (has_nulls(walk->json) && put_null(walk, c, text))
+    if (put_null(walk, c, text))
         return 1;
     if (column->type == MR_TYPE_INT || column->type == MR_TYPE_FLOAT)
         return put_number(walk, c, text);
@@ -256,17 +253,35 @@ static int put_plain(line_walk *walk, uint32_t c, mr_string text)
     return fail(walk, MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text), c);
 }
 
+/* Puts a number in quotes into a column of numbers, or null for a marker. Returns 0 if the text is neither. */
+static int put_parsed(line_walk *walk, uint32_t c, mr_string text)
+{
+    mr_column *column = &walk->json->column[c];
+    int64_t whole = 0;
+    double real = 0;
+    text = mr_trimmed(text);
+    if (mr_is_missing(text)) {
+        set_null(column, walk->row);
+        return 1;
+    }
+    int is_int = column->type == MR_TYPE_INT;
+    mr_status status = is_int ? mr_int64_parse(text.at, text.size, &whole) : mr_float64_parse(text.at, text.size, &real);
+    memcpy(&column->numbers[walk->row], is_int ? (void *)&whole : (void *)&real, sizeof whole);
+    return status == MR_OK;
+}
+
 /* Puts a string into a column; `content` is what is between its quotes. */
 static int put_string(line_walk *walk, uint32_t c, mr_string content)
 {
     mr_type type = walk->json->column[c].type;
-    if (walk->json->nulls) {
+    int is_parsed = type <= MR_TYPE_FLOAT && walk->json->guessed[c] == MR_JSON_PARSED;
+    if (walk->json->nulls || is_parsed) {
         mr_string text = content;
         uint8_t *spare = walk->spare;
         if (memchr(text.at, '\\', text.size) && !unescape(walk, &text))
             walk->json->fault = MR_JSON_SOUND; /* whether that is a fault depends on the type */
         walk->spare = spare;
-        if (put_null(walk, c, text))
+        if (put_null(walk, c, text) || (is_parsed && put_parsed(walk, c, text)))
             return 1;
     }
     if (type == MR_TYPE_JSON)

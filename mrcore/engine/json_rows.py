@@ -74,7 +74,7 @@ class JsonRows:
         self._reader = JsonReader(
             self.columns, [tuple([key.encode() for key in column.path]) for column in columns],
             [column.guessed for column in columns], [text.encode() for text in source.form.nulls],
-            [[text.encode() for text in one.markers if one.type in NUMBERS] for one in columns],
+            [column.type in NUMBERS and bool(column.numbers) for column in columns],
             memory // (OBJECTS_SHARE if "json" in types else MARKS_SHARE), self._too_long,
         )  # fmt: skip
 
@@ -101,15 +101,14 @@ class JsonRows:
         """Returns what to say of the line at which the kernel stopped; its text begins at ``base`` of the file."""
         fault, column, at = reader.fault, self._column_of(reader), base + reader.fault_at
         place = f"{self._line(fd, span, base + reader.next)}, byte {at}" + f", column {column.name}" * bool(column.path)
+        found = _value_in(self._reader.excerpt(max(reader.next, reader.fault_at - 1), 4 * SHOWN_BYTES))
         if fault in ("other type", "too large", "inexact"):
-            found = _value_in(read_at(fd, 4 * SHOWN_BYTES + 1, at - 1))
             remedy = f"{_remedy(column, fault, found)}; or {_SKIP}"
         elif fault == "duplicate":
-            found = _value_in(read_at(fd, 4 * SHOWN_BYTES + 1, at - 1))
             remedy = f"take the last value with --duplicates last (duplicates='last'), mend the line, or {_SKIP}"
         else:
-            start = max(base + reader.next, at - SHOWN_BYTES // 2)
-            found, remedy = read_at(fd, SHOWN_BYTES, start).partition(LF)[0].strip(), f"mend the line, or {_SKIP}"
+            start = max(reader.next, reader.fault_at - SHOWN_BYTES // 2)
+            found, remedy = self._reader.excerpt(start, SHOWN_BYTES).strip(), f"mend the line, or {_SKIP}"
             if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _PIECE, 0)):
                 remedy = "a file with an array, or with objects over several lines, is read only when it is complete: "
                 remedy += "read it without follow=True, or write an object in each line, as jq -c does"
@@ -152,7 +151,7 @@ class JsonRows:
 
 def _value_in(text: bytes) -> bytes:
     """Returns the key or value that begins at the second byte of a text, or at the first if that is its quote."""
-    text = (text if text.startswith(b'"') else text[1:]).partition(LF)[0]
+    text = text if text.startswith(b'"') else text[1:]
     if found := re.match(_STRING + rb'|[^\s,\]}"\[{]+', text):
         return found[0]
     level = 0

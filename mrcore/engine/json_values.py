@@ -49,6 +49,11 @@ def value_of_key(key: str) -> Any:
     return key[1:] if key[0] == "s" else json.loads(key.partition(" ")[2])
 
 
+def text_of(value: Any) -> str:
+    """Returns a string as it is, and any other value as JSON."""
+    return value if type(value) is str else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+
+
 def _if_of(kind: type) -> Callable[[Any], Any]:
     """Returns a function that gives the equal value of a type, or None if there is none."""
 
@@ -62,6 +67,7 @@ def _if_of(kind: type) -> Callable[[Any], Any]:
 
 OPERATIONS: dict[str, tuple[tuple[str, ...], str, Callable[..., Any]]] = {
     "json_key": (("any",), "string", key_of),
+    "json_text": (("any",), "string", text_of),
     "json_of_key": (("string",), "json", value_of_key),
     **{
         f"json_if_{name}": (("any",), name, _if_of(kind))

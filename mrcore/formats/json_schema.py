@@ -25,7 +25,7 @@ from mrcore.formats.inputs import find_inputs
 from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_document, name_of, read_up_to
 from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.csv import is_missing
-from mrcore.kernels.json import JsonPass
+from mrcore.kernels.json import JsonPass, shapes_of
 from mrcore.storage import streams
 
 TYPE_CHECKING = False
@@ -52,7 +52,6 @@ _NAMES = {
     _INT | _FLOAT: "numbers", _LONG | _HUGE: "long integers", _TEXT | _MARKER: "strings", _BOOL: "booleans",
     _NESTED: "objects or arrays",
 }  # fmt: skip
-_DIGITS = bytes.maketrans(b"123456789 \t-", b"000000000:::")
 
 
 class JsonColumns(msgspec.Struct, frozen=True):
@@ -87,8 +86,10 @@ def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str], nulls: 
     # The files to look at do not depend on the order in which they are given.
     ordered, count = sorted(inputs, key=lambda source: source.path), len(inputs) if are_few else FILES_MAX
     for source in ordered[:count]:
-        text, is_changed = _first_lines(source)
+        text, is_changed, is_all = _first_lines(source)
         has_documents |= is_changed
+        may_grow = source.state is None and not source.is_stream
+        sample.is_whole &= is_all and not may_grow and len(inputs) <= count
         sample.add(text, f"{name_of(source.path)}, {'row' if is_changed else 'line'}")
         if not sample.rows and source.packing and not source.is_stream and not cut:
             with open_head(source, 1) as head:
@@ -148,11 +149,12 @@ class _Sample:
     Attributes:
         kinds: of the values, by path.
         faulty: the first line that is no object, and why.
+        is_whole: there are no other rows.
     """
 
     def __init__(self, nulls: Sequence[str]) -> None:
         self.kinds: dict[Path, int] = {}
-        self.rows, self.faulty = 0, ""
+        self.rows, self.faulty, self.is_whole = 0, "", True
         self._nulls, self._inner = frozenset(nulls), 0
         self._markers: dict[Path, dict[str, None]] = {}
         self._counts = Counter[str]()  # of the rows that have each key
@@ -160,50 +162,24 @@ class _Sample:
     def add(self, text: bytes, place: str) -> None:
         """Adds the rows of some lines."""
         decode = msgspec.json.Decoder().decode
-        # Most rows have the keys and types of an earlier one. Those say nothing new, unless their values matter.
-        shapes: dict[tuple[Any, ...], list[Any]] = {}  # how many rows, and which keys to look at; None: all
-        values_matter = bool(self._nulls) or b":" + b"0" * 16 in text.translate(_DIGITS)
-        for number, line in enumerate(text.split(b"\n"), 1):
+        # Most rows have the keys and types of an earlier one, and say nothing new.
+        for line, count in Counter((text if self._nulls else shapes_of(text)).split(b"\n")).items():
             try:
                 row = decode(line)
+            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+                row = _tolerant(line)
+            if type(row) is dict:
+                self._look(row, ())
+                self._counts.update(dict.fromkeys(row, count))
+                self.rows += count
+        if not self.rows and not self.faulty and (line := text.lstrip().partition(b"\n")[0].rstrip()):
+            number = 1 + text.count(b"\n", 0, text.index(line))
+            try:
+                decode(line)
+                why = f"{shown(line[:40])} is no object"
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-                row = self._unusual(line, f"{place} {number}: {error}") if line.strip() else ()
-            if type(row) is not dict:
-                if row != () and not self.faulty:
-                    self.faulty = f"{place} {number}: {shown(line.strip()[:40])} is no object"
-                continue
-            shape = (*row, *map(type, row.values()))
-            known = shapes.get(shape)
-            if known is None:
-                self._look(row, ())
-                shapes[shape] = [1, None if values_matter or dict in shape else self._undecided(row)]
-                continue
-            known[0] += 1
-            if known[1] is None:
-                self._look(row, ())
-            elif known[1]:
-                self._look({key: row[key] for key in known[1]}, ())
-                known[1] = self._undecided(known[1])
-        for shape, (count, _) in shapes.items():
-            self.rows += count
-            self._counts.update(dict.fromkeys(shape[: len(shape) // 2], count))
-
-    def _undecided(self, keys: Iterable[str]) -> list[str]:
-        """Returns those keys whose strings have all been markers."""
-        return [key for key in keys if self.kinds[key,] & (_MARKER | _TEXT) == _MARKER]
-
-    def _unusual(self, line: bytes, fault: str) -> Any:
-        """Returns the row in a line that is not strictly JSON; an empty tuple if there is none."""
-        try:
-            row = _tolerant(line)
-        except ValueError:
-            self.faulty = self.faulty or fault
-            return ()
-        for key, value in row.items() if type(row) is dict else ():
-            if type(value) is float and value - value and json.dumps(value) not in self._nulls:
-                self.kinds.update(dict.fromkeys([(one,) for one in row if (one,) not in self.kinds], 0))
-                self.kinds[key,] |= _NOT_FINITE
-        return row
+                why = str(error)
+            self.faulty = f"{place} {number}: {why}"
 
     def _look(self, row: dict[str, Any], above: Path) -> None:
         kinds = self.kinds
@@ -221,6 +197,8 @@ class _Sample:
                 kind, self._markers.setdefault(path, {})[value] = _MARKER, None
             elif kind == _INT and abs(value) > 1 << 53:
                 kind = _LONG if -(1 << 63) <= value < 1 << 63 else _HUGE
+            elif kind == _FLOAT and value - value:
+                kind |= _NOT_FINITE
             kinds[path] = now | kind
             if type(value) is dict and len(path) <= DEPTH_MAX:
                 self._look(value, path)
@@ -245,12 +223,14 @@ class _Sample:
         """Returns the column of a key."""
         kinds = self.kinds[path] & ~_NOT_FINITE
         made = functools.partial(Column, ".".join(path), guessed=True, path=path)
+        if not kinds:
+            return made("json", numbers="int", is_empty=True) if self.is_whole else made("json", unseen=True)
         for kind, holds in _HOLDS.items():
-            if kinds and not kinds & ~holds:
+            if not kinds & ~holds:
                 return made(kind)
         numbers = "float" if kinds & (_FLOAT | _HUGE) else "int" if kinds & _INTS else ""
-        markers = tuple(self._markers.get(path, ())) if numbers else ()
-        return made("json", unseen=not kinds, numbers=numbers, markers=markers)
+        has_gaps = numbers and not kinds & (_TEXT | _BOOL | _NESTED)
+        return made("json", numbers=numbers, markers=tuple(self._markers.get(path, ())) if has_gaps else ())
 
     def notes_of(self, columns: Sequence[Column]) -> list[str]:
         """Returns what to say of columns that have values of several types, or numbers that JSON has not."""
@@ -270,10 +250,9 @@ class _Sample:
 
 
 def _tolerant(line: bytes) -> Any:
-    """Returns what a line stands for, as far as its keys and types go. Keys that are not valid Unicode are left out.
+    """Returns what a line stands for, as far as its keys and types go; None if its structure is not that of JSON.
 
-    Raises:
-        ValueError: its structure is not that of JSON.
+    Keys that are not valid Unicode are left out.
     """
 
     def sound(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -288,13 +267,16 @@ def _tolerant(line: bytes) -> Any:
         )  # fmt: skip
 
     try:
-        return parse(line)
-    except RecursionError:
-        return parse(JsonPass().outline(line, DEPTH_MAX // 4))
+        try:
+            return parse(line)
+        except RecursionError:
+            return parse(JsonPass().outline(line, DEPTH_MAX // 4))
+    except (ValueError, RecursionError):
+        return None
 
 
-def _first_lines(source: Input) -> tuple[bytes, bool]:
-    """Returns the first rows of a file as lines, one at least if there is any, and whether it is a document."""
+def _first_lines(source: Input) -> tuple[bytes, bool, bool]:
+    """Returns the first rows of a file as lines, one at least; whether it is a document; and whether these are all."""
     for most in (SAMPLE_BYTES, PIPE_BYTES):
         with open_start(source, most) as read:
             is_whole = not source.is_stream or streams.look(source.path, 0, line=False).is_whole
@@ -305,10 +287,10 @@ def _first_lines(source: Input) -> tuple[bytes, bool]:
             is_all, head = is_whole and len(head) < SAMPLE_BYTES, head.removeprefix(BOM)
             text = head if is_all else head.rpartition(b"\n")[0]
             if is_all or text.strip():
-                return text, lines.is_document
+                return text, lines.is_document, is_all
             text, has_ended = _long_lines(head, lines.readinto)
             if has_ended or is_whole:
-                return text, lines.is_document
+                return text, lines.is_document, False
     raise InputError(
         f"a first row of more than {PIPE_BYTES >> 20} MiB in a pipe: {name_of(source.path)}: save it as a "
         "file, or state the columns with --schema or schema="

@@ -7,9 +7,12 @@ FAULTS: tuple[str, ...]
 class JsonReader(TextReader):
     def __init__(
         self, columns: Columns, paths: Sequence[tuple[bytes, ...]], guessed: Sequence[bool] = (),
-        nulls: Sequence[bytes] = (), markers: Sequence[Sequence[bytes]] = (), memory: int = ...,
+        nulls: Sequence[bytes] = (), parsed: Sequence[bool] = (), memory: int = ...,
         too_long: Callable[[int], Exception] = ...,
     ) -> None: ...
+    def excerpt(self, start: int, most: int) -> bytes: ...
+
+def shapes_of(text: bytes) -> bytes: ...
 
 class JsonPass:
     @property

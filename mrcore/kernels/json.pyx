@@ -10,6 +10,7 @@ from mrcore.kernels.memory cimport Pages
 # What is wrong with a line, by the number in mr_json.h.
 FAULTS = ("", "structure", "duplicate", "too deep", "other type", "too large", "not utf-8", "bad escape",
           "control", "inexact")
+PARSED = 2  # MR_JSON_PARSED
 KEY_ROOM = 4096  # bytes of keys that each object remembers
 
 
@@ -46,7 +47,7 @@ cdef class JsonReader(TextReader):
             has a key that no other column wants, and else null.
         guessed: for each column, whether its type was guessed. Strings whose type was not take all values as written.
         nulls: texts that stand for null: strings without their quotes, numbers or words.
-        markers: for each column, strings that stand for null in it alone.
+        parsed: for each column of numbers, whether it also takes these in quotes, and markers of missing ones as null.
         memory: bytes for the marks of one line: its brackets, commas, colons and strings.
         too_long: makes the error for a line that has more, of the number of its bytes so far.
     """
@@ -56,10 +57,10 @@ cdef class JsonReader(TextReader):
     cdef bytearray masks
     cdef bytes names
     cdef list null_texts
-    cdef size_t marks_max
+    cdef size_t marks_max, size
     cdef object too_long
 
-    def __init__(self, Columns columns not None, paths, guessed=(), nulls=(), markers=(), size_t memory=1 << 33,
+    def __init__(self, Columns columns not None, paths, guessed=(), nulls=(), parsed=(), size_t memory=1 << 33,
                  too_long=MemoryError):
         cdef uint32_t count = columns.count, index
         cdef size_t keys, at, others
@@ -76,8 +77,7 @@ cdef class JsonReader(TextReader):
         objects = tree_of(paths)
         keys = sum([len(wanted) for wanted in objects])
         self.names = b"".join([one for wanted in objects for one in wanted])
-        self.null_texts = [(bytes(text), _c.MR_JSON_NONE) for text in nulls]
-        self.null_texts += [(bytes(text), column) for column, texts in enumerate(markers) for text in texts]
+        self.null_texts = [bytes(text) for text in nulls]
         others = 2 * _c.MR_JSON_OTHERS if () in paths else 0
         self.memory = Pages(
             len(objects) * (sizeof(_c.mr_json_object) + KEY_ROOM) + keys * sizeof(_c.mr_json_key)
@@ -89,8 +89,8 @@ cdef class JsonReader(TextReader):
         key = <_c.mr_json_key *>(tree + len(objects))
         null = <_c.mr_json_null *>(key + keys)
         self.json.null, self.json.nulls = null, len(self.null_texts)
-        for text, column in self.null_texts:
-            null.text.at, null.text.size, null.column = <const uint8_t *><const char *>text, len(text), column
+        for text in self.null_texts:
+            null.text.at, null.text.size = <const uint8_t *><const char *>text, len(text)
             null += 1
         self.json.other = <_c.mr_json_other *>null
         self.json.marks.lines = <uint32_t *>(self.json.other + others)
@@ -113,7 +113,7 @@ cdef class JsonReader(TextReader):
             _c.mr_json_index(tree)
             tree += 1
         for index in range(count):
-            is_guessed[index] = bool(guessed and guessed[index])
+            is_guessed[index] = PARSED if parsed and parsed[index] else bool(guessed and guessed[index])
         self.masks = bytearray(_c.MR_JSON_SCAN // _c.MR_MASK_LANE * _c.MR_JSON_MASKS * sizeof(uint64_t))
         self.json.columns, self.json.column, self.json.guessed = count, columns.column, is_guessed
         self.json.rest = paths.index(()) if () in paths else _c.MR_JSON_NONE
@@ -143,6 +143,7 @@ cdef class JsonReader(TextReader):
         cdef const uint8_t *text = &self.data[0] if self.data.shape[0] else NULL
         cdef _c.mr_status status
         self.check(size)
+        self.size = size
         while True:
             with nogil:
                 status = _c.mr_json_read(&self.json, text, size, stop, final, &self.columns.rows)
@@ -155,10 +156,22 @@ cdef class JsonReader(TextReader):
                  _c.mr_json_row_end(&self.json))
         return self.columns.rows
 
+    def excerpt(self, size_t start, size_t most):
+        """Returns bytes of the text that was read last, up to the end of their line."""
+        return bytes(self.data[min(start, self.size) : min(start + most, self.size)]).partition(b"\n")[0]
+
     def starts(self, size_t base):
         """Returns ``base`` plus the offset of each row that was read last."""
         cdef size_t row
         return [base + self.json.start[row] for row in range(self.columns.rows)]
+
+
+def shapes_of(const uint8_t[::1] text not None):
+    """Returns lines of which those with the same keys and types are equal. Markers and long ints stay as they are."""
+    cdef size_t size = text.shape[0]
+    cdef bytearray made = bytearray(size)
+    cdef uint8_t *out = <uint8_t *>made
+    return out[:_c.mr_json_shapes(&text[0], size, out) if size else 0]
 
 
 cdef class JsonPass:

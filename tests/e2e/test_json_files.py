@@ -228,6 +228,50 @@ def test_the_advice_for_a_key_twice_works():
     assert found.collect(HERE) == [{"a": 1, "b": 2}]
 
 
+@pytest.mark.parametrize("key", ["v", "u.v"])
+def test_numbers_with_gaps(key, capfd):
+    values = [9, "NA", 100, "", 25, "n/a", None]
+    read, v = mr.read_jsonl(write([{"v": value, "u": {"v": value}} for value in values])), mr.col(key)
+    found = read.agg(a=mr.min(key), b=mr.max(key), s=mr.sum(key), n=mr.count(key), d=mr.distinct(key)).collect(HERE)
+    assert found == [{"a": 9, "b": 100, "s": 134, "n": 3, "d": 3}]
+    assert "'NA' (and '', 'n/a') as a missing value: --null=NA" in capfd.readouterr().err
+    for rows, wanted in (
+        (read.where(v > 10), [100, 25]), (read.where(v != "NA"), [9, 100, "", 25, "n/a"]), (read.where(v == 9), [9]),
+        (read.where(v.is_in(["NA", 9])), [9, "NA"]), (read.where(v.contains("a")), ["n/a"]),
+        (read.sort_by(key, descending=True).limit(3), [100, 25, 9]), (read.where(v.cast(float) < 10), [9]),
+    ):  # fmt: skip
+        assert exactly([row["v"] for row in rows.collect(HERE)]) == exactly(wanted)
+
+
+def test_values_of_several_types_are_equal_only_to_themselves():
+    read = mr.read_jsonl(write([{"v": value} for value in MIXED]))
+    for value in (False, 0, 1, "1", 0.5, 2**53 + 1):
+        for condition in (mr.col("v") == value, mr.col("v").is_in([value])):
+            assert exactly(read.where(condition).collect(HERE)) == exactly([{"v": value}])
+
+
+def test_a_value_that_is_no_number_stops_a_sum_or_is_left_out():
+    write([{"v": value} for value in (False, 2, "3", "NA", 2**53 + 1)])
+    with pytest.raises(mr.BadRecordError, match=r"x\.jsonl, line 1, byte 5, column v: false: .*nulls=\['false'\]"):
+        total(mr.read_jsonl("x.jsonl")).collect(HERE)
+    assert total(mr.read_jsonl("x.jsonl", nulls=["false"])).collect(HERE) == [{"v": 2**53 + 6}]
+    assert total(mr.read_jsonl("x.jsonl")).collect(mr.Local(workers=0, skip_bad=1)) == [{"v": 2**53 + 6}]
+
+
+@pytest.mark.parametrize("is_whole", [True, False])
+def test_a_key_with_only_nulls_fits_any_type(is_whole, request):
+    if not is_whole:
+        request.getfixturevalue("short_sample")
+    read, v = mr.read_jsonl(write([{"k": 1, "v": None}] * 3)), mr.col("v")
+    assert read.agg(s=mr.sum("v"), n=mr.count("v")).collect(HERE) == [{"s": None, "n": 0}]
+    assert read.group_by("v").agg(n=mr.count()).collect(HERE) == [{"v": None, "n": 3}]
+    assert read.where((v > 1) | (v == "a") | v.contains("a")).collect(HERE) == []
+    assert read.sort_by("v").collect(HERE) == [{"k": 1, "v": None}] * 3
+    for other in (1, "a"):
+        joined = read.join(mr.read_jsonl(write([{"v": other, "w": 2}], "y.jsonl")), "v", "left")
+        assert joined.collect(HERE) == [{"k": 1, "v": None, "w": None}] * 3
+
+
 def test_null_texts_count_in_all_values():
     read = mr.read_jsonl(write([{"v": v, "t": v, "u": {"v": v}} for v in ("NA", -999, 5)]), nulls=["NA", "-999"])
     assert read.collect(HERE) == [{"v": v, "t": v, "u": {"v": v}} for v in (None, None, 5)]

@@ -15,7 +15,7 @@ from text_windows import read_all
 
 from mrcore.kernels import cpu
 from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.json import FAULTS, JsonPass, JsonReader
+from mrcore.kernels.json import FAULTS, JsonPass, JsonReader, shapes_of
 
 SCAN = 32768  # MR_JSON_SCAN
 Path = tuple[str, ...]
@@ -180,11 +180,11 @@ def test_whole_lines_are_checked_in_all_keys(line, fault):
     assert found == ([(None, None, {"z": 1})], fault)
 
 
-def test_texts_stand_for_null_in_all_columns_or_in_one():
-    columns = Columns(("int", "string", "float"))
-    reader = JsonReader(columns, [(b"a",), (b"b",), (b"c",)], [True] * 3, [b"n/a", b"-999"], [(), (), [b""]])
-    text = b'{"a":1,"b":"","c":""}\n{"a":-999,"b":"n\\/a","c":"n/a"}\n' * 3 + b'{"a":""}\n'
-    assert read_all(reader, columns, text, 0) == ([(1, "", None), (None, None, None)] * 3, "other type")
+def test_texts_stand_for_null_in_all_columns_and_markers_in_parsed_ones():
+    columns = Columns(("int", "string", "int"))
+    reader = JsonReader(columns, [(b"a",), (b"b",), (b"c",)], [True] * 3, [b"x/y", b"-999"], [False, False, True])
+    text = b'{"a":1,"b":"","c":" +7"}\n{"a":-999,"b":"x\\/y","c":"n\\/a"}\n' * 3 + b'{"a":""}\n'
+    assert read_all(reader, columns, text, 0) == ([(1, "", 7), (None, None, None)] * 3, "other type")
 
 
 def test_a_line_with_more_marks_than_the_memory_holds_is_refused():
@@ -200,6 +200,20 @@ def test_documents_become_lines_at_the_same_offsets(rows, indent, is_array, size
     lines = b"".join([walk.lines(data[at : at + size]) for at in range(0, len(data), size)])
     assert (len(lines), walk.is_open) == (len(data), False)
     assert [json.loads(line) for line in lines.rstrip().split(b"\n") if lines.strip()] == rows
+
+
+@given(st.lists(OBJECTS, max_size=4), st.sampled_from([(",", ":"), (" , ", " : ")]))
+def test_the_shape_of_a_line_has_its_keys_and_types(rows, separators):
+    def types(value):
+        return {key: types(one) for key, one in value.items()} if type(value) is dict else type(value)
+
+    text = "".join(json.dumps(row, separators=separators) + "\n" for row in rows).encode()
+    assert [types(json.loads(line)) for line in shapes_of(text).splitlines()] == [types(row) for row in rows]
+
+
+def test_shapes_differ_only_in_markers_and_long_ints():
+    text = b'{"a1":-25,"b":1e3,"c":"some","d":[1,"]"],"e":"N/A","f":9007199254740993}\n{"a":"open\n{"a":[1\n{"a":07}'
+    assert shapes_of(text) == text.replace(b'-25,"b":1e3,"c":"some","d":[1,"]"]', b'1,"b":1.5,"c":"x","d":[]')
 
 
 def test_an_outline_has_no_elements_and_no_deep_members():

@@ -94,8 +94,8 @@ static uint64_t read_json(const mr_dispatch *dispatch, const uint8_t *text, size
     const mr_json_key root[4] = {{names, 1, 0, MR_JSON_NONE}, {names + 1, 1, 1, MR_JSON_NONE}, {names + 3, 1, 3, 1},
                                  {names + 4, 1, 4, MR_JSON_NONE}};
     const mr_json_key inner[1] = {{names + 2, 1, 2, MR_JSON_NONE}};
-    static const uint8_t guessed[FIELDS] = {1, 0, 1, 0};
-    const mr_json_null nulls[2] = {{{(const uint8_t *)"17", 2}, MR_JSON_NONE}, {{names, 1}, 0}};
+    const uint8_t guessed[FIELDS] = {1 + len % 5 % 2, len % 7 % 3, 1, 0};
+    const mr_json_null nulls[2] = {{{(const uint8_t *)"17", 2}}, {{names, 1}}};
     uint32_t slots[10] = {0};
     uint8_t *room = fresh(2 * KEY_ROOM);
     mr_json_object *tree = fresh(2 * sizeof *tree);
@@ -114,8 +114,8 @@ static uint64_t read_json(const mr_dispatch *dispatch, const uint8_t *text, size
     batch_start(&batch);
     mr_json json = {.object = tree, .columns = FIELDS, .rest = MR_JSON_NONE, .guessed = guessed,
                     .column = batch.column, .seen = fresh(FIELDS * sizeof(uint32_t)), .spare = fresh(len)};
-    json.nulls = len % 3;
-    json.null = nulls + (json.nulls == 1);
+    json.nulls = len % 3 ? 0 : 2;
+    json.null = nulls;
     if (len % 2) { /* the column of JSON has whole lines, too */
         json.rest = 3;
         json.other = memset(fresh(2 * MR_JSON_OTHERS * sizeof *json.other), 0, 2 * MR_JSON_OTHERS * sizeof *json.other);
@@ -149,9 +149,12 @@ static uint64_t read_json(const mr_dispatch *dispatch, const uint8_t *text, size
     return sum;
 }
 
-/* Both passes stay in their room, and give the same for a text in two pieces. */
+/* The passes stay in their room, and give the same for a text in two pieces. */
 static void check_documents(const uint8_t *text, size_t len, size_t cut)
 {
+    uint8_t *shapes = fresh(len);
+    CHECK(mr_json_shapes(text, len, shapes) <= len);
+    free(shapes);
     for (int is_outline = 0; is_outline < 2; is_outline++) {
         uint64_t sums[2] = {0};
         for (int pieces = 0; pieces < 2; pieces++) {

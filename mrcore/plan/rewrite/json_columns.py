@@ -1,4 +1,4 @@
-"""Lets columns of type ``json``, whose values may each have another type, be keys.
+"""Lets columns of type ``json``, whose values may each have another type, be keys, numbers and operands.
 
 Groups and joins know only plain types. So such a key is a string while they work, and becomes its value again behind
 them (:mod:`mrcore.engine.json_values`).
@@ -8,38 +8,108 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.expressions import Call, Col
+from mrcore.engine.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, fold, literals_of, set_of
+from mrcore.engine.json_values import key_of
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
-from mrcore.plan.nodes import GroupBy, Join, Node, Select, rebuild
+from mrcore.formats.row_form import JsonLines
+from mrcore.plan.nodes import GroupBy, Join, Node, Select, Table, Where, rebuild
 from mrcore.plan.part_nodes import Best
 from mrcore.plan.properties import columns_of, fields_of
-from mrcore.plan.time_nodes import Changes, InSessions, InWindows
+from mrcore.plan.time_nodes import Changes, Clocked, InSessions, InWindows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping, Sequence
 
     from mrcore.engine.expressions import Expression
+    from mrcore.formats.row_form import Column
 
 OF_ANY_VALUES = ("distinct", "approx_distinct", "first", "last")
 """The aggregates that take values of type ``json``, beside ``count``."""
 
 
 def key_json_values(plan: Node) -> Node:
-    """Returns the plan with strings in place of the keys of type ``json``."""
+    """Returns the plan with strings in place of the keys of type ``json``, whose readers parse numbers for groups."""
     restoring: dict[bytes, None] = {}
 
     def change(node: Node) -> Node:
         if isinstance(node, Changes) and node.input.digest in restoring:  # it must follow groups directly
             return node.input.reading((node.reading(node.input.inputs),))
-        if isinstance(node, GroupBy) and (made := _groups(node)) is not node:
-            restoring[made.digest] = None
+        if isinstance(node, GroupBy):
+            node = _parsed_by_reader(node)
+            if (made := _groups(node)) is not node:
+                restoring[made.digest] = None
             return made
         if isinstance(node, Best) and (names := _of_json(node.input, node.by)):
             return _restored(node.reading((_keyed(node.input, names),)), node, names)
         return _join(node) if isinstance(node, Join) else node
 
     return rebuild(plan, change)
+
+
+def plain_operands(
+    operation: str, arguments: Sequence[tuple[Expression, str]], schema: Mapping[str, Column]
+) -> list[tuple[Expression, str]]:
+    """Returns the arguments of a call with their types, in which values of several types are compared or are text."""
+    columns = [schema[one.name] if isinstance(one, Col) and kind == "json" else None for one, kind in arguments]
+    mixed = [one for one in columns if one is not None and (one.numbers or one.unseen) and not one.is_empty]
+    if not mixed:
+        return list(arguments)
+    values = literals_of(arguments[1][0]) if operation == IS_IN else []
+    kinds = {kind for _, kind in arguments[: 1 if operation == IS_IN else None]}
+    kinds |= {"string" for one in values if type(one.value) in (str, bool)} | {one.kind for one in values if one.kind}
+    if operation in ("equal", IS_IN):
+        are_numbers = mixed[0].markers and not kinds & {"string", "bool"}  # then a marker is null
+        if are_numbers or not kinds <= {"json", "int", "float", "string", "bool"}:
+            return list(arguments)
+        keys: list[tuple[Expression, str]] = [(Call("json_key", (one,)), "string") for one, _ in arguments]
+        if operation == IS_IN:
+            made = set_of([None if one.value is None else key_of(one.value) for one in values])
+            keys[1] = made, made.kind
+        return keys
+    texts = ("string", "long", "time", "plain", *["same"] * ("string" in kinds or operation == "to_text"))
+    return [
+        (Call("json_text", (one[0],)), "string") if column in mixed and wanted in texts else one
+        for one, column, wanted in zip(arguments, columns, OPERATIONS[operation].takes, strict=True)
+    ]
+
+
+def _parsed_by_reader(groups: GroupBy) -> GroupBy:
+    """Has the reader parse columns that are used only as numbers: it can name a faulty line, and leave it out."""
+    steps, below = list[Node](), groups.input
+    while isinstance(below, Select | Where | Clocked | InWindows | InSessions):
+        steps.append(below)
+        below = below.input
+    if not isinstance(below, Table) or not isinstance(below.form, JsonLines):
+        return groups
+    mixed = {one.name: one for one in below.columns if one.type == "json" and (one.numbers or one.unseen)}
+    if not mixed:
+        return groups
+    parsed = dict[str, None]()
+    others = dict(columns_used(groups.by, groups.aggregates))  # names that are used in another way
+
+    def of_call(call: Call, names: list[str]) -> str:
+        (parsed if call.operation in PARSES else others).update(dict.fromkeys(names))
+        return ""
+
+    for step in steps:
+        if isinstance(step, Select | Where):
+            for name, one in step.columns if isinstance(step, Select) else (("", step.condition),):
+                copied = fold(one, lambda leaf: leaf.name if isinstance(leaf, Col) else "", of_call)
+                others |= dict.fromkeys((name, copied))
+        elif isinstance(step, Clocked):
+            others |= dict.fromkeys((step.step.time, *step.step.ids))
+    outer = {name.partition(".")[0] for name in others} | others.keys()
+    if not (names := {name for name in parsed if name in mixed and name not in outer}):
+        return groups
+    made: Node = msgspec.structs.replace(below, columns=tuple([
+        msgspec.structs.replace(one, type=one.numbers or "float", numbers=one.numbers or "float")
+        if one.name in names else one
+        for one in below.columns
+    ]))  # fmt: skip
+    for step in reversed(steps):
+        made = step.reading((made,))
+    return msgspec.structs.replace(groups, input=made)
 
 
 def _groups(node: GroupBy) -> Node:
