@@ -209,7 +209,7 @@ static int put_value(line_walk *walk, uint32_t c, mr_string text)
 {
     mr_column *column = &walk->json->column[c];
     int64_t value = 0;
-    mr_status status = mr_value_parse(column->type, text, &value);
+    mr_status status = mr_value_read(column, text, &value);
     column->numbers[walk->row] = (uint64_t)value;
     if (status == MR_OK)
         return 1;

@@ -12,6 +12,7 @@ from mrcore.formats.inputs import STREAM
 from mrcore.formats.json_documents import LinesOfDocuments, is_document, name_of, read_up_to
 from mrcore.formats.json_text import json_decoder
 from mrcore.formats.row_form import BOM, NUMBERS, Column, JsonLines
+from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
 from mrcore.storage.mapped import open_input
@@ -43,7 +44,6 @@ _FAULTS = {
     "control": "a control character in a string, which JSON writes as an escape",
 }
 _MORE_MEMORY = "raise --memory (memory=), or lower -j (workers=)"
-_SKIP = "leave it out with --skip-bad (skip_bad=)"
 
 
 class JsonRows:
@@ -63,6 +63,7 @@ class JsonRows:
     def __init__(self, source: RowSource, memory: int = 1 << 32) -> None:
         assert isinstance(source.form, JsonLines)
         self._wanted, self._form, self._memory, self._path = source.columns, source.form, memory, b""
+        self._or_skip = "; or leave it out with --skip-bad (skip_bad=)" if source.spans else ""  # streams cannot
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
         if len(columns) * COLUMN_BYTES > memory:
             raise BudgetError(
@@ -70,7 +71,7 @@ class JsonRows:
                 f"{memory // COLUMN_BYTES:,}: read fewer with --schema (schema=), or {_MORE_MEMORY}"
             )
         types = [column.type for column in columns]
-        self.columns = Columns(types, json_decoder(source.form.nulls))
+        self.columns = Columns(types, json_decoder(source.form.nulls), formats_of(columns, source.form))
         self._reader = JsonReader(
             self.columns, [tuple([key.encode() for key in column.path]) for column in columns],
             [column.guessed for column in columns], [text.encode() for text in source.form.nulls],
@@ -103,12 +104,12 @@ class JsonRows:
         place = f"{self._line(fd, span, base + reader.next)}, byte {at}" + f", column {column.name}" * bool(column.path)
         found = _value_in(self._reader.excerpt(max(reader.next, reader.fault_at - 1), 4 * SHOWN_BYTES))
         if fault in ("other type", "too large", "inexact"):
-            remedy = f"{_remedy(column, fault, found)}; or {_SKIP}"
+            remedy = _remedy(column, fault, found) + self._or_skip
         elif fault == "duplicate":
-            remedy = f"take the last value with --duplicates last (duplicates='last'), mend the line, or {_SKIP}"
+            remedy = f"take the last value with --duplicates last (duplicates='last'), or mend the line{self._or_skip}"
         else:
             start = max(reader.next, reader.fault_at - SHOWN_BYTES // 2)
-            found, remedy = self._reader.excerpt(start, SHOWN_BYTES).strip(), f"mend the line, or {_SKIP}"
+            found, remedy = self._reader.excerpt(start, SHOWN_BYTES).strip(), f"mend the line{self._or_skip}"
             if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _PIECE, 0)):
                 remedy = "a file with an array, or with objects over several lines, is read only when it is complete: "
                 remedy += "read it without follow=True, or write an object in each line, as jq -c does"
@@ -117,7 +118,7 @@ class JsonRows:
 
     def error_of(self, fd: int, span: Span, at: int, why: str) -> BadRecordError:
         """Returns what to say of the line at offset ``at``, one of whose values is no JSON."""
-        return BadRecordError(f"no JSON: {why}: {self._line(fd, span, at)}, byte {at}: mend the line, or {_SKIP}")
+        return BadRecordError(f"no JSON: {why}: {self._line(fd, span, at)}, byte {at}: mend the line{self._or_skip}")
 
     def _column_of(self, reader: TextReader) -> Column:
         return self._wanted[reader.fault_column] if 0 <= reader.fault_column < len(self._wanted) else Column("", "")
@@ -181,6 +182,8 @@ def _remedy(column: Column, fault: str, value: bytes) -> str:
     if column.type in NUMBERS and is_number and (column.type == "int" or type(made) is str) and len(text) < 300:
         keeps *= type(made) is str or fault == "too large"
         return f"write {state('float')} to read all values as floats{', or ' * bool(keeps)}{keeps}"
+    if column.type in TIMES and type(made) is str and re.search(r"\d", text):
+        return f"write {remedy_for_time(column.name, column.type, text)}, or {as_text}"
     if fault == "too large" or column.type not in (*NUMBERS, "bool", "string"):
         return "JSON has bytes in base64: " * (column.type == "binary") + as_text
     if column.type == "string":
