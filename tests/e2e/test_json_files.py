@@ -44,6 +44,10 @@ def write(rows, name="x.jsonl"):
     return name
 
 
+def streamed(folder):
+    return [json.loads(line) for path in Path(folder).glob("epoch-*/part-*") for line in path.read_text().splitlines()]
+
+
 def exactly(rows):
     """Tells 0 from false, and lets NaN be equal to itself."""
     return json.dumps(rows)
@@ -158,8 +162,13 @@ def test_a_stream_has_keys_of_several_types(windows):
     assert exactly([[row["k"], row["n"]] for row in counts().collect(HERE)]) == wanted
     groups = counts(follow=True) if windows else counts(follow=True).changes(every="1h")
     assert mr.submit([groups.write_jsonl("out", run=False)], state="state").drain().is_drained
-    found = [json.loads(line) for path in Path("out").glob("epoch-*/part-*") for line in path.read_text().splitlines()]
-    assert exactly([[row["k"], row["n"]] for row in found]) == wanted
+    assert exactly([[row["k"], row["n"]] for row in streamed("out")]) == wanted
+
+
+def test_a_stream_refuses_an_array():
+    Path("x.json").write_text(DOCUMENTS["indented"])
+    with pytest.raises(mr.UsageError, match=r"a file has an array.*without follow=True"):
+        mr.submit([mr.read_jsonl("x.json", follow=True).write_jsonl("out", run=False)], state="state")
 
 
 UNREAD = [
@@ -226,6 +235,9 @@ def test_the_advice_for_a_key_twice_works():
         mr.read_jsonl("x.jsonl").agg(b=mr.sum("u.b")).collect(HERE)
     found = mr.read_jsonl("x.jsonl", duplicates="last").agg(a=mr.sum("a"), b=mr.sum("u.b"))
     assert found.collect(HERE) == [{"a": 1, "b": 2}]
+    sink = mr.read_jsonl("x.jsonl", duplicates="last", follow=True).select("a").write_jsonl("out", run=False)
+    assert mr.submit([sink], state="state").drain().is_drained
+    assert streamed("out") == [{"a": 1}]
 
 
 @pytest.mark.parametrize("key", ["v", "u.v"])
