@@ -9,7 +9,7 @@ import msgspec
 
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
 from mrcore.findings import Kind, report
-from mrcore.formats.csv_header import Header, csv_reader, fill_row, read_header
+from mrcore.formats.csv_header import Header, fill_row, read_header, reader_of
 from mrcore.formats.csv_schema import hint, number_option
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
@@ -92,7 +92,7 @@ class CsvRows:
                     )
             wanted = [places[column.name] for column in self._wanted]
             guessed = [_checks_of(column, form) for column in self._wanted]
-            self._readers[header] = csv_reader(form, header, self.columns, wanted, guessed)
+            self._readers[header] = reader_of(form, header, self.columns, wanted, guessed)
         return self._readers[header]
 
     def mended(self, reader: TextReader, row: bytes | bytearray) -> bytes:
@@ -202,7 +202,7 @@ def count_rows(fd: int, form: Csv, header: Header, at: int, stop: int, size: int
     Returns:
         How many there are, and the offset of the next row. If that is before ``stop``, the text ends there.
     """
-    reader = csv_reader(form, header, Columns(()), ())
+    reader = reader_of(form, header, Columns(()), ())
     buffer, held, rows = bytearray(WINDOW), 0, 0
     while at < stop:
         with memoryview(buffer) as view:

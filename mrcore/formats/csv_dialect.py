@@ -15,7 +15,7 @@ import msgspec
 
 from mrcore.errors import UsageError
 from mrcore.formats.compressed import has_packed_name
-from mrcore.formats.csv_header import Split, behind_lines, csv_reader, header_in, sep_line
+from mrcore.formats.csv_header import Split, behind_lines, header_in, reader_of, sep_line
 from mrcore.formats.csv_layout import Layout, find_delimiter, find_layout, first_lines
 from mrcore.formats.decompression import CR_LINES
 from mrcore.formats.row_form import BOM, Csv
@@ -185,7 +185,7 @@ def _try(form: Csv, text: Text) -> _Trial:
     header = header_in(head, text.path, form, is_whole=True)
     if header is None or not header.names:
         return _Trial((), 0, 0)
-    reader, at = csv_reader(form, header, Columns(()), ()), header.end
+    reader, at = reader_of(form, header, Columns(()), ()), header.end
     while at < len(head) and len(faults) < _FAULTS_MAX:
         reader.begin(head, at)
         while found := reader.read(len(head), len(head), text.is_whole):

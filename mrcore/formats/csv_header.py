@@ -76,7 +76,7 @@ def split_rows(lines: Iterable[str], split: Split) -> Iterator[tuple[list[str], 
         yield cells, reader.line_num
 
 
-def csv_reader(
+def reader_of(
     form: Csv, header: Header, columns: Columns, places: Sequence[int], guessed: Sequence[int] = ()
 ) -> CsvReader:
     """Returns a kernel that reads the rows below a header; ``places`` has the index of each column among its names."""

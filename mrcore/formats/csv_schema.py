@@ -17,7 +17,7 @@ import msgspec
 
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
 from mrcore.formats.csv_dialect import CsvOptions, Text, describe, detect, show_dialect, with_detected
-from mrcore.formats.csv_header import HEADER_BYTES, Header, csv_reader, fill_row, header_in, read_header
+from mrcore.formats.csv_header import HEADER_BYTES, Header, fill_row, header_in, read_header, reader_of
 from mrcore.formats.decompression import CR_LINES, open_head, open_start
 from mrcore.formats.inputs import OUTPUT_MANIFEST
 from mrcore.formats.row_form import Column, check_type
@@ -284,7 +284,7 @@ class Sample:
 
     def _read(self, text: bytes, header: Header, places: list[int], at: int, *, is_whole: bool, is_cut: bool) -> None:
         columns, short = Columns(["binary"] * len(places)), bytearray()
-        reader = csv_reader(self._form, header, columns, places)
+        reader = reader_of(self._form, header, columns, places)
         while at < len(text):
             reader.begin(text, at)
             while reader.read(len(text), len(text), is_whole):
