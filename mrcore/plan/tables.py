@@ -157,7 +157,7 @@ def columnar_table(
     if there := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
         kind = "Parquet" if isinstance(form, Parquet) else "Arrow"
         raise UsageError(f"{kind} on the disk of a worker: {shown(there)}: put it where all machines see it")
-    from mrcore.formats.table_columns import columns_and_inner
+    from mrcore.formats.table_columns import as_growing, columns_and_inner
 
     if stated := _stated(schema, types or {}, is_json=True, is_wide=True):
         found = tuple[Column, ...]()
@@ -175,8 +175,8 @@ def columnar_table(
     if other := next((name for name in types or () if name not in folders), None):
         raise UsageError(f"--type is for CSV, JSON and partition columns: these files say what type {other!r} has")
     (columns, inner), size = columns_and_inner((), find(inputs, form, ())), _text_bytes(inputs)
-    if may_grow:  # files that are still to come may lack a column
-        columns = tuple([msgspec.structs.replace(column, optional=True) for column in columns])
+    if may_grow:
+        columns, inner = tuple(map(as_growing, columns)), tuple(map(as_growing, inner))
     size = size * EXPANSION if size and isinstance(form, Parquet) else size
     return Table(paths, form, beside_folders(folders, columns), inner=inner, size=size)
 
