@@ -125,8 +125,6 @@ def json_table(
     if duplicates not in DUPLICATES:
         raise UsageError(f"duplicates={duplicates!r}: write {' or '.join(DUPLICATES)}")
     keeps_last = duplicates == "last"
-    if may_grow and keeps_last:
-        raise UsageError("duplicates='last' is for files that do not grow")
     types, formats = split_types(types)
     if stated := _stated(schema, types, is_json=True):
         found = stated_json_columns(stated)

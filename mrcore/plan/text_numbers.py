@@ -23,6 +23,7 @@ from mrcore.kernels.value import DECIMALS
 from mrcore.notes import note
 from mrcore.plan.nodes import Select
 from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.rewrite.json_columns import plain_operands
 from mrcore.plan.text_times import as_time, fit_times
 
 TYPE_CHECKING = False
@@ -127,6 +128,7 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     types = TypesOf(schema)
 
     def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
+        arguments = [_Typed(*one) for one in plain_operands(call.operation, arguments, schema)]
         columns = [schema[one.expression.name] if isinstance(one.expression, Col) else None for one in arguments]
         for at in _numeric_places(call, arguments, columns):
             column = columns[at]
@@ -196,8 +198,9 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
                 _tell_of_text(rows, column)
             return name
         value, new = as_number(rows, column), f"{PARSED}number{HIDDEN}{name}"
-        if function in _COUNTS:  # texts that differ stay apart
-            value = Call("choose", (Call("is_null", (value,)), Lit(None), Col(name)))
+        if function in _COUNTS and (column.type, function) != ("json", "count"):  # texts that differ stay apart
+            text = Call("json_key", (Col(name),)) if column.type == "json" else Col(name)
+            value = Call("choose", (Call("is_null", (value,)), Lit(None), text))
             new = f"{PARSED}text{HIDDEN}{name}"
         made[new] = value
         return new
@@ -249,6 +252,8 @@ def fit_columns(rows: Node, beside: Mapping[str, Column]) -> Node:
             continue
         if column.is_empty:
             made[column.name] = Lit(None, other.type)
+        elif column.type == "json" and not column.markers:  # 1 and "1" stay apart
+            continue
         elif other.type in _NUMERIC and (
             column.unseen or column.numbers == "int" or (column.numbers and column.markers)
         ):
