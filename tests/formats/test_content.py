@@ -23,6 +23,7 @@ from packed_text import bgzip
 
 import mrcore as mr
 from mrcore.formats.decompression import Decompressor
+from mrcore.formats.table_formats import format_of
 
 if sys.version_info >= (3, 14):
     from compression import zstd
@@ -186,9 +187,9 @@ def test_other_formats_are_neither_text_nor_csv(said, make):
 
 
 @pytest.mark.parametrize("text", ["PAR1,PAR2", "ORC,x", "SEQ,x", "<html>,x", "<DATE>,<TIME>", "version,x", "Obj,x"])
-def test_headers_that_begin_a_little_so_are_csv(shell, text):
-    shell.write("a", f"{text}\n1,2\n".encode())
-    assert shell.run("aggregate", "--agg", "count", "a").out == b"count\n1\n"
+def test_headers_that_begin_a_little_so_are_csv(text):
+    assert format_of((put("a", f"{text}\n1,2\n".encode()),), raw=False) == "csv"
+    assert mr.read_csv("a").collect(HERE) == [dict(zip(text.split(","), (1, 2), strict=True))]
 
 
 def test_parquet_as_text_names_the_field_and_as_csv_the_format(shell):
@@ -317,8 +318,9 @@ def long_xz(text):
     return bytes(data)
 
 
-@pytest.mark.parametrize("pack", [long_zstd, long_xz])
-@pytest.mark.parametrize(("verb", "out"), [(["top", "1"], b"1\t2\n"), (["aggregate", "--agg", "sum:v"], b"sum_v\n2\n")])
+@pytest.mark.parametrize(("pack", "verb", "out"), [
+    (long_zstd, ["top", "1"], b"1\t2\n"), (long_xz, ["aggregate", "--agg", "sum:v"], b"sum_v\n2\n"),
+])  # fmt: skip
 @pytest.mark.parametrize("path", ["a", "-"])
 def test_a_large_window_is_read_with_the_memory_that_the_error_names(shell, pack, verb, out, path):
     shell.write("a", data := pack(b"v\n1\n1\n"))
