@@ -18,7 +18,7 @@ from mrcore.kernels.pairs import ElementFeed
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Set
+    from collections.abc import Iterable, Set
 
     from mrcore.engine.folder_reader import FolderReader
     from mrcore.engine.parquet_rows import ParquetReader
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource
     from mrcore.kernels.chain import Chain
     from mrcore.kernels.columns import Columns
+
+VALUES_MAX = 1 << 16  # that are objects at a time, unless one row has more
 
 
 class RowFeed:
@@ -81,8 +83,8 @@ class RowFeed:
 
     def take(self, reader: RowReader | ParquetReader | FolderReader, columns: Columns) -> None:
         """Takes the rows that a reader has read last."""
-        made = self._computed(columns)
-        if made is None:
+        computed = self._computed(columns)
+        if computed is None:
             self._last = self._all
             rows, starts = reader.rows_at()
             for name in self._inner:  # functions find these values in the objects
@@ -90,16 +92,19 @@ class RowFeed:
                     del row[name]
             self._all.feed(rows, starts)
             return
-        self._left_out += columns.rows - len(made)
-        if made:
+        self._left_out += columns.rows
+        for made in computed:
+            self._left_out -= len(made)
             self._last, places = self._rest, reader.places()
             self._rest.feed(made, [places[row.pop(None)] for row in made])
 
-    def _computed(self, columns: Columns) -> list[dict[Any, Any]] | None:
+    def _computed(self, columns: Columns) -> Iterable[list[dict[Any, Any]]] | None:
         """Returns the rows after the steps, each with its number in the batch; None: functions must take the steps."""
         if self._may_have_more and columns.text(columns.count - 1):
             return None
         try:
-            return self._program.run(columns).dicts(self._names)
+            made, many = self._program.run(columns), max(1, VALUES_MAX // len(self._names))
+            lists = (made.dicts(self._names, first, first + many) for first in range(0, made.rows, many))
+            return list(lists) if "json" in made.types else lists  # no row is fed before all are decoded
         except (OverflowError, msgspec.DecodeError):  # they have the better error
             return None

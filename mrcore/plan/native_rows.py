@@ -44,6 +44,7 @@ if TYPE_CHECKING:
 
 Columns = tuple[Column, ...]
 COLUMN_BYTES = 17 << 10  # of a batch
+COLUMNS_FREE = 1000  # that a task may read before their batch counts
 CALL_BYTES, VALUE_BYTES = 2 << 10, 200  # objects for an operation and for a value of a set, in both tiers
 TEXT_COPIES = 8  # of a set, in messages, specs and programs
 LEFT_ROWS = "rows that native code does not know"
@@ -113,13 +114,15 @@ def steps_of(source: Source) -> tuple[Columns, tuple[RowStep, ...]] | None:
 
 
 def bytes_of_steps(stage: Stage) -> int:
-    """Returns about how many bytes a task holds for the columns that it computes, and for the values of ``is_in``."""
+    """Returns about how many bytes a task holds for computed columns, very wide rows and the values of ``is_in``."""
     most = 0
     for source in stage.sources:
         steps = [*getattr(source.read, "steps", ()), *[call.code for call in (*source.chain.calls, *stage.after.calls)]]
         named = [pair for step in steps if isinstance(step, row_spec.Select | Computed) for pair in step.columns]
         made = [one for _, one in named if not isinstance(one, Col)]
         columns = min(len(made), len(dict(named)))
+        if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
+            columns += max(0, len(columns_read(source)[0]) - COLUMNS_FREE)
         made += [step.condition for step in steps if isinstance(step, row_spec.Where)]
         made += [step.expression for step in steps if isinstance(step, Condition)]
         most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, made)))
