@@ -119,7 +119,7 @@ def bytes_of_steps(stage: Stage) -> int:
     for source in stage.sources:
         steps = [*getattr(source.read, "steps", ()), *[call.code for call in (*source.chain.calls, *stage.after.calls)]]
         named = [pair for step in steps if isinstance(step, row_spec.Select | Computed) for pair in step.columns]
-        made = [one for _, one in named if not isinstance(one, Col)]
+        made: list[Expression] = [one for _, one in named if not isinstance(one, Col)]
         columns = min(len(made), len(dict(named)))
         if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
             columns += max(0, len(columns_read(source)[0]) - COLUMNS_FREE)
