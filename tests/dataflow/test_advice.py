@@ -4,6 +4,8 @@ import datetime
 import functools
 import operator
 import re
+import subprocess
+import sys
 from decimal import Decimal
 from pathlib import Path
 
@@ -166,10 +168,11 @@ def test_more_memory_helps_where_a_task_asks_for_it(made, wanted):
     assert made().collect(mr.Local(workers=1, memory="256MiB")) == wanted
 
 
-def test_a_pipe_that_two_steps_read_is_kept_by_a_checkpoint(shell):
-    job = "import mrcore as mr\nrows = mr.read_csv('-'){}\nprint(rows.join(rows.where(mr.col('n') > 1), on='n').size())"
-    found = []
-    for advice in ("", ".checkpoint()"):
-        shell.write("job.py", job.format(advice).encode())
-        found.append(shell.run("run", "job.py", stdin_bytes=b"n\n1\n2\n"))
-    assert b"call checkpoint()" in found[0].err and found[1].out == b"1\n"
+def test_a_pipe_that_two_steps_read_is_kept_by_a_checkpoint():
+    job = "import mrcore as mr\nr = mr.read_csv('-'){}\nprint(r.join(r.select('n'), on='n').size(mr.Inline()))"
+    python = [sys.executable, "-P", "-c"]
+    refused, followed = [
+        subprocess.run([*python, job.format(one)], input=b"n\n1\n2\n", capture_output=True, check=False)
+        for one in ("", ".checkpoint()")
+    ]
+    assert b"call checkpoint()" in refused.stderr and followed.stdout == b"2\n"
