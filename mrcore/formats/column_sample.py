@@ -1,4 +1,4 @@
-"""Reads the first texts of one column of a CSV or JSON file, at planning. Faulty rows are left to the job."""
+"""Reads the first texts of some columns of a CSV or JSON file, at planning. Faulty rows are left to the job."""
 
 from __future__ import annotations
 
@@ -14,44 +14,46 @@ from mrcore.storage.remote_files import read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import Column, JsonLines
 
-PIECE_BYTES = 1 << 17  # most callers need only the first values
+PIECE_BYTES = 1 << 15  # most callers need only the first values
+ROW_BYTES = 4 << 20  # a longer row ends the sample
 
 
-def texts_of(source: Input, form: Csv | JsonLines, column: Column, most: int) -> Iterator[list[str]]:
-    """Yields the texts that a column has in about so many bytes of a file, in batches.
+def texts_of(source: Input, form: Csv | JsonLines, columns: Sequence[Column], most: int) -> Iterator[list[list[str]]]:
+    """Yields the texts that each of some columns has in about so many bytes of a file, in batches.
 
     Raises:
         InputError: the file cannot be read.
     """
     with reading(source.path):
         if isinstance(form, Csv):
-            yield from _of_csv(source, form, column.name, most)
+            yield from _of_csv(source, form, [column.name for column in columns], most)
         else:
-            yield from _of_json(source, column.path or (column.name,), most)
+            yield from _of_json(source, [column.path or (column.name,) for column in columns], most)
 
 
-def _of_csv(source: Input, form: Csv, name: str, most: int) -> Iterator[list[str]]:
+def _of_csv(source: Input, form: Csv, names: list[str], most: int) -> Iterator[list[list[str]]]:
     from mrcore.formats.csv_header import read_header, reader_of
 
     with open_head(source, most, form.encoding) as head:
         header = read_header(head.fd, source.path, form)
-        if name not in header.names:
+        places = {name: place for place, name in enumerate(header.names)}
+        if not places.keys() >= {*names}:
             return
-        columns = Columns(["binary"])
-        reader = reader_of(form, header, columns, [header.names.index(name)])
+        columns = Columns(["binary"] * len(names))
+        reader = reader_of(form, header, columns, [places[name] for name in names])
         base, size = header.end, PIECE_BYTES
-        while base < min(head.size, header.end + most) and size <= 2 * max(most, PIECE_BYTES):
+        while base < min(head.size, header.end + most) and size <= ROW_BYTES:
             text, at = read_at(head.fd, size, base), 0
             is_end = base + len(text) >= head.size
             while at < len(text):
                 reader.begin(text, at)
                 while reader.read(len(text), len(text), is_end and head.is_whole):
-                    yield [one.decode(errors="replace").strip() for one in columns.values(0) if one]
+                    yield [_lines(columns, index) for index in range(len(names))]
                 at = reader.next
                 if not reader.fault:
                     break
@@ -62,7 +64,11 @@ def _of_csv(source: Input, form: Csv, name: str, most: int) -> Iterator[list[str
             base, size = base + at, size if at else 2 * size
 
 
-def _of_json(source: Input, path: tuple[str, ...], most: int) -> Iterator[list[str]]:
+def _lines(columns: Columns, index: int) -> list[str]:
+    return columns.text(index).decode(errors="replace").split("\n")[:-1]
+
+
+def _of_json(source: Input, paths: list[tuple[str, ...]], most: int) -> Iterator[list[list[str]]]:
     from mrcore.formats.json_documents import LinesOfDocuments, read_up_to
 
     with open_start(source, most) as read:
@@ -70,16 +76,20 @@ def _of_json(source: Input, path: tuple[str, ...], most: int) -> Iterator[list[s
         for _ in range(0, most, PIECE_BYTES):
             piece = read_up_to(lines.readinto, PIECE_BYTES)
             *whole, rest = (rest + piece + b"\n" * (len(piece) < PIECE_BYTES)).split(b"\n")
-            yield [text for line in whole if isinstance(text := _value_in(line, path), str)]
+            rows = [_row_of(line) for line in whole]
+            yield [[text for row in rows if isinstance(text := _value_in(row, path), str)] for path in paths]
             if len(piece) < PIECE_BYTES:
                 return
 
 
-def _value_in(line: bytes, path: tuple[str, ...]) -> Any:
+def _row_of(line: bytes) -> Any:
     try:
-        value = msgspec.json.decode(line.removeprefix(BOM))
+        return msgspec.json.decode(line.removeprefix(BOM))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
+
+
+def _value_in(value: Any, path: tuple[str, ...]) -> Any:
     for key in path:
         value = value.get(key) if isinstance(value, dict) else None
     return value

@@ -137,13 +137,13 @@ class TimeSample:
     Attributes:
         orders: those in which all its dates of three numbers exist; empty if they contradict each other.
         shown: the first of these dates, and those that have ruled orders out; empty if there is none.
-        first: the first value.
+        first, other: the first time, and the first value that is none.
         common, numeric, others: how many values have a common spelling, a date of three numbers, and neither.
         has_clock: a value has a time of day.
     """
 
     def __init__(self) -> None:
-        self.orders, self.shown, self.first = list(ORDERS), list[str](), ""
+        self.orders, self.shown, self.first, self.other = list(ORDERS), list[str](), "", ""
         self.common = self.numeric = self.others = 0
         self.has_clock = False
         self._orders_of: dict[str, list[str]] = {}  # by the first characters of a value
@@ -151,18 +151,18 @@ class TimeSample:
     def add(self, texts: Iterable[str]) -> None:
         """Looks at more values."""
         for text in texts:
-            self.first, data = self.first or text, text.encode(errors="replace")
+            data = text.encode(errors="replace")
             if read_time("day", data, b"") is not None:
-                self.common += 1
+                self.common, self.first = self.common + 1, self.first or text
                 self.has_clock = self.has_clock or read_time("date", data, b"") is None
                 continue
             orders = self._orders_of.get(head := text[: len("[25/Dec/2025 ")].partition(" ")[0])
             if orders is None:
                 orders = self._orders_of[head] = orders_of(head)
             if not orders or read_time("day", data, orders[0].encode()) is None:
-                self.others += 1
+                self.others, self.other = self.others + 1, self.other or text
                 continue
-            self.numeric += 1
+            self.numeric, self.first = self.numeric + 1, self.first or text
             self.has_clock = self.has_clock or read_time("date", data, orders[0].encode()) is None
             left = [order for order in self.orders if order in orders]
             if not self.shown or left != self.orders:

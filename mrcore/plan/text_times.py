@@ -13,6 +13,8 @@ import msgspec
 
 from mrcore.engine.expressions import TIME_PARTS, Call, Col, Lit, columns_in, compact, fold, literal_of
 from mrcore.errors import InputError, UsageError
+from mrcore.formats.column_sample import texts_of
+from mrcore.formats.inputs import find_inputs
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.formats.time_formats import ORDERS, TIMES, TimeSample, type_option
 from mrcore.kernels.csv import is_missing
@@ -26,6 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from mrcore.engine.expressions import Expression
+    from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
@@ -78,16 +81,23 @@ def as_time(rows: Node, name: str) -> Call | None:
     origins = _origins(rows, name)
     if not origins or not all(column.guessed for _, column in origins):
         return None
-    sample = _sample(origins, only_times=True)
-    if sample.others or not (sample.numeric or (sample.common and not _sorts_as_text(sample.first))):
+    first = _first_texts(origins[0][0]).get(origins[0][1].name)
+    if first is not None and (not _is_time(first) or (_sorts_as_text(first) and not _offset_of(first))):
+        return None
+    sample = _sample(origins)
+    is_iso = not sample.numeric and _sorts_as_text(sample.first)
+    if sample.common + sample.numeric <= sample.others or (is_iso and len(sample.offsets) < 2):
         return None
     kind, in_file = "timestamp" if sample.has_clock else "date", origins[0][1].name
     if sample.numeric and not sample.order:
         _tell(sample, f"times are compared as text: {sample.question(name, type_option(in_file, kind, 'ORDER'))}")
         return None
-    if not rows.is_bounded:
-        option = type_option(in_file, kind, "")
-        _tell(sample, f"column {name!r} has times such as {sample.first!r}, compared as text: {option} reads them")
+    if sample.others or is_iso or not rows.is_bounded:
+        found = f"column {name!r} has times such as {sample.first!r}{', with different offsets' * is_iso}"
+        remedy = f"{type_option(in_file, kind, '')} reads them"
+        if sample.others:
+            remedy = f"it also has {sample.other!r}: name that with --null (nulls=), or write col({name!r}).{kind}()"
+        _tell(sample, f"{found}, which are compared as text: {remedy}")
         return None
     how = f", with the {ORDERS[sample.order]} first as in {sample.shown[-1]!r}" if sample.order else ""
     _tell(sample, f"column {name!r} is compared as {kind}s{how}: {type_option(in_file, 'string', '')} compares text")
@@ -129,7 +139,7 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
     column, other = sides if are_texts[0] else sides[::-1]
     assert isinstance(column, Col)
     text = other.value if isinstance(other, Lit) and not other.kind and isinstance(other.value, str) else None
-    if text is not None and not any(read_time("day", text.encode(errors="replace"), one.encode()) for one in ORDERS):
+    if text is not None and not _is_time(text):
         return None
     kind = (schema_of(rows) or {}).get(other.name) if isinstance(other, Col) else None
     is_time = (kind.type if kind else other.kind if isinstance(other, Lit) else "") in TIMES
@@ -168,8 +178,12 @@ def _tell(sample: _Sample, text: str) -> None:
 def _origins(rows: Node, name: str) -> tuple[tuple[Table, Column], ...]:
     """Returns the columns of files whose texts a column has."""
     found, left, seen = list[tuple[Table, "Column"]](), [(rows, name)], set[tuple[bytes, str]]()
+    wanted = name
     while left:
         node, name = left.pop()
+        if (known := _origins_of(node).get(name)) is not None:  # so that a long chain is not walked for each step
+            found += known
+            continue
         node = maker_of(node)
         column = (schema_of(node) or {}).get(name)
         if column is None or column.type != "string" or (node.digest, name) in seen:
@@ -178,9 +192,9 @@ def _origins(rows: Node, name: str) -> tuple[tuple[Table, Column], ...]:
         if isinstance(node, Table):
             found.append((node, column))
         elif isinstance(node, Select):
-            made = dict(node.columns).get(name, Col(name))
-            made = made.arguments[0] if isinstance(made, Call) and made.operation == "strip" else made
-            left += [(node.input, made.name)] if isinstance(made, Col) else []
+            value = dict(node.columns).get(name, Col(name))
+            value = value.arguments[0] if isinstance(value, Call) and value.operation == "strip" else value
+            left += [(node.input, value.name)] if isinstance(value, Col) else []
         elif isinstance(node, Union):
             left += [(one, name) for one in reversed(node.inputs)]
         elif isinstance(node, Join):
@@ -189,7 +203,14 @@ def _origins(rows: Node, name: str) -> tuple[tuple[Table, Column], ...]:
         elif isinstance(node, GroupBy):
             names = [one.column for one in node.aggregates if one.name == name] or [name]
             left.append((node.input, names[0]))
-    return tuple(found)
+    _origins_of(rows)[wanted] = made = tuple({(table.digest, one.name): (table, one) for table, one in found}.values())
+    return made
+
+
+@cached_in_nodes(lambda node: ())
+def _origins_of(rows: Node) -> dict[str, tuple[tuple[Table, Column], ...]]:
+    """Returns the origins of those columns of some rows for which they were looked up so far."""
+    return {}
 
 
 class _Sample(TimeSample):
@@ -198,6 +219,7 @@ class _Sample(TimeSample):
     def __init__(self) -> None:
         super().__init__()
         self.told: list[str] = []
+        self.offsets = set[str]()  # from UTC, of times in ISO 8601
         self._count = 0
 
     @property
@@ -210,7 +232,9 @@ class _Sample(TimeSample):
         size = len("25/12/2025") if self.is_enough else None
         self._count += len(texts)
         different = {text[:size]: text for text in texts}.values()
-        self.add([text for text in different if text and not is_missing(text.encode())])
+        self.add(filter(_is_value, map(str.strip, different)))
+        if _offset_of(self.first):
+            self.offsets.update(filter(None, map(_offset_of, different)))
 
 
 @cached_in_nodes(lambda node: ())
@@ -219,23 +243,17 @@ def _samples_of(table: Node) -> dict[object, _Sample]:
     return {}
 
 
-def _sample(origins: Sequence[tuple[Table, Column]], *, only_times: bool = False) -> _Sample:
-    """Returns what the first values of some columns show, and further ones while the order of day and month is open.
-
-    Args:
-        only_times: it is enough to find one value that is no time, or that sorts as text.
-    """
+def _sample(origins: Sequence[tuple[Table, Column]]) -> _Sample:
+    """Returns what the first values of some columns show, and further ones while the order of day and month is open."""
     if not origins:
         return _Sample()
-    known, key = _samples_of(origins[0][0]), (only_times, *[(table.digest, column.name) for table, column in origins])
+    known, key = _samples_of(origins[0][0]), tuple([(table.digest, column.name) for table, column in origins])
     if key not in known:
         known[key] = sample = _Sample()
         with contextlib.suppress(InputError):  # the job says so, or the files are there by then
             for batches in _files(origins, sample):
-                for texts in batches:
+                for (texts,) in batches:
                     sample.take(texts)
-                    if only_times and (sample.others or (not sample.numeric and _sorts_as_text(sample.first))):
-                        return sample
                     if not sample.orders or (sample.is_enough and not sample.numeric):
                         return sample
                     if sample.is_enough and not sample.is_open:
@@ -243,23 +261,51 @@ def _sample(origins: Sequence[tuple[Table, Column]], *, only_times: bool = False
     return known[key]
 
 
-def _files(origins: Sequence[tuple[Table, Column]], sample: _Sample) -> Iterator[Iterator[list[str]]]:
+def _files(origins: Sequence[tuple[Table, Column]], sample: _Sample) -> Iterator[Iterator[list[list[str]]]]:
     """Yields the values at the beginning of each file, and then more of each while the order is open."""
-    from mrcore.formats.column_sample import texts_of
-    from mrcore.formats.inputs import find_inputs
-
-    files = []
-    for table, column in origins:
-        if not column.in_path and isinstance(table.form, Csv | JsonLines):
-            inputs = sorted(find_inputs(table.paths, raw=table.raw, look=True), key=lambda source: source.path)
-            files += [(source._replace(state=None), table.form, column) for source in inputs]  # it may grow
+    files = [(*file, [column]) for table, column in origins if not column.in_path for file in _files_of(table)]
     for file in files[:FILES_MAX]:
         yield texts_of(*file, SAMPLE_BYTES)
     left = SEARCH_BYTES
-    for source, form, column in files:
+    for source, form, columns in files:
         if sample.is_open and left > 0 and not source.is_stream:
-            yield texts_of(source, form, column, left)
+            yield texts_of(source, form, columns, left)
             left -= max(source.bytes, SEARCH_BYTES // 4096)
+
+
+def _files_of(table: Table) -> list[tuple[Input, Csv | JsonLines]]:
+    """Returns the files of a table that can be sampled, by name. They may grow meanwhile."""
+    if not isinstance(table.form, Csv | JsonLines):
+        return []
+    inputs = sorted(find_inputs(table.paths, raw=table.raw, look=True), key=lambda source: source.path)
+    return [(source._replace(state=None), table.form) for source in inputs]
+
+
+@cached_in_nodes(lambda node: ())
+def _first_texts(table: Node) -> dict[str, str]:
+    """Returns a first value of each text column, a time if it can. One look rules out most columns, however many."""
+    assert isinstance(table, Table)
+    columns = [column for column in (*table.columns, *table.inner) if column.type == "string" and not column.in_path]
+    with contextlib.suppress(InputError):
+        for source, form in _files_of(table)[:1]:
+            for batch in texts_of(source, form, columns, 1):
+                firsts = [[*dict.fromkeys(filter(_is_value, map(str.strip, texts[:8])))] for texts in batch]
+                pairs = zip(columns, firsts, strict=True)
+                return {column.name: next(filter(_is_time, texts), texts[0]) for column, texts in pairs if texts}
+    return {}
+
+
+def _is_value(text: str) -> bool:
+    return bool(text) and not is_missing(text.encode())
+
+
+def _is_time(text: str) -> bool:
+    return any(read_time("day", text.encode(errors="replace"), order.encode()) for order in ORDERS)
+
+
+def _offset_of(text: str) -> str:
+    found = re.search(r":\d\d[\d.,]* ?(Z|[-+][\d:]+)$", text)
+    return "" if found is None else found[1].replace(":", "").replace("Z", "+00").ljust(5, "0")
 
 
 def _sorts_as_text(text: str) -> bool:

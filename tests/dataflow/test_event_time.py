@@ -167,7 +167,7 @@ def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
     (lambda rows: rows.with_time("ts", unit="s").window("10s"), "write mr.Tumbling"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1d", zone="Mars")), "no such time zone"),
     (lambda rows: rows.with_time("ts", unit="s").map(len).window(mr.Tumbling("1s")), "may stand between"),
-    (lambda rows: rows.sort_by("v").with_time("ts", unit="s", disorder="5s").window(mr.Tumbling("1s")), "disorder=None"),
+    (lambda rows: rows.sort_by("v").with_time("ts", unit="s", disorder="5s").window(mr.Tumbling("1s")), "=None"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).group_by("no"), "no column 'no'"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(window_end=mr.count()), "two columns"),
     (lambda rows: rows.select("ts", window_end=mr.col("v")).with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(

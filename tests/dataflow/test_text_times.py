@@ -1,0 +1,280 @@
+"""Times in text: their formats, the order of day and month, and what the user is told when they cannot be read."""
+
+import ast
+import datetime
+import gzip
+import json
+import re
+
+import pytest
+
+import mrcore as mr
+from mrcore import col
+from mrcore.formats.schema import read_schema
+from mrcore.plan import text_times
+
+HERE = mr.Inline()
+CHRISTMAS, FEBRUARY = datetime.date(2025, 12, 25), datetime.date(2026, 2, 3)
+
+
+@pytest.fixture(params=["a.csv.gz", "a.jsonl"])
+def read(request, tmp_path):
+    """Writes values as the column ``day`` of a file, and reads it."""
+
+    def read(values, **options):
+        is_json = "json" in request.param
+        lines = [json.dumps({"n": n, "day": one}) if is_json else f'{n},"{one}"' for n, one in enumerate(values)]
+        text = ("n,day\n" * (not is_json) + "\n".join(lines) + "\n").encode()
+        (tmp_path / request.param).write_bytes(gzip.compress(text) if "gz" in request.param else text)
+        return (mr.read_jsonl if is_json else mr.read_csv)(tmp_path / request.param, **options)
+
+    return read
+
+
+@pytest.fixture(params=["native", "python"])
+def tier(request):
+    return lambda rows: rows.where(anything) if request.param == "python" else rows
+
+
+def anything(row):
+    return True
+
+
+def column(rows, name="day"):
+    return [row[name] for row in rows.collect(HERE)]
+
+
+def by_day(rows, **options):
+    days = rows.with_time("day", **options).window(mr.Tumbling("1d")).agg(n=mr.count()).collect(HERE)
+    return {row["window_start"].date(): row["n"] for row in days}
+
+
+def advised(error, name, index=0):
+    """Returns the value that a message proposes for an argument."""
+    return ast.literal_eval(re.findall(rf"\b{name}=('[^']*'|{{.*?}})", str(error.value))[index])
+
+
+def test_a_type_has_a_format_that_other_stages_do_not_apply_again(read, tmp_path):
+    rows = read(["12|25|25 at 10", "02|03|26 at 11"], types={"day": "timestamp(%m|%d|%y at %H)"})
+    wanted = [datetime.datetime(2026, 2, 3, 11), datetime.datetime(2025, 12, 25, 10)]
+    assert column(rows.sort_by("day", descending=True).cache()) == wanted
+    assert [row["day"] for row in rows.write_csv(tmp_path / "out", executor=HERE).read()] == wanted[::-1]
+
+
+@pytest.mark.parametrize("values", [
+    ["25/12/2025", "03/02/2026"], ["12-25-2025", "2-3-2026"], ["25.12.2025", "2026-02-03"], ["12/25/25", "2/3/26"]
+])  # fmt: skip
+def test_the_values_decide_the_order_once(read, tier, capsys, values):
+    assert column(read(values, types={"day": "date"})) == [CHRISTMAS, FEBRUARY]
+    assert capsys.readouterr().err.count(f"first ({'DMY' if values[0] > '2' else 'MDY'}), as {values[0]!r} shows") == 1
+    rows = tier(read(values))
+    made = rows.select(day=col("day").date(), month=col("day").month()).collect(HERE)
+    assert made == [{"day": CHRISTMAS, "month": 12}, {"day": FEBRUARY, "month": 2}]
+    assert by_day(rows) == {CHRISTMAS: 1, FEBRUARY: 1}
+    assert capsys.readouterr().err.count("\n") == 1
+
+
+def test_the_order_is_looked_for_behind_the_sample(read, monkeypatch):
+    monkeypatch.setattr(text_times, "SAMPLE_BYTES", 1000)
+    assert by_day(read(["03/02/2026 10:00"] * 9000 + ["25/12/2025 10:00"])) == {CHRISTMAS: 1, FEBRUARY: 9000}
+
+
+def test_an_open_order_is_asked_for(read):
+    values = ["03/02/2026", "03/02/2026"]
+    with pytest.raises(mr.UsageError, match=r"'03/02/2026'.*%d/%m/%Y.*%m/%d/%Y") as error:
+        read(values, types={"day": "date"})
+    assert column(read(values, types=advised(error, "types"))) == [FEBRUARY] * 2
+    with pytest.raises(mr.UsageError, match="whose order no value shows") as error:
+        read(values).with_time("day")
+    assert by_day(read(values), format=advised(error, "format", 1)) == {datetime.date(2026, 3, 2): 2}
+    with pytest.raises(mr.UsageError, match="whose order no value shows") as error:
+        read(values).select(year=col("day").year())
+    assert column(read(values).select(day=col("day").date(format=advised(error, "format")))) == [FEBRUARY] * 2
+
+
+def test_orders_that_contradict_each_other_are_asked_for(read):
+    with pytest.raises(mr.UsageError, match="different orders, such as '25/12/2025' and '12/26/2025'"):
+        read(["03/02/2026", "25/12/2025", "12/26/2025"]).with_time("day")
+
+
+@pytest.mark.parametrize("values", [
+    ["25/12/2025", "03/02/2026"], ["25/Dec/2025:00:00:00 +0000", "03/Feb/2026:00:00:00 +0000"],
+    ["Thu, 25 Dec 2025", "Tue, 03 Feb 2026"], ["25.12.2025", "03.02.2026 00:00"],
+])  # fmt: skip
+def test_text_that_has_times_is_compared_as_times(read, tier, capsys, values):
+    early, late = values
+    rows = tier(read([late, early]))
+    (found,) = rows.agg(least=mr.min("day"), most=mr.max("day")).collect(HERE)
+    assert [str(one)[:10] for one in found.values()] == ["2025-12-25", "2026-02-03"]
+    assert column(rows.sort_by("day")) == [early, late]
+    assert column(rows.where(col("day") > "2026-01-01")) == column(rows.where(col("day") >= FEBRUARY)) == [late]
+    assert column(rows.where(col("day") == "2025-12-25")) == [early]
+    said = capsys.readouterr().err
+    assert said.count("\n") == 1 and "--type day=string (types={'day': 'string'}) compares text" in said
+
+
+def test_a_stated_string_is_compared_as_text(read, capsys):
+    assert column(read(["25/12/2025", "03/02/2026"], types={"day": "string"}).agg(day=mr.min("day"))) == ["03/02/2026"]
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize("values", [["2025-12-25", "2026-02-03"], ["1.13.10", "1.2.10"], ["03/02/2026", "soon"]])
+def test_other_text_stays_text(read, capsys, values):
+    assert column(read(values).agg(day=mr.min("day"))) == values[:1]
+    assert "--type" not in capsys.readouterr().err
+
+
+def test_dates_of_an_open_order_are_compared_as_text_with_a_note(read, capsys):
+    assert column(read(["04/01/2026", "03/02/2026"]).agg(day=mr.min("day"))) == ["03/02/2026"]
+    assert re.search(r"compared as text.*--type 'day=date\(DMY\)'", capsys.readouterr().err)
+
+
+def test_dates_among_other_text_are_compared_as_text_with_a_note(read, capsys):
+    values = ["pending", "25/12/2025", "03/02/2026"]
+    assert column(read(values).agg(day=mr.min("day"))) == ["03/02/2026"]
+    assert "compared as text: it also has 'pending': name that with --null" in capsys.readouterr().err
+    assert column(read(values, nulls=["pending"]).agg(day=mr.min("day"))) == [CHRISTMAS]
+
+
+def test_times_of_several_offsets_are_compared_as_text_with_a_note(read, capsys):
+    values = ["2025-10-26T02:30+02:00", "2025-10-26T02:10+01:00"]
+    assert column(read(values).sort_by("day")) == values[::-1]
+    assert "different offsets, which are compared as text: --type day=timestamp" in capsys.readouterr().err
+    assert column(read(values, types={"day": "timestamp"}).sort_by("day"), "n") == [0, 1]
+
+
+def test_a_stream_reads_an_order_but_keeps_comparing_text(tmp_path, capsys):
+    (tmp_path / "a.csv").write_text("day\n25/12/2025 10:00\n03/02/2026 10:00\n")
+    rows = mr.read_csv(tmp_path / "a.csv", follow=True)
+    rows.where(col("day") > "2026-01-01")
+    assert "compared as text: --type day=timestamp" in capsys.readouterr().err
+    days = rows.with_time("day").window(mr.Tumbling("1d")).agg(n=mr.count())
+    mr.submit([days.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state", executor=HERE).drain()
+    starts = column(mr.read_csv(tmp_path / "out"), "window_start")
+    assert [start[:10] for start in starts] == ["2025-12-25", "2026-02-03"]
+
+
+@pytest.mark.parametrize(("made", "counter", "what"), [
+    (col("day").cast(int), "values_not_converted", "are no ints"),
+    (col("day").cast(float), "values_not_converted", "are no numbers"),
+    (col("day").timestamp(), "values_not_converted", "are no dates or times"),
+    (mr.coalesce(col("day").year() + col("day").date().month(), 0), "values_not_converted", "are no dates or times"),
+    (col("day").date(format="%Y%m%d"), "values_not_converted", "are no dates or times in the format '%Y%m%d'"),
+    (col("day").extract("[0-9]"), "values_not_matched", "have no match of '[0-9]'"),
+])  # fmt: skip
+def test_a_conversion_says_how_many_values_failed_and_shows_the_first(tmp_path, tier, capsys, made, counter, what):
+    (tmp_path / "a.csv").write_text("n,day\n" + "1,20260203\n1,\n" * 700 + "1,soon\n" + "1,later\n1,20260203\n" * 700)
+    rows = tier(mr.read_csv(tmp_path / "a.csv")).select("n", made=made)
+    result = rows.write_csv(tmp_path / "out", split=5000, executor=HERE)
+    assert result.counters[counter] == 701 and result.counters["records_out"] == 2801
+    (said,) = capsys.readouterr().err.splitlines()
+    assert said.startswith(f"mrcore: note: values of day that {what} became null: 701, the first is 'soon' in /")
+
+
+def test_extract_tells_of_lines_and_values_and_takes_formats(tmp_path, capsys):
+    (tmp_path / "a.log").write_text("[25/Dec/2025:10:00:00 +0100] 03.02.26 -\nnoise\nmore noise\n")
+    types = {"ts": "timestamp", "day": "date(%d.%m.%y)", "size": int}
+    rows = mr.read_text(tmp_path / "a.log").extract(r"(?P<ts>\[.*\]) (?P<day>\S+) (?P<size>\S+)", types)
+    assert rows.collect(HERE) == [{"ts": datetime.datetime(2025, 12, 25, 9), "day": FEBRUARY, "size": None}]
+    lines, values = capsys.readouterr().err.splitlines()
+    assert "are left out: 2, the first is 'noise' in " in lines
+    assert "type int became null: 1, which is '-' in " in values
+
+
+@pytest.mark.parametrize(("value", "option"), [
+    ("1770112800", "unit"), ("1770112800000", "unit"), ("03/02/2026", "format")
+])  # fmt: skip
+def test_no_time_at_all_is_an_error_whose_advice_works(tmp_path, value, option):
+    (tmp_path / "a.log").write_text(f"at {value}\n")
+    rows = mr.read_text(tmp_path / "a.log").extract(r"at (?P<day>.*)")
+    with pytest.raises(mr.InputError, match=rf"with_time\('day'\) has read no time.*'{value}' in ") as error:
+        by_day(rows)
+    assert by_day(rows, **{option: advised(error, option)}) == {FEBRUARY: 1}
+
+
+def test_no_time_at_all_is_an_error_in_both_tiers_and_publishes_nothing(read, tier, tmp_path):
+    rows = tier(read(["day 3 of 2/2026"]))
+    with pytest.raises(mr.InputError, match=r"'day 3 of 2/2026'.*format='%d"):
+        rows.with_time("day").window(mr.Sessions("1d")).agg(n=mr.count()).write_csv(tmp_path / "out", executor=HERE)
+    assert not (tmp_path / "out" / "_SUCCESS").exists()
+    assert by_day(rows, format="day %d of %m/%Y") == {FEBRUARY: 1}
+    assert by_day(rows.where(~col("day").timestamp().is_null())) == {}
+
+
+def test_numbers_in_another_unit_are_no_times(tmp_path, tier):
+    (tmp_path / "a.csv").write_text("day,date\n1770112800000,20260203\n")
+    rows = tier(mr.read_csv(tmp_path / "a.csv"))
+    with pytest.raises(mr.InputError, match="the first value is 1770112800000 in ") as error:
+        by_day(rows, unit="s")
+    assert by_day(rows, unit=advised(error, "unit")) == {FEBRUARY: 1}
+    with pytest.raises(mr.UsageError, match="of numbers") as error:
+        by_day(rows.select(day=col("date")))
+    assert by_day(rows.select(day=col("date")), format=advised(error, "format")) == {FEBRUARY: 1}
+
+
+def test_rows_without_a_time_are_told(read, tier, capsys):
+    assert by_day(tier(read(["2026-02-03", "soon", "2026-02-03"]))) == {FEBRUARY: 2}
+    values, rows = capsys.readouterr().err.splitlines()
+    assert "1, which is 'soon' in " in values and rows.endswith("has no time: 1")
+
+
+@pytest.mark.parametrize(("kind", "late"), [
+    ("date", "03/02/2026"), ("date", "2026-02-03 10:00"), ("date", "03/02/2026 10:00"),
+    ("timestamp(%Y%m%d)", "2026-02-03"),
+])  # fmt: skip
+def test_the_advice_for_a_value_that_a_type_refuses_works(read, kind, late):
+    values = ["20251225", "20251225", late]
+    with pytest.raises(mr.BadRecordError, match=re.escape(late)) as error:
+        read(values, types={"day": kind}).collect(HERE)
+    assert str(column(read(values, types=advised(error, "types")))[2]).startswith("2026-02-03")
+
+
+def test_a_schema_has_formats_with_blanks_and_commas():
+    columns = read_schema("my id int, at timestamp(%b %d, %Y (%H)), day date(dmy), price decimal(2)")
+    assert [(one.name, one.type, one.format) for one in columns] == [
+        ("my id", "int", ""), ("at", "timestamp", "%b %d, %Y (%H)"), ("day", "date", "DMY"), ("price", "decimal(2)", "")
+    ]  # fmt: skip
+
+
+def test_formats_pass_through_the_command_schema_and_a_pipe(shell):
+    shell.write("a.csv", b"day,at\n25/12/2025,Dec 25 10h\n03/02/2026,Feb 03 11h\n")
+    done = shell.sh(
+        "mrcore schema --type day=date --type 'at=timestamp(%b %d %Hh)' a.csv > a.schema && "
+        "cat a.csv | mrcore aggregate --schema a.schema --agg min:day --agg min:at - && "
+        "cat a.csv | mrcore aggregate --agg max:day -"
+    )
+    assert done.out.split()[1::2] == [b"2025-12-25,1900-02-03T11:00:00", b"2026-02-03"]
+
+
+SHUFFLED = ["2026-02-03T10:00", "2026-02-05T10:00", "2026-02-05T11:00", "2026-02-03T11:00"]
+
+
+def test_windows_and_sessions_over_files_count_every_row_unless_there_is_a_disorder(read, tier, capsys):
+    rows = tier(read(SHUFFLED))
+    assert by_day(rows)[FEBRUARY] == by_day(rows, future="1m")[FEBRUARY] == 2
+    assert column(rows.with_time("day").window(mr.Sessions("2h")).agg(n=mr.count()), "n") == [2, 2]
+    assert column(rows.with_time("day").window(mr.Tumbling("1d")).late()) == []
+    assert capsys.readouterr().err == ""
+    assert by_day(rows, disorder="5s")[FEBRUARY] == 1
+    assert "rows that came too late for their windows: 1: " in capsys.readouterr().err
+
+
+def test_repeats_in_files_are_left_out_in_any_order_and_no_other_row(tmp_path, tier):
+    days = [*SHUFFLED, SHUFFLED[0], "2026-02-09T10:00"]
+    (tmp_path / "a.csv").write_text("id,day\n" + "".join(map("{},{}\n".format, "abcdaa", days)))
+    once = tier(mr.read_csv(tmp_path / "a.csv")).with_time("day").distinct("id", within="1h")
+    assert column(once, "id") == [*"abcda"]
+    counts = once.window(mr.Tumbling("1d")).agg(n=mr.count()).write_csv(tmp_path / "out", split=30, executor=HERE)
+    assert [row["n"] for row in counts.read()] == [2, 2, 1]
+
+
+def test_a_stream_and_the_rows_up_to_its_cut_keep_five_seconds(tmp_path, capsys):
+    (tmp_path / "a.csv").write_text("day\n" + "\n".join(SHUFFLED) + "\n")
+    rows = mr.read_csv(tmp_path / "a.csv", follow=True)
+    days = rows.with_time("day").window(mr.Tumbling("1d")).agg(n=mr.count())
+    stream = mr.submit([days.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state", executor=HERE)
+    while not (cut := stream.cut()).files or not stream.stream.counters:
+        pass
+    assert stream.drain().counters["rows_late"] == 1
+    assert capsys.readouterr().err.count("too late for their windows: 1 so far") == 1
+    assert column(days.upto(cut), "n") == [*by_day(rows.upto(cut)).values()] == [1, 2]
