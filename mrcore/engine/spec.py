@@ -328,7 +328,6 @@ class TaskResult(msgspec.Struct, frozen=True):
     folder: str = ""  # of the job's output in which the file belongs; only the driver sets it
     pruned: int = 0  # row groups that it did not read, because no row in them could be wanted
     raw_bytes: int = 0  # bytes of shuffled pairs before they were compressed
-    other_key: str = ""  # not used
     findings: tuple[Finding, ...] = ()  # what the user is told about the data that it read
 
 

@@ -31,9 +31,11 @@ def texts_of(source: Input, form: Csv | JsonLines, columns: Sequence[Column], mo
     """
     with reading(source.path):
         if isinstance(form, Csv):
-            yield from _of_csv(source, form, [column.name for column in columns], most)
+            batches = _of_csv(source, form, [column.name for column in columns], most)
         else:
-            yield from _of_json(source, [column.path or (column.name,) for column in columns], most)
+            batches = _of_json(source, [column.path or (column.name,) for column in columns], most)
+        for batch in batches:
+            yield [[text for text in texts if text not in form.nulls] for texts in batch] if form.nulls else batch
 
 
 def _of_csv(source: Input, form: Csv, names: list[str], most: int) -> Iterator[list[list[str]]]:

@@ -237,13 +237,12 @@ def test_a_schema_has_formats_with_blanks_and_commas():
 
 
 def test_formats_pass_through_the_command_schema_and_a_pipe(shell):
-    shell.write("a.csv", b"day,at\n25/12/2025,Dec 25 10h\n03/02/2026,Feb 03 11h\n")
-    done = shell.sh(
-        "mrcore schema --type day=date --type 'at=timestamp(%b %d %Hh)' a.csv > a.schema && "
-        "cat a.csv | mrcore aggregate --schema a.schema --agg min:day --agg min:at - && "
-        "cat a.csv | mrcore aggregate --agg max:day -"
-    )
-    assert done.out.split()[1::2] == [b"2025-12-25,1900-02-03T11:00:00", b"2026-02-03"]
+    text = b"day,at\n25/12/2025,Dec 25 10h\n03/02/2026,Feb 03 11h\n"
+    types = ("--type", "day=date", "--type", "at=timestamp(%b %d %Hh)")
+    shell.write("a.schema", shell.run("schema", *types, shell.write("a.csv", text)).out)
+    done = shell.run("aggregate", "--schema", "a.schema", "--agg", "min:day", "--agg", "min:at", "-", stdin_bytes=text)
+    assert (done.out.split()[1], done.err) == (b"2025-12-25,1900-02-03T11:00:00", b"")
+    assert shell.run("aggregate", "--agg", "max:day", "-", stdin_bytes=text).out.split()[1] == b"2026-02-03"
 
 
 SHUFFLED = ["2026-02-03T10:00", "2026-02-05T10:00", "2026-02-05T11:00", "2026-02-03T11:00"]

@@ -176,4 +176,4 @@ def test_the_horizon_ends_when_time_has_gone_on_for_so_long():
 def test_what_cannot_be_is_said_at_once(tmp_path, wrong, said):
     (tmp_path / "a.csv").write_text("id,ts\n1,1\n")
     with pytest.raises(mr.UsageError, match=said):
-        wrong(mr.read_csv(tmp_path / "a.csv"))
+        wrong(mr.read_csv(tmp_path / "a.csv", follow=True))
