@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 GROUP_ROWS = 1 << 17  # of a row group that is written
 GROUP_BYTES = 32 << 20  # about, because a group is in memory until it is complete
+CONVERTED_BYTES = 1 << 20  # that get their types at once: a cast of few rows takes as long as one of many
 STEP_ROWS = 1 << 10  # a group of long rows has a multiple of so many
 
 
@@ -79,6 +80,8 @@ class TableWriter:
         self._arrow, self._target = import_pyarrow(), _Target(write)
         self._columns, self._schema = columns, output_schema(columns)
         self._given = self._arrow.schema([(column.name, arrow_type(cell_type(column))) for column in columns])
+        self._is_plain = self._given == self._schema and all(column.type in PLAIN_TYPES for column in columns)
+        self._waiting, self._waiting_bytes = list[Any](), 0  # batches that do not have these types yet
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
         self._batches: list[Batch] = []
         self._rows = self._held = 0  # of these batches: their rows, and about their bytes
@@ -91,14 +94,28 @@ class TableWriter:
             columns: their buffers, as :func:`mrcore.kernels.arrow.buffers_of` returns them, of :func:`cell_type`.
         """
         batch = batch_of(rows, columns, self._given)
-        if self._given != self._schema or any(column.type not in PLAIN_TYPES for column in self._columns):
+        if self._is_plain:
+            self._append(batch)
+            return
+        self._waiting.append(batch)
+        self._waiting_bytes += batch.get_total_buffer_size()
+        if self._waiting_bytes >= CONVERTED_BYTES:
+            self._convert()
+
+    def _convert(self) -> None:
+        """Gives the rows that wait the types of the output."""
+        if self._waiting:
+            batch, self._waiting, self._waiting_bytes = self._arrow.concat_batches(self._waiting), [], 0
             arrays = list(map(output_array, batch.columns, self._columns, self._schema.types))
-            batch = self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema)
-        self.add_batch(batch)
+            self._append(self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema))
 
     def add_batch(self, batch: Batch) -> None:
         """Appends rows that have the columns already, perhaps in the types with which Parquet gives them back."""
-        self._batches.append(batch if batch.schema == self._schema else batch.cast(self._schema))
+        self._convert()
+        self._append(batch if batch.schema == self._schema else batch.cast(self._schema))
+
+    def _append(self, batch: Batch) -> None:
+        self._batches.append(batch)
         self._rows += batch.num_rows
         self._held += batch.get_total_buffer_size()
         while rows := self._group_end():
@@ -136,6 +153,7 @@ class TableWriter:
 
     def close(self) -> None:
         """Writes what is left, and the end of the file."""
+        self._convert()
         if self._rows:
             self._write(self._rows)
         self._file.close()
