@@ -81,6 +81,7 @@ class TableFile:
 
     def __init__(self, path: bytes) -> None:
         self._arrow, self._path = import_pyarrow(), path
+        self._paths: dict[Path | str, Path] = {}
 
     def _try(self, do: Any) -> Any:
         try:
@@ -133,8 +134,11 @@ class TableFile:
 
     def path_of(self, column: Column) -> Path:
         """Returns where the file has a column; an empty path if it lacks it. A name with a point comes first."""
-        paths = (column.path,) if column.path else ((column.name,), tuple(column.name.split(".")))
-        return next((path for path in paths if self._type_at(path) is not None), ())
+        key = column.path or column.name
+        if key not in self._paths:
+            paths = (column.path,) if column.path else ((column.name,), tuple(column.name.split(".")))
+            self._paths[key] = next((path for path in paths if self._type_at(path) is not None), ())
+        return self._paths[key]
 
     def paths_of(self, columns: Sequence[Column]) -> list[Path]:
         """Returns what must be read for columns: at least one, by which rows are counted."""
