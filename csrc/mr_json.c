@@ -144,7 +144,8 @@ static int take_nested(line_walk *walk, size_t from, const mr_json_key *key)
     int is_object = walk->text[start] == '{';
     if (!all_blank(walk->text, from, start))
         return fail(walk, MR_JSON_STRUCTURE, start, MR_JSON_NONE);
-    if (!(++walk->depth > MR_JSON_DEPTH ? skip_deep(walk) : is_object ? take_object(walk, key->object) : take_array(walk)))
+    int is_deep = ++walk->depth > MR_JSON_DEPTH;
+    if (!(is_deep ? skip_deep(walk) : is_object ? take_object(walk, key->object) : take_array(walk)))
         return 0;
     walk->depth--;
     size_t end = walk->mark[-1] + 1;

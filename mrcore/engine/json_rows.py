@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 LF = b"\n"
 MARKS_SHARE = 4  # the marks of a line may take a quarter of the memory
 OBJECTS_SHARE = 20  # or less, if its values become Python objects: these take up to 50 bytes for a mark of 4
-COLUMN_BYTES = 12 << 10  # of a batch, about
 SHOWN_BYTES = 60
 _PIECE = 1 << 20
 _DEPTH_MAX = 200
@@ -43,7 +42,6 @@ _FAULTS = {
     "bad escape": "an escape that JSON does not have, or half of a surrogate pair",
     "control": "a control character in a string, which JSON writes as an escape",
 }
-_MORE_MEMORY = "raise --memory (memory=), or lower -j (workers=)"
 
 
 class JsonRows:
@@ -51,9 +49,6 @@ class JsonRows:
 
     Args:
         memory: bytes that the task may hold.
-
-    Raises:
-        BudgetError: the columns do not fit into these.
 
     Attributes:
         columns: which the kernel fills. If the source wants whole rows, the last one has those lines that have a key
@@ -65,11 +60,6 @@ class JsonRows:
         self._wanted, self._form, self._memory, self._path = source.columns, source.form, memory, b""
         self._or_skip = "; or leave it out with --skip-bad (skip_bad=)" if source.spans else ""  # streams cannot
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
-        if len(columns) * COLUMN_BYTES > memory:
-            raise BudgetError(
-                f"rows of {len(source.columns):,} keys: a task has {memory:,} bytes of memory, which hold "
-                f"{memory // COLUMN_BYTES:,}: read fewer with --schema (schema=), or {_MORE_MEMORY}"
-            )
         types = [column.type for column in columns]
         self.columns = Columns(types, json_decoder(source.form.nulls), formats_of(columns, source.form))
         self._reader = JsonReader(
@@ -126,7 +116,7 @@ class JsonRows:
     def _too_long(self, size: int) -> BudgetError:
         return BudgetError(
             f"a row of {size:,} bytes or more, with more values than fit into memory: {name_of(self._path)}: "
-            f"a task has {self._memory:,} bytes of memory: {_MORE_MEMORY}"
+            f"a task has {self._memory:,} bytes of memory: raise --memory (memory=), or lower -j (workers=)"
         )
 
     def _line(self, fd: int, span: Span, at: int) -> str:

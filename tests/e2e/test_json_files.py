@@ -168,7 +168,15 @@ def test_a_stream_has_keys_of_several_types(windows):
 def test_a_stream_refuses_an_array():
     Path("x.json").write_text(DOCUMENTS["indented"])
     with pytest.raises(mr.UsageError, match=r"a file has an array.*without follow=True"):
-        mr.submit([mr.read_jsonl("x.json", follow=True).write_jsonl("out", run=False)], state="state")
+        mr.submit([mr.read_jsonl("x.json", follow=True).select("k").write_jsonl("out", run=False)], state="state")
+
+
+@pytest.mark.usefixtures("short_sample")
+def test_a_stream_copies_values_of_several_types_and_reads_no_other_key():
+    Path("x.jsonl").write_text('{"v":false}\n{"v":1,"z":1}\n{"v":"1","z":"x"}\n')
+    sink = mr.read_jsonl("x.jsonl", follow=True).select("v").write_jsonl("out", run=False)
+    assert mr.submit([sink], state="state").drain().is_drained
+    assert exactly(streamed("out")) == exactly([{"v": False}, {"v": 1}, {"v": "1"}])
 
 
 UNREAD = [
@@ -313,13 +321,12 @@ def test_planning_holds_only_an_outline_of_a_long_line(value):
         sums.collect(mr.Inline(memory="64MiB"))
 
 
-def test_rows_whose_values_or_columns_do_not_fit_into_memory_are_refused():
-    write([{"a": [{}] * 500_000}], "values.jsonl")
-    write([dict.fromkeys(map(str, range(6000)))], "keys.jsonl")
-    for name, said in (("values.jsonl", "more values than fit into memory"), ("keys.jsonl", "rows of 6,000 keys")):
-        with pytest.raises(mr.BudgetError, match=rf"{said}.*raise --memory"):
-            mr.read_jsonl(name).collect(mr.Inline(memory="64MiB"))
-        assert mr.read_jsonl(name).collect(mr.Inline(memory="512MiB")) == [json.loads(Path(name).read_text())]
+def test_a_row_whose_values_do_not_fit_into_memory_is_refused():
+    rows = [{"a": [{}] * 500_000}]
+    read = mr.read_jsonl(write(rows))
+    with pytest.raises(mr.BudgetError, match=r"more values than fit into memory.*raise --memory"):
+        read.collect(mr.Inline(memory="64MiB"))
+    assert read.collect(mr.Inline(memory="512MiB")) == rows
 
 
 def test_a_long_first_row_in_a_pipe_needs_a_schema(shell):
