@@ -112,6 +112,7 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
 
 
 FLAT_MAPS_MAX = 5000  # in one chain: each takes some hundred bytes of the stack
+HELD_MAX = 32  # joins in one stage whose rows each process holds; each also takes a batch of all columns
 NESTED_MAX = 32  # unions with steps between them in one stage, whose size is the square of that
 _NOT_CLOSED = (Scan, Table, Items, Tokens, Cached, Limit)  # several stages can read these as they are
 
@@ -256,7 +257,8 @@ class _Lowering:
 
         assert node.columns is not None
         side = self._left(side, node.columns[1])
-        if stage.native or stage.exchange is not None or not all(map(is_taken, stage.sources)):
+        is_full = any(len(source.sides) >= HELD_MAX for source in stage.sources)
+        if stage.native or stage.exchange is not None or is_full or not all(map(is_taken, stage.sources)):
             stage = self._left(stage, node.columns[0])
         held = side.sources[0].read
         assert isinstance(held, LeftRows)

@@ -117,8 +117,10 @@ def test_ten_times_the_size_takes_ten_times_the_calls(make):
     assert calls_to_plan(make, 100) < 11 * calls_to_plan(make, 10)
 
 
-def test_joins_in_one_task_need_no_recursion(short_stack):
-    assert joined(SIZE).agg(n=mr.count()).collect(INLINE) == [{"n": 2}]
+def test_a_stage_holds_the_rows_of_a_limited_number_of_joins():
+    made = joined(70).agg(n=mr.count())
+    assert made.collect(INLINE) == [{"n": 2}]
+    assert max(len(stage.sources[0].sides) for stage in graph_of(made.collect(run=False).end).stages) == 32
 
 
 def test_unions_with_steps_between_them_are_cut_into_stages():
