@@ -234,9 +234,9 @@ def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> 
         return make(rows, order)
     from mrcore.plan.known_columns import without_others
 
-    columns = columns_of(rows) or ()
-    rows, kept = without_others(rows, columns), tuple([(column.name, Col(column.name)) for column in columns])
-    return Select(make(Select(rows, tuple(made.items()), True), tuple(fitted)), kept)
+    kept = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
+    rows = Select(rows, tuple(made.items()), True)
+    return Select(make(without_others(rows, columns_of(rows) or ()), tuple(fitted)), kept)
 
 
 def fit_columns(rows: Node, beside: Mapping[str, Column]) -> Node:
