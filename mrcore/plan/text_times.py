@@ -141,8 +141,8 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
     text = other.value if isinstance(other, Lit) and not other.kind and isinstance(other.value, str) else None
     if text is not None and not _is_time(text):
         return None
-    kind = (schema_of(rows) or {}).get(other.name) if isinstance(other, Col) else None
-    is_time = (kind.type if kind else other.kind if isinstance(other, Lit) else "") in TIMES
+    beside = _column_of(rows, other.name) if isinstance(other, Col) else None
+    is_time = (beside.type if beside else other.kind if isinstance(other, Lit) else "") in TIMES
     is_time |= isinstance(other, Call) and other.operation.partition("_")[2] in TIMES
     if operation == "equal" and not is_time and (text is None or not _sorts_as_text(text)):
         return None  # equal texts are equal times
@@ -158,6 +158,11 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
     elif isinstance(other, Col) and not is_time:
         other = as_time(rows, other.name) or time_of_text(other, "timestamp", detected_format(rows, other.name))
     return Call(operation, (times, other) if are_texts[0] else (other, times))
+
+
+def _column_of(rows: Node, name: str) -> Column | None:
+    schema = schema_of(rows)
+    return None if schema is None else schema.get(name)
 
 
 def _order(name: str, sample: _Sample, option: str) -> str:
@@ -185,7 +190,7 @@ def _origins(rows: Node, name: str) -> tuple[tuple[Table, Column], ...]:
             found += known
             continue
         node = maker_of(node)
-        column = (schema_of(node) or {}).get(name)
+        column = _column_of(node, name)
         if column is None or column.type != "string" or (node.digest, name) in seen:
             continue
         seen.add((node.digest, name))
@@ -198,7 +203,7 @@ def _origins(rows: Node, name: str) -> tuple[tuple[Table, Column], ...]:
         elif isinstance(node, Union):
             left += [(one, name) for one in reversed(node.inputs)]
         elif isinstance(node, Join):
-            sides = [(side, name) for side in node.inputs if name in (schema_of(side) or {})]
+            sides = [(side, name) for side in node.inputs if _column_of(side, name)]
             left.append(sides[0] if sides else (node.right, name.removesuffix(node.suffix)))
         elif isinstance(node, GroupBy):
             names = [one.column for one in node.aggregates if one.name == name] or [name]
