@@ -81,7 +81,9 @@ def id_of(row: Row, step: Clock) -> bytes | None:
 
 def time_of(value: Any, step: Clock) -> int | None:
     """Returns the microseconds since 1970 of a column's value; None if it is no time."""
-    if isinstance(value, str):  # of rows whose types nobody knows
+    if isinstance(value, str) and step.multiply != step.divide and value.isascii() and value.isdigit():
+        value = int(value[:30])  # of rows whose types nobody knows, in the unit that the user states
+    if isinstance(value, str):
         text, value = value, OPERATIONS["to_timestamp"].compute(value)
         if value is None:
             report_failures(failures_of("to_timestamp", [show(Col(step.time))]), 1, text)

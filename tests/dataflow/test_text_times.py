@@ -74,6 +74,10 @@ def test_the_values_decide_the_order_once(read, tier, capsys, values):
     assert capsys.readouterr().err.count("\n") == 1
 
 
+def test_a_format_reads_one_spelling_alone(read):
+    assert column(read(["2026-02-03", "25/12/2025"]).select(day=col("day").date(format="%F"))) == [FEBRUARY, None]
+
+
 def test_the_order_is_looked_for_behind_the_sample(read, monkeypatch):
     monkeypatch.setattr(text_times, "SAMPLE_BYTES", 1000)
     assert by_day(read(["03/02/2026 10:00"] * 9000 + ["25/12/2025 10:00"])) == {CHRISTMAS: 1, FEBRUARY: 9000}
@@ -201,6 +205,10 @@ def test_no_time_at_all_is_an_error_in_both_tiers_and_publishes_nothing(read, ti
     assert by_day(rows.where(~col("day").timestamp().is_null())) == {}
 
 
+def test_a_unit_reads_digits_in_rows_whose_types_nobody_knows():
+    assert by_day(mr.from_items(["1770112800"]).map(lambda text: {"day": text}), unit="s") == {FEBRUARY: 1}
+
+
 def test_numbers_in_another_unit_are_no_times(tmp_path, tier):
     (tmp_path / "a.csv").write_text("day,date\n1770112800000,20260203\n")
     rows = tier(mr.read_csv(tmp_path / "a.csv"))
@@ -265,6 +273,8 @@ def test_repeats_in_files_are_left_out_in_any_order_and_no_other_row(tmp_path, t
     assert column(once, "id") == [*"abcda"]
     counts = once.window(mr.Tumbling("1d")).agg(n=mr.count()).write_csv(tmp_path / "out", split=30, executor=HERE)
     assert [row["n"] for row in counts.read()] == [2, 2, 1]
+    once = mr.read_csv(tmp_path / "a.csv").with_time("day", disorder="5s").distinct("id", within="1h")
+    assert column(once, "id") == [*"abca"]
 
 
 def test_a_stream_and_the_rows_up_to_its_cut_keep_five_seconds(tmp_path, capsys):
