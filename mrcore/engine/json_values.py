@@ -60,7 +60,8 @@ def _if_of(kind: type) -> Callable[[Any], Any]:
     def find(value: Any) -> Any:
         if {kind, type(value)} == {int, float} and abs(value) < 1 << 63 and kind(value) == value:
             return kind(value)
-        return value if type(value) is kind and (kind is not int or -(1 << 63) <= value < 1 << 63) else None
+        is_huge = type(value) is int and not -(1 << 63) <= value < 1 << 63
+        return value if type(value) is kind and not is_huge else None
 
     return find
 

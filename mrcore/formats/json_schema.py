@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.errors import BadRecordError, InputError, shown
+from mrcore.errors import BadRecordError, InputError, MrcoreError, shown
 from mrcore.formats.csv_header import utf_16
 from mrcore.formats.csv_schema import FILES_MAX, SAMPLE_BYTES
 from mrcore.formats.decompression import open_head, open_start
@@ -27,6 +27,7 @@ from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.json import JsonPass, shapes_of
 from mrcore.storage import streams
+from mrcore.storage.mapped import STDIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -127,10 +128,14 @@ def stated_json_columns(stated: Iterable[Column]) -> JsonColumns:
 
 
 def names_documents(paths: Iterable[str | bytes], *, raw: bool) -> bool:
-    """Whether any of the files that paths stand for is a document. With a schema, they need not exist yet."""
+    """Whether any of the files that paths stand for may be a document.
+
+    With a schema, they need not exist yet, and a named pipe need not have its writer before the job runs.
+    """
     try:
-        return _has_documents(find_inputs(paths, raw=raw, look=True))
-    except InputError:
+        inputs = find_inputs(paths, raw=raw, look=True)
+        return any(source.is_stream and source.path != STDIN for source in inputs) or _has_documents(inputs)
+    except MrcoreError:  # the job says so
         return False
 
 

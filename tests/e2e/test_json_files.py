@@ -4,8 +4,10 @@ import ast
 import gzip
 import json
 import math
+import os
 import re
 import shlex
+import threading
 import tracemalloc
 from pathlib import Path
 
@@ -69,6 +71,15 @@ def test_an_array_comes_through_a_pipe_and_is_shared_among_workers(shell):
     done = shell.run("aggregate", "--by", "k", "--agg", "count", "-j", "2", "--split", "300KB", stdin_bytes=text)
     assert done[:3] == (0, b"k,count\n0,35000\n1,35000\n", b"")
     assert shell.run("wordcount", "--field", "t", stdin_bytes=gzip.compress(text)).out == b"a\t70000\nb\t70000\n"
+
+
+def test_a_named_pipe_with_a_schema_is_opened_only_by_the_job():
+    os.mkfifo("pipe")
+    read = mr.read_jsonl("pipe", schema="k int")
+    writer = threading.Thread(target=Path("pipe").write_text, args=(DOCUMENTS["one line"],))
+    writer.start()
+    assert read.collect(HERE) == [{"k": row["k"]} for row in ROWS]
+    writer.join()
 
 
 def test_faults_of_an_array_have_their_row_and_byte():
