@@ -48,6 +48,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     check_streams(arguments, closed)
     rows = rows_of(arguments)
     types = types_of((*rows.columns, *rows.inner))
+    types |= {one.name: "json" for one in (*rows.columns, *rows.inner) if one.type == "json"}  # which fits all values
     dialect = describe(rows.form) if isinstance(rows.form, Csv) else {}
     formats = dict(getattr(rows.form, "formats", ()))
     types = {name: joined_type(kind, formats.get(name, "")) for name, kind in types.items()}
