@@ -155,9 +155,12 @@ def unicode_of(head: bytes) -> str:
         text = codecs.getincrementaldecoder(encoding)().decode(head)
     except UnicodeError:
         return ""
-    if b"\0" in head:  # as in each space and line end
-        return "" if re.search(_CONTROL, text.encode()) else encoding
-    is_of_bytes = head.endswith(b"\n") or (b" " in head and head[2:].isascii())
+    if re.search(_CONTROL, text.encode()):
+        return ""
+    if re.search(r"[\t\n\r ]|[!-~]{2}", text):  # other bytes rarely have their zeros in these places
+        return encoding
+    is_doubtful = len(head) < 16 or head[2:].isascii()  # as Chinese without a line end, it has too little to show
+    is_of_bytes = head.endswith(b"\n") or (is_doubtful and (b" " in head or b"\n" in head))
     return encoding if text.replace("\u3000", "").isprintable() and not is_of_bytes else ""
 
 

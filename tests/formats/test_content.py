@@ -137,7 +137,10 @@ def test_utf_16_that_grows_by_a_byte_at_a_time():
     assert (found, text.is_cut) == (TEXT.encode(), False)
 
 
-@pytest.mark.parametrize("data", [b"\xff\xfe a b\n", b"\xff\xfeab cd", b"\xff\xfe\x01\0\x02\0", b"\xfe\xff\xdc\0 a"])
+@pytest.mark.parametrize("data", [
+    b"\xff\xfe a b\n", b"\xff\xfeab cd", b"\xff\xfe\n\xc3", b"\xff\xfe\x01\0\x02\0", b"\xfe\xff\xdc\0 a",
+    b"\xff\xfe a\0 b\nccc dd\n",
+])  # fmt: skip
 def test_bytes_that_only_begin_as_utf_16_are_bytes(data):
     assert words(put("a", data)) == words("a", compression="none")
 
