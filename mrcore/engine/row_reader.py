@@ -39,8 +39,6 @@ if TYPE_CHECKING:
 
 MEMORY = 1 << 30  # of a reader in the program itself
 ROW_SHARE = 8  # a row may take an eighth of the memory
-COLUMN_BYTES = 17 << 10  # of a column in a batch
-COLUMNS_BYTES_FREE = 32 << 20  # the columns of a batch may take this much with any budget
 
 
 class Doubt(Exception):
@@ -66,11 +64,6 @@ class RowReader:
         log: SkipLog | None = None,
     ) -> None:  # fmt: skip
         assert not isinstance(source.form, Columnar | Pairs)
-        if (need := len(source.columns) * COLUMN_BYTES) > max(memory, COLUMNS_BYTES_FREE):
-            raise BudgetError(
-                f"rows of {len(source.columns):,} columns need {need:,} bytes, and a task has {memory:,} for them: "
-                "raise --memory, lower -j, or select fewer columns"
-            )
         self._source, self._form = source, source.form
         self._memory, self._progress = memory, progress
         self._log = log if source.skips else None

@@ -225,5 +225,5 @@ def test_columns_beyond_the_memory_are_refused_with_advice_that_works(tmp_path, 
     names = ",".join([f"c{number}" for number in range(6000)])
     (path := tmp_path / "a.csv").write_text(text := f"{names}\n{'1,' * 5999}2\n")
     status, _, err = _run(capfd, "convert", "-j", 0, "--memory", "64M", path)
-    assert status == 5 and "6,000 columns" in err and "raise --memory" in err
-    assert _run(capfd, "convert", "-j", 0, "--memory", "1G", path)[:2] == (0, text)
+    assert status == 5
+    assert _run(capfd, "convert", "-j", 0, "--memory", re.search(r"give it (\S+)", err)[1], path)[:2] == (0, text)
