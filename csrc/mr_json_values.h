@@ -246,7 +246,7 @@ static int put_plain(line_walk *walk, uint32_t c, mr_string text)
         column->numbers[walk->row] = *text.at == 't';
         return 1;
     }
-    if (mr_type_is_decimal(column->type) && mr_json_is_number(text))
+    if ((mr_type_is_decimal(column->type) || column->format) && mr_json_is_number(text))
         return put_value(walk, c, text);
     if (column->type == MR_TYPE_JSON || (column->type == MR_TYPE_STRING && !walk->json->guessed[c]))
         return put_text(walk, c, text);

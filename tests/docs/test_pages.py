@@ -86,6 +86,7 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/expressions.md": {},
     "docs/cookbook.md": {},
     "docs/windows.md": {" time ─": How(NOT, "a picture")},
+    "docs/times.md": {},
     "docs/streams.md": {
         " clicks    01": How(NOT, "a picture"),
         "counts/epoch-": How(NOT, "names of files"),
@@ -230,7 +231,7 @@ class Reader:
     def sh(self, text: str, status: int = 0) -> str:
         """A script, of which each line counts; in front of a pipe, where ``head`` may end it, what mrcore says does."""
         printed = self.run("bash", "-e", "-c", text, status=status)
-        assert status or not re.search(r"^mrcore: (?!log: )", printed, re.MULTILINE), printed
+        assert status or not re.search(r"^mrcore: (?!log: |note: )", printed, re.MULTILINE), printed
         return printed
 
     def python(self, text: str) -> str:
