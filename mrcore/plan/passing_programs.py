@@ -10,7 +10,7 @@ from mrcore.engine.fingerprint import fingerprint_of
 from mrcore.engine.row_spec import NUMBER, RowStep, columns_after, is_native_step, prune
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
-from mrcore.formats.row_form import Columnar
+from mrcore.formats.row_form import Csv
 from mrcore.plan.clocks import leave_out_repeats
 from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, Write, walk
 from mrcore.plan.pair_programs import FORMS
@@ -101,9 +101,11 @@ def _has_rows(end: Node) -> bool:
 
 
 def _has_objects(end: Node) -> bool:
-    """Whether rows of Parquet or Arrow have values that only Python can write or compute with."""
+    """Whether rows of Parquet, Arrow or JSON have values that only Python can write or compute with."""
     source = source_of(end)
-    if not isinstance(source, Table) or not isinstance(source.form, Columnar) or not isinstance(end, Write):
+    if not isinstance(source, Table) or isinstance(source.form, Csv) or not isinstance(end, Write):
+        return False
+    if not has_all_columns(end.input):  # functions of a stream would not get the other keys of JSON
         return False
     steps = [node for node in walk(state_columns(end)) if isinstance(node, Where | Select)]
     made = [node.condition for node in steps if isinstance(node, Where)]

@@ -9,6 +9,7 @@ from mrcore.errors import UsageError
 from mrcore.formats.row_form import JsonLines
 from mrcore.plan.functions import alone
 from mrcore.plan.lower import lower
+from mrcore.plan.native_rows import columns_read
 from mrcore.plan.nodes import Apply, Batches, Collect, Node, Scan, Table, Write, walk
 from mrcore.plan.part_nodes import RowBatches
 from mrcore.plan.programs import programs_of
@@ -99,4 +100,5 @@ def reading_of(plan: Node, *, has_keys: bool = False) -> Reading:
     assert isinstance(read, Rows)
     check_source(read.form, read.columns)
     skips = SKIPS_MAX if listener_of(source) else 0
-    return Reading(program, None, RowSource((), read.form, read.columns, certain=True, skips=skips, steps=read.steps))
+    columns = columns_read(stage.sources[0])[0] if isinstance(read.form, JsonLines) else read.columns
+    return Reading(program, None, RowSource((), read.form, columns, certain=True, skips=skips, steps=read.steps))
