@@ -162,7 +162,7 @@ def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name
         assert said in told and tasks in (None, events.read_text().count('"event":"start"'))
     resumed = files_of(folder / name)
     shutil.rmtree(folder / name)
-    assert resume(shell, name).status == 0
+    assert resume(shell, name, "-j", "0").status == 0
     assert resumed == files_of(folder / name)
 
 

@@ -78,7 +78,7 @@ def test_a_stream_goes_on_with_its_types_although_others_are_inferred_now(in_pyt
         rows = mr.read_csv(tmp_path / "in", follow=True).where(mr.col("ms") > 1)
         windows = (rows.filter(bool) if in_python else rows).with_time("ts", unit="s").window(mr.Tumbling("1h"))
         ends = [windows.agg(least=mr.min("ms"), rows=mr.count()).write_csv(tmp_path / "out", run=False)]
-        return mr.submit(ends, state=tmp_path / "state")
+        return mr.submit(ends, state=tmp_path / "state", on_gap="skip")  # the first file is read, and goes
 
     stream = run(1, first)
     while not (stream.begun_state() and sum(one.rows for one in stream.stream.partitions) == 3):
