@@ -153,6 +153,14 @@ def test_uuids_are_keys_and_equal_their_text():
     assert values(mr.read_jsonl("out.jsonl")) == list(map(str, ids))
 
 
+def test_a_schema_gives_the_types_of_version_0_9():
+    one = uuid.UUID(int=1)
+    stored({"id": pa.array([one.bytes], pa.uuid()), "v": pa.nulls(1), "p": pa.array([1], pa.decimal128(38, 18))})
+    rows = mr.read_parquet("in.parquet", schema="id json, v json, p decimal(18)")
+    assert values(rows) == [one, None, 1]
+    assert "native" in rows.group_by("p").agg().explain().partition("stage 0")[2].splitlines()[0]
+
+
 def test_int96_has_all_years(capsys):
     times = [datetime.datetime(1, 1, 1), datetime.datetime(9999, 12, 31, 23, 59, 59, 999999)]
     rows = stored({"t": times}, use_deprecated_int96_timestamps=True, store_schema=False)

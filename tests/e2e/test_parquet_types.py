@@ -285,6 +285,17 @@ def test_windows_of_a_stream_keep_the_types_of_keys(folder):
     assert table["n"].to_pylist() == [1, 0, 0]
 
 
+def test_late_rows_have_nanoseconds_that_windows_read_too(folder):
+    (folder / "in").mkdir()
+    stored({"k": [1, 2, 3], "at": [500, 501, 2], "nanos": EXACT["nanos"]}, "in/1.parquet")
+    windows = mr.read_parquet("in", follow=True).with_time("at", unit="s", disorder="0s").window(mr.Tumbling("1m"))
+    latest = windows.agg(t=mr.max("nanos"))
+    sinks = [latest.write_csv("csv", run=False), windows.late().write_parquet("late", run=False)]
+    mr.submit(sinks, state="state", epoch="0s", executor=HERE).drain()
+    table = pa.concat_tables(map(pq.read_table, folder.glob("late/**/[!_.]*.parquet")))
+    assert_same(table, {"nanos": EXACT["nanos"][2:]})
+
+
 def test_a_later_file_of_a_stream_may_lack_a_column(folder):
     (folder / "in").mkdir()
     stored({"k": [1], "tags": [["a"]]}, "in/1.parquet")

@@ -195,7 +195,8 @@ def _read(table: Table, named: dict[str, bool]) -> _Rows:
             continue
         is_time = column.type == "timestamp" and output_type(column).unit == "ns"
         if is_time or column.type not in PLAIN_TYPES:
-            name = f"{HIDDEN}stored {column.name}" if column.path or named.get(column.name) else ""
+            is_seen = column.path or named.get(column.name) or not table.is_bounded  # ends of a stream read together
+            name = f"{HIDDEN}stored {column.name}" if is_seen else ""
             kind = "int" if is_time else "binary"
             arrow, path = STORED + name_of(output_type(column), ""), column.path or (column.name,)
             stored[column.name] = Column(name, kind, path=path, arrow=arrow, optional=column.optional)
