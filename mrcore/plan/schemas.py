@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Mapping
 
 from mrcore.formats.row_form import Column
@@ -41,8 +40,8 @@ class Schema(Mapping[str, Column]):
             names = {one.name for one in made}
             inner = [one for one in self.inner if names.isdisjoint((one.name, *one.path[:1]))]
             return Schema((self._shared | changed).values(), inner)
-        new = copy.copy(self)
-        new._columns, new._changed = None, changed
+        new = Schema(())
+        vars(new).update(vars(self), _columns=None, _changed=changed)
         return new
 
     def __getitem__(self, name: str) -> Column:

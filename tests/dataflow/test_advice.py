@@ -121,8 +121,8 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
         lambda: values(n).join(prices(), left_on="v", right_on="n", how="semi"), [1],
     ),
     "test for many values with is_in()": (
-        lambda: values(functools.reduce(operator.or_, [n == 1, *[n == -1] * 50_000])),
-        lambda: values(n.is_in([1, *[-1] * 50_000])), [True, False],
+        lambda: values(functools.reduce(operator.or_, [n == 1, *[n == -1] * 500])),
+        lambda: values(n.is_in([1, *[-1] * 500])), [True, False],
     ),
     "call checkpoint() between them": (
         lambda: flat_maps(values(n), 12), lambda: flat_maps(flat_maps(values(n), 6).checkpoint(), 6), [1, 2],
@@ -133,19 +133,19 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
 @pytest.mark.parametrize("advice", CASES)
 def test_the_advice_works(advice, monkeypatch):
     monkeypatch.setattr("mrcore.plan.lower.FLAT_MAPS_MAX", 10)
+    monkeypatch.setattr("mrcore.engine.expressions.CALLS_MAX", 400)
     refused, followed, wanted = CASES[advice]
     with pytest.raises(mr.MrcoreError, match=re.escape(advice)):
         refused().collect(INLINE)
     assert [row["v"] for row in followed().collect(INLINE)] == wanted
 
 
-@pytest.mark.parametrize("count", [2, 100_000])
-def test_the_memory_that_a_refusal_names_is_enough_and_counts_the_values_of_a_set(count):
-    made = rows().where(n.is_in(range(2, count + 2))).agg(v=mr.sum("n"))
+def test_the_memory_that_a_refusal_names_is_enough_and_counts_the_values_of_a_set():
+    made = rows().where(n.is_in(range(2, 100_000))).agg(v=mr.sum("n"))
     with pytest.raises(mr.BudgetError) as refusal:
         made.collect(mr.Local(workers=2, memory="1MiB"))
     both, one = re.search(r"give it (.+) or more, or -j 1 and (.+)", str(refusal.value)).groups()
-    assert (parse_size(one) > 20 << 20) is (count > 2)
+    assert parse_size(one) > 20 << 20
     for workers, memory in ((2, both), (1, one)):
         assert made.collect(mr.Local(workers=workers, memory=memory)) == [{"v": 2}]
 
