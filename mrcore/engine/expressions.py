@@ -378,9 +378,9 @@ def _parsed(expression: Call, value: Any) -> int | float | None:
 @functools.lru_cache(4)
 def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
     """Returns a function that gives what ``equal`` with each of the values gives, joined by ``or``."""
-    exact = {one.object for one in literals_of(values)}
+    exact = dict.fromkeys([one.object for one in literals_of(values)])
     missing = None if None in exact else False
-    floats = {one for one in exact if type(one) is float}
+    floats = {one: None for one in exact if type(one) is float}
     has_nan, as_timestamp = any(map(math.isnan, floats)), _time("timestamp")
     times = {as_timestamp(one) for one in exact if isinstance(one, datetime.date)}
 
