@@ -273,7 +273,9 @@ def in_folder_of_a(tmp_path, monkeypatch):
     (tmp_path / "dir/a.txt").write_text("to be")
 
 
-@pytest.mark.parametrize("content", ["to be".encode("utf-16"), gzip.compress(b"to be"), b"PAR1\x15\x04\x15\0"])
+@pytest.mark.parametrize("content", [
+    "to be".encode("utf-16"), gzip.compress(b"to be", mtime=0), b"PAR1\x15\x04\x15\0",
+])  # fmt: skip
 def test_after_an_upgrade_nothing_is_reused_of_input_that_is_not_plain_text(content, in_folder_of_a):
     Path("dir/a.txt").write_bytes(content)
     new = Identity("0.10.0", "3.11", {"verb": "wordcount"}, STAGES, (A,))
