@@ -164,7 +164,7 @@ class _Compiler:
 
     def _take_kept(self) -> None:
         """Has each register take the kept rows that is read behind a ``keep``."""
-        fixed = {register for register, _ in (*self.constants, *self.sets)}
+        fixed = dict.fromkeys([register for register, _ in (*self.constants, *self.sets)])
         live = dict.fromkeys([register for register in self.results if register not in fixed])
         made = list[_Step]()
         for step in reversed(self.steps):
