@@ -362,7 +362,7 @@ unsigned mr_csv_classify(const mr_csv_dialect *dialect, mr_string text)
         return MR_CSV_IS_NOT_FINITE;
     /* An exponent without a sign behind an int is more often a code, such as 12E3 or a hash, than a number. */
     if (!has_point && digits + 1 < number.size && is_digit(number.at[digits + 1]) &&
-        (number.at[digits] == 'E' || digits > 2 || number.size > digits + 3))
+        is_digit(*number.at) && (number.at[digits] == 'E' || digits > 2))
         return MR_CSV_IS_FLOAT | MR_CSV_IS_CODE;
     size_t end = digits + 1;
     while (end < number.size && is_digit(number.at[end]))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 
@@ -11,11 +12,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import NoReturn
 
+_YOUNG_OBJECTS = 50_000
+"""New objects between two collections. With Python's own number, the objects of the imports are gone through often."""
+
 
 def entry() -> NoReturn:
     """Entry point of the installed script, and of ``python -m mrcore``."""
     requests = Requests()
     requests.install()
+    gc.set_threshold(_YOUNG_OBJECTS)
     from mrcore.cli.main import main
 
     try:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import re
-import shlex
 
 import msgspec
 
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
 from mrcore.findings import Kind, report
-from mrcore.formats.csv_header import Header, fill_row, read_header, reader_of
-from mrcore.formats.csv_schema import hint, number_option
+from mrcore.formats.csv_header import Header, fill_row, hint, read_header, reader_of
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.formats.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.columns import Columns
@@ -141,6 +139,10 @@ class CsvRows:
         return re.split(b"[%b\r\n]" % re.escape(self._form.delimiter.encode()), text)[0]
 
     def _remedy_for_value(self, fault: str, column: Column, value: str) -> str:
+        import shlex
+
+        from mrcore.formats.csv_schema import number_option
+
         def typed(kind: str) -> str:
             return f"--type {shlex.quote(f'{column.name}={kind}')}"
 

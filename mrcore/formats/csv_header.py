@@ -192,6 +192,14 @@ def _checked(header: Header, path: bytes, form: Csv) -> Header:
     return header._replace(names=tuple(made), renamed=tuple(renamed))
 
 
+def hint(names: Sequence[str], form: Csv) -> str:
+    """Returns a hint for a message if the only column looks like several with another delimiter."""
+    others = [one for one in ",;\t|:" if one != form.delimiter and one in names[0]] if len(names) == 1 else []
+    other = "".join(others[:1])
+    option = "tab" if other == "\t" else f"'{other}'"
+    return f": if {other!r} separates the columns, name it as the delimiter, with --delimiter {option}" if other else ""
+
+
 def utf_16(head: bytes) -> str:
     """Returns the name of the encoding of a text in UTF-16 that begins with these bytes; empty if it is no such text.
 

@@ -17,7 +17,7 @@ import msgspec
 
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
 from mrcore.formats.csv_dialect import CsvOptions, Text, describe, detect, show_dialect, with_detected
-from mrcore.formats.csv_header import HEADER_BYTES, Header, fill_row, header_in, read_header, reader_of
+from mrcore.formats.csv_header import HEADER_BYTES, Header, fill_row, header_in, hint, read_header, reader_of
 from mrcore.formats.decompression import CR_LINES, open_head, open_start
 from mrcore.formats.inputs import OUTPUT_MANIFEST
 from mrcore.formats.row_form import Column, check_type
@@ -39,7 +39,6 @@ SAMPLE_BYTES = 1 << 20  # of each file
 FILES_MAX = 64  # of which values are read; of all others only the header
 DIALECT_FILES_MAX = 8  # of which the dialect is detected
 COLUMNS_MAX = 100_000
-DELIMITERS = ",;\t|:"  # that are common
 
 _COLUMNS_AT_ONCE = 500  # because each takes 17 KiB in a batch
 _KEPT_BYTES = 4 << 20  # of the texts of floats, among which equal numbers are looked for
@@ -392,11 +391,3 @@ def _equal_numbers(lines: Iterable[bytes], form: Csv) -> tuple[str, str] | None:
         ):
             return other.decode(), one.decode()
     return None
-
-
-def hint(names: Sequence[str], form: Csv) -> str:
-    """Returns a hint for a message if the only column looks like several with another delimiter."""
-    others = [one for one in DELIMITERS if one != form.delimiter and one in names[0]] if len(names) == 1 else []
-    other = "".join(others[:1])
-    option = "tab" if other == "\t" else f"'{other}'"
-    return f": if {other!r} separates the columns, name it as the delimiter, with --delimiter {option}" if other else ""

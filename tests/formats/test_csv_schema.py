@@ -27,7 +27,7 @@ def types(folder, *texts: bytes, form: Csv = Csv(), stated: dict[str, str] | Non
 
 @pytest.mark.parametrize(("values", "kind"), [
     ("1 -2 0", "int"), ("1 2.5", "float"), ("2.5 1", "float"), ("1 x", "string"), ("1 2.5 x", "string"),
-    ("007", "string"), ("1 007", "string"), ("1e5", "float"), ("nan 1", "float"), ("nan inf", "string"),
+    ("007", "string"), ("1 007", "string"), ("1e5 -1e300", "float"), ("nan 1", "float"), ("nan inf", "string"),
     ("", "int"), ("'' 1", "int"), ("9223372036854775808 1", "string"), ("1e400 1.5", "string"), ("+5", "string"),
     ("1,000", "string"), ("2026-01-01", "string"),
 ])  # fmt: skip
