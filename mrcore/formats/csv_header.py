@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import csv
 import datetime
+import functools
 import io
 import re
 from decimal import Decimal
@@ -101,13 +102,24 @@ def read_header(fd: int, path: bytes, form: Csv, *, may_grow: bool = False) -> H
     size = HEADER_BYTES
     while True:
         head = read_at(fd, size, 0)
-        if found := header_in(head, path, form, is_whole=len(head) < size and not may_grow):
+        found = _header_of_line(head[: head.find(b"\n") + 1], form)
+        if found := found or header_in(head, path, form, is_whole=len(head) < size and not may_grow):
             return found
         if len(head) < size:
             return Header((), 0)
         if size >= HEADER_BYTES_MAX:
             raise BadRecordError(f"no header in the first {size >> 20} MiB: {shown(path)}: is it CSV?")
         size *= 4
+
+
+@functools.lru_cache(16)
+def _header_of_line(line: bytes, form: Csv) -> Header | None:
+    """Returns the header if the first line is surely it. Many small files have the same one."""
+    try:
+        found = header_in(line, b"", form, is_whole=False)
+    except BadRecordError:
+        return None
+    return found if found and form.names is None and found.names == (form.header or found.names) else None
 
 
 def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header | None:
