@@ -105,7 +105,7 @@ def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str], nulls: 
         check_type(kind, is_json=True)
         path = (name,) if (name,) in found else tuple(name.split("."))
         stated[path] = Column(name, kind, path=path)
-    keys, notes = sample.keys_of_columns({path[0] for path in stated})
+    keys, notes = sample.keys_of_columns([path[0] for path in stated])
     made = {path: sample.column(path) for path in found if path[0] in keys} | stated
     whole, inner = [[one for one in made.values() if (len(one.path) > 1) == is_inner] for is_inner in (False, True)]
     names = {one.name for one in whole}  # a key with a point in it comes before a path
@@ -208,15 +208,15 @@ class _Sample:
             if type(value) is dict and len(path) <= DEPTH_MAX:
                 self._look(value, path)
 
-    def keys_of_columns(self, stated: set[str]) -> tuple[set[str], list[str]]:
-        """Returns the keys that are columns, and a note if some are not."""
+    def keys_of_columns(self, named: Sequence[str]) -> tuple[set[str], list[str]]:
+        """Returns the keys that are columns, among them those that the user has named, and a note if some are not."""
         counts = self._counts
         is_sparse = len(counts) > SPARSE_COLUMNS and counts.total() * SPARSE_SHARE < len(counts) * self.rows
         if not is_sparse and len(counts) <= COLUMNS_MAX:
             return set(counts), []
         least = max(2, self.rows // SPARSE_SHARE)
         common = [key for key, count in counts.items() if count >= least][:COLUMNS_MAX] or [next(iter(counts))]
-        kept = {*common, *stated}
+        kept = {*common, *named}
         other = next((key for key in counts if key not in kept), "")
         return kept, [
             f"the first rows have {len(counts):,} different keys, of which {len(common):,} are read as columns. The "

@@ -212,6 +212,11 @@ def test_a_key_that_is_not_read_stops_nothing(other, is_late, request):
     assert read.group_by(w=mr.col("t").extract("(a)", 1)).agg(n=mr.count()).collect(HERE) == [{"w": "a", "n": 2}]
 
 
+def test_a_function_gets_whole_rows_so_that_all_keys_are_checked():
+    read, lenient = mr.read_jsonl(write([{"z": 1}, {"z": "x"}]), types={"z": int}), mr.Local(workers=0, skip_bad=1)
+    assert (read.size(lenient), read.map(dict).size(lenient)) == (2, 1)
+
+
 def total(read):
     return read.agg(v=mr.sum("v"))
 
