@@ -111,12 +111,12 @@ def fit_times(rows: Node, expression: Expression) -> Expression:
         UsageError: as of :func:`detected_format`.
     """
     schema, changed = schema_of(rows), list[Call]()
-    texts = {name for name in columns_in(expression) if schema and name in schema and schema[name].type == "string"}
-    if not texts:
+    strings = {name for name in columns_in(expression) if schema and name in schema and schema[name].type == "string"}
+    if not strings:
         return expression
 
     def is_text(one: Expression) -> bool:
-        return isinstance(one, Col) and one.name in texts
+        return isinstance(one, Col) and one.name in strings
 
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
         first, made = arguments[0], None
