@@ -177,6 +177,19 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
         raise UsageError(f"no plain values in column {name!r}: {inner}state a type, such as string, if it is JSON")
 
 
+def check_keys_of(plan: Node, names: Sequence[str]) -> None:
+    """Checks that rows can be grouped or joined by columns. Values of JSON may have several types; those of Parquet
+    must be plain ones.
+
+    Raises:
+        UsageError: they cannot.
+    """
+    known = schema_of(plan)
+    types = None if known is None else types_of(known.values())
+    for name in names:
+        check_column(name, types, is_key=not (known and isinstance(name, str) and name in known and known[name].arrow))
+
+
 def order_of(
     name: str, plan: Node, columns: Sequence[str], descending: bool | Sequence[bool]
 ) -> tuple[tuple[str, bool], ...]:

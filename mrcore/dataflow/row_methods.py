@@ -137,7 +137,7 @@ class RowMethods(TimeMethods[T_co]):
         Raises:
             UsageError: there is no such column, the types of the keys differ, or two columns get one name.
         """
-        from mrcore.dataflow.grouped import check_column, types_of
+        from mrcore.dataflow.grouped import check_keys_of
         from mrcore.plan.joins import HOWS, check_keys
         from mrcore.plan.text_numbers import NO_COLUMNS, fit_columns, tell_of_keys
 
@@ -154,9 +154,8 @@ class RowMethods(TimeMethods[T_co]):
             sides.append(fit_columns(rows.plan, met))
         made = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix)
         known = [fields_of(side) for side in sides]
-        for fields, names in zip(known, keys, strict=True):
-            for name in names:
-                check_column(name, None if fields is None else types_of(fields), is_key=True)
+        for side, names in zip(sides, keys, strict=True):
+            check_keys_of(side, names)
         if known[0] is not None and known[1] is not None:
             check_keys({one.name: one.type for one in known[0]}, {one.name: one.type for one in known[1]}, made)
             fields_of(made)
@@ -261,19 +260,16 @@ class RowMethods(TimeMethods[T_co]):
         Raises:
             UsageError: there is no such column, or none is named.
         """
-        from mrcore.dataflow.grouped import Grouped, check_column, types_of
+        from mrcore.dataflow.grouped import Grouped, check_keys_of
 
         self._refuse_estimate()
         if computed:
             return self.with_columns(**computed).group_by(*columns, *computed)
         if any(not isinstance(column, str) for column in columns):
             raise UsageError(f"group_by{columns!r}: columns are str, one argument for each: group_by('a', 'b')")
-        known = fields_of(self._plan)
         if not columns or len(set(columns)) < len(columns):
             raise UsageError(f"group_by{columns!r}: name each column once, and at least one")
-        types = None if known is None else types_of(known)
-        for name in columns:
-            check_column(name, types, is_key=True)
+        check_keys_of(self._plan, columns)
         return Grouped(self._plan, columns, self._of)
 
 

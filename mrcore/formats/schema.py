@@ -71,7 +71,7 @@ def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -
     for one in stated:
         if one.name in found:
             raise UsageError(f"two columns of one name: {place}: {one.name!r}: leave one out")
-        kind, form = split_type(one.type)
+        kind, form = split_type("string" if one.type == "unseen" else one.type)  # no value showed its type
         if not (is_wide and kind in WIDE_TYPES):
             check_type(kind, is_json=is_json)
         found[one.name] = Column(one.name, kind, path=one.path or tuple(one.name.split(".")), format=form)

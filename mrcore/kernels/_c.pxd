@@ -399,6 +399,7 @@ cdef extern from "mr_compute.h" nogil:
         MR_NUMBER
         MR_IS_IN
         MR_REPEAT
+        MR_PARSE
     ctypedef struct mr_step:
         uint32_t operation
         uint32_t out
@@ -630,7 +631,6 @@ cdef extern from "mr_json.h" nogil:
     const int MR_JSON_OTHERS
     ctypedef struct mr_json_null:
         mr_string text
-        uint32_t column
     ctypedef struct mr_json_other:
         uint64_t hash
     ctypedef struct mr_json_place:

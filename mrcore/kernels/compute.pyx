@@ -79,8 +79,8 @@ _name(_c.MR_TO_INT, "to_int", "bool", "float", "string", *DECIMALS)
 _name(_c.MR_READ_FLOAT, "to_float", "string")
 _name(_c.MR_ROUND, "round", "int")
 _name(_c.MR_IS_IN, "is_in")
-_name(_c.MR_REPEAT + 1, "parse_int", "string", "json")
-_name(_c.MR_REPEAT + 1, "parse_float", "string", "json")
+_name(_c.MR_PARSE, "parse_int", "string", "json")
+_name(_c.MR_PARSE, "parse_float", "string", "json")
 numbered["repeat"] = _c.MR_REPEAT
 numbered["keep"], numbered["take"], numbered["number"] = _c.MR_KEEP, _c.MR_TAKE, _c.MR_NUMBER
 OPERATIONS = dict(numbered)

@@ -312,7 +312,7 @@ def _show_source(source: Source, fold: Fold | None) -> str:
 def _show_read(read: Text | Rows | Objects | Output | LeftRows | Stored) -> str:
     if isinstance(read, Rows):
         some = "" if read.sample is None else f" ▸ sample {read.sample.fraction}"
-        columns = ", ".join(f"{column.name} {column.type}" for column in read.columns) or "no column"
+        columns = ", ".join(f"{column.name.lstrip(HIDDEN)} {column.type}" for column in read.columns) or "no column"
         return f"{_FORMS[type(read.form)]} ▸ {columns}{some}"
     if isinstance(read, Text):
         return f"text ▸ {_show_tokens(read.keys)}"

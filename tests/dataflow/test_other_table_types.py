@@ -60,3 +60,9 @@ def test_a_time_of_day_is_read_back_from_a_result(tmp_path):
     parquet.write_table(pa.table({"t": [datetime.time(1, 2)], "l": [[1]]}), tmp_path / "t.parquet")
     result = mr.read_parquet(tmp_path / "t.parquet").write_parquet(tmp_path / "out")
     assert list(result.read()) == [{"t": datetime.time(1, 2), "l": [1]}]
+
+
+@pytest.mark.parametrize("name", ["time", "list"])
+def test_they_are_no_keys(rows, name):
+    with pytest.raises(mr.UsageError, match=f"no plain values in column '{name}'"):
+        rows.group_by(name)

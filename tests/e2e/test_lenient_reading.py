@@ -56,7 +56,8 @@ def test_of_a_key_that_is_there_twice_the_last_value_counts(shell):
     how = ("aggregate", "--by", "u.b", "--agg", "sum:a", "--duplicates", "last", "--type", "u.b=string")
     assert shell.run(*how, "x.jsonl").out == b"u.b,sum_a\n,1\n2.50,3\n"
     shell.write("y.jsonl", b"\n".join([lines[0], lines[1], lines[3]]) + b"\n")
-    assert shell.run(*how, "--type", "a=int", "y.jsonl").failed(3, "not of type int: y.jsonl, line 3, ", 'column a: "x"')
+    done = shell.run(*how, "--type", "a=int", "y.jsonl")
+    assert done.failed(3, "not of type int: y.jsonl, line 3, ", 'column a: "x"')
 
 
 def test_a_value_that_a_later_one_replaces_may_have_any_type(shell):

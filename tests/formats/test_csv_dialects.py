@@ -227,3 +227,9 @@ def test_columns_beyond_the_memory_are_refused_with_advice_that_works(tmp_path, 
     status, _, err = _run(capfd, "convert", "-j", 0, "--memory", "64M", path)
     assert status == 5
     assert _run(capfd, "convert", "-j", 0, "--memory", re.search(r"give it (\S+)", err)[1], path)[:2] == (0, text)
+
+
+def test_a_schema_with_a_column_of_unseen_values_reads_back(tmp_path, capfd):
+    (path := tmp_path / "a.csv").write_text("k,v\n" + f"{LONG},\n" * MANY + "a,b\n")
+    (tmp_path / "schema").write_text(_run(capfd, "schema", path)[1])
+    assert _run(capfd, "convert", "-j", 0, "--schema", tmp_path / "schema", path)[1].endswith("a,b\n")

@@ -26,7 +26,8 @@ def types(folder, *texts: bytes, stated: dict[str, str] | None = None) -> tuple[
 @pytest.mark.parametrize(("values", "kind"), [
     ("1 2", "int"), ("1 2.5 3", "float"), ("null 2.5 3", "float"), ('"1" 2', "json"), ('1 "x"', "json"),
     ("1 NaN", "float"), ("1 9007199254740993", "int"), ("0.5 0.5 9007199254740993", "json"), ('"NA" "x"', "string"),
-    ("1 1 -9223372036854775809", "json"), ("true 1", "json"), ("[1] 2", "json"), ('{"a":1}', "json"), ("null null", "json"),
+    ("1 1 -9223372036854775809", "json"), ("true 1", "json"), ("[1] 2", "json"), ('{"a":1}', "json"),
+    ("null null", "json"),
 ])  # fmt: skip
 def test_a_column_has_the_type_that_keeps_all_values(tmp_path, values, kind):
     assert types(tmp_path, "".join(f'{{"a":{value}}}\n' for value in values.split()).encode())[0] == {"a": kind}
