@@ -62,6 +62,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         if not name:
             raise UsageError(f"--type {one}: write COLUMN=TYPE, such as amount=float")
         types[name] = kind
+    nulls = tuple([one if isinstance(one, str) else "--" for one in arguments.null])  # old argparse drops that value
     paths, raw = input_paths(arguments, is_table=True), arguments.compression == "none"
     form = arguments.format or format_of(paths, raw=raw)
     given = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
@@ -70,7 +71,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
     if form != "jsonl" and arguments.duplicates != "error":
         raise UsageError("--duplicates is for JSON lines, which these files are not")
     if form == "jsonl":
-        return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates, nulls=arguments.null)
+        return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates, nulls=nulls)
     if form in ("parquet", "arrow"):
         from mrcore.runtime.workers.asking import find_columns
 
@@ -82,7 +83,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
     options = CsvOptions(
         header, "\t" if arguments.delimiter in ("tab", "\\t") else arguments.delimiter, arguments.quote,
         arguments.escape, arguments.comment, arguments.decimal, arguments.thousands, arguments.lazy_quotes,
-        arguments.skip_spaces, arguments.skip_lines, tuple(arguments.null), arguments.encoding, arguments.fill,
+        arguments.skip_spaces, arguments.skip_lines, nulls, arguments.encoding, arguments.fill,
         arguments.drop_empty_rows, not arguments.no_detect,
     )  # fmt: skip
     return csv_table(paths, options, types, raw, arguments.schema)

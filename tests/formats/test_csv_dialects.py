@@ -213,6 +213,11 @@ def test_the_advice_about_a_header_works(tmp_path, capfd, text, given, advice, e
     assert _run(capfd, "convert", "-j", 0, path, *given.split(), *shlex.split(advice)) == (0, expected, "")
 
 
+def test_two_hyphens_can_be_named_as_null(tmp_path, capfd):
+    (path := tmp_path / "a.csv").write_text("k,v\na,1\nb,--\n")
+    assert _run(capfd, "convert", "-j", 0, "--null=--", path) == (0, "k,v\na,1\nb,\n", "")
+
+
 def test_the_schema_names_the_dialect_and_reads_back(tmp_path, capfd):
     (path := tmp_path / "a.csv").write_text("k;v\na;1,5\n")
     out = _run(capfd, "schema", path)[1]
