@@ -39,7 +39,8 @@ def as_begun(sinks: Sequence[Sink], state: bytes) -> Sequence[Sink]:
         code_of_ends([sink.end for sink in fitted])
         note(
             f"{shown(state)}: the stream keeps the columns with which it began, although a new one would read "
-            f"{changed!r} in another way: for that, name a new state and a new output"
+            f"{changed!r} in another way, and notes on its columns hold only for a new one: for that, name a new state "
+            "and a new output"
         )
         return fitted
     return sinks

@@ -100,6 +100,8 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
     for made, given in zip(aggregates, results.values(), strict=True):
         for column in [name for name in made.columns if not name.startswith(PARSED)]:
             is_counted, is_key = made.function == "count", made.function in _OF_ANY_TYPE
+            if not is_counted:
+                _refuse_arrow_value(plan, column)
             check_column(column, types, is_counted=is_counted, is_key=is_key)
             if types is not None and types[column] == UNSEEN and made.function not in _OF_ANY_TYPE:
                 raise UsageError(f"no value of {column!r} in the first MiB: state its type, {_as_floats(column)}")
@@ -178,16 +180,28 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
 
 
 def check_keys_of(plan: Node, names: Sequence[str]) -> None:
-    """Checks that rows can be grouped or joined by columns. Values of JSON may have several types; those of Parquet
-    must be plain ones.
+    """Checks that rows can be grouped or joined by columns. Values of JSON may have several types.
 
     Raises:
         UsageError: they cannot.
     """
-    known = schema_of(plan)
-    types = None if known is None else types_of(known.values())
+    known = fields_of(plan)
+    types = None if known is None else types_of(known)
     for name in names:
-        check_column(name, types, is_key=not (known and isinstance(name, str) and name in known and known[name].arrow))
+        _refuse_arrow_value(plan, name)
+        check_column(name, types, is_key=True)
+
+
+def _refuse_arrow_value(plan: Node, name: str) -> None:
+    """Refuses a column of Parquet or Arrow that has lists, maps, times of day or the like."""
+    schema = schema_of(plan) or NO_COLUMNS
+    column = schema.get(name) if isinstance(name, str) else None
+    if column is not None and column.type == "json" and column.arrow:
+        inner = next((f"name a field, as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
+        raise UsageError(
+            f"no plain values in column {name!r}: {inner}compute plain ones with a function, as in "
+            f"with_columns(key=key) behind: def key(row) -> str: return str(row[{name!r}])"
+        )
 
 
 def order_of(
@@ -204,5 +218,6 @@ def order_of(
         raise UsageError(f"{name}() needs one column or more, and descending for all of them or for each")
     types = None if known is None else types_of(known) | {one.name: one.numbers for one in known if one.numbers}
     for column in columns:
+        _refuse_arrow_value(plan, column)
         check_column(column, types)
     return tuple(zip(columns, descends, strict=True))

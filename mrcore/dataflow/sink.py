@@ -55,11 +55,12 @@ def explain_end(end: End, executor: Executor | None) -> str:
     from mrcore.plan.explain import show_stages, show_tree
     from mrcore.plan.lower import graph_of
     from mrcore.plan.sizing import size_graph
+    from mrcore.terminal import escape_controls
 
     options = options_of(executor)
     graph = graph_of(end, memory=options.memory, workers=options.workers)
     how = show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None)
-    return f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{how}"
+    return escape_controls(f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{how}")
 
 
 def in_memory() -> None:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.dataflow.grouped import Grouped, check_column, types_of
+from mrcore.dataflow.grouped import Grouped, check_keys_of
 from mrcore.engine.row_spec import BOUNDS
 from mrcore.engine.row_spec import Windows as WindowsStep
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import GroupBy, Node
-from mrcore.plan.properties import fields_of
 from mrcore.plan.time_nodes import InSessions, InWindows, LateForSessions
 from mrcore.windowing.windows import Sessions, Sliding, Tumbling
 
@@ -52,9 +51,7 @@ class Windowed:
         if computed:
             rows = self._make(self._plan).with_columns(**computed).plan
             return Windowed(rows, self._windows, self._when, self._make).group_by(*columns, *computed)
-        known = fields_of(self._plan)
-        for column in columns:
-            check_column(column, None if known is None else types_of(known), is_key=True)
+        check_keys_of(self._plan, columns)
         if len(set(columns)) < len(columns) or set(columns) & {*BOUNDS}:
             raise UsageError(f"group_by{columns!r}: name each column once, and none of {', '.join(BOUNDS)}")
         return WindowGroups(self._plan, columns, self._make, self._windows, self._when)

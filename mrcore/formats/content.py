@@ -116,7 +116,7 @@ def not_rows(path: bytes, content: str) -> InputError:
     """Returns the error for input of which a job wants the rows."""
     what, remedy = _SAID[content]
     if content in ("HTML", "XML"):
-        remedy += f"; if it is CSV after all, add {AS_BYTES}"
+        remedy += f"; if it is CSV after all, add --format csv and {AS_BYTES}"
     wanted = "CSV or JSON" if content in COLUMNAR else "a format of rows that mrcore reads"
     return InputError(f"{what}, not {wanted}: {_place(path)}: {remedy}")
 

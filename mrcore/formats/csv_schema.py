@@ -20,7 +20,7 @@ from mrcore.formats.csv_dialect import CsvOptions, Text, describe, detect, show_
 from mrcore.formats.csv_header import HEADER_BYTES, Header, fill_row, header_in, hint, read_header, reader_of
 from mrcore.formats.decompression import CR_LINES, open_head, open_start
 from mrcore.formats.inputs import OUTPUT_MANIFEST
-from mrcore.formats.row_form import Column, check_type
+from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
 from mrcore.notes import note
@@ -46,6 +46,8 @@ _DECIMAL_COMMA = re.compile(r"[-+]?(?:\d+|\d{1,3}(?:\.\d{3})+),\d+(?:[eE][-+]?\d
 _BOTH_SEPARATORS = re.compile(r"[-+]?[1-9]\d{0,2}(?:,\d{3})+\.\d+")
 _THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}([,.' ])\d{3}(?:\1\d{3})*(?:(?!\1)[.,]\d+)?")
 _QUOTED_NUMBER = re.compile(rb'"[-+]?[\d.]+,[\d,.]+"')
+_JSON = rb'(?:\[\s*)?\{\s*"(?:[^"\\\n]|\\.)*"\s*:'
+_HTTP_ERROR = rb"(?i)(?:[45]\d\d:? )?(?:(?:entry |page )?not found|forbidden|unauthorized|access denied|bad gateway)\.?"
 _TOTAL = re.compile(rb'(?i)[,;\t]*"?(?:grand total|totals?|sum|summe|gesamt):?"?[,;\t].*\d')
 _LIKE_NUMBER = re.compile(r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?")
 
@@ -80,6 +82,9 @@ def find_dialect(
             count = len(header.names) if header else 0
             return msgspec.structs.replace(form, names=tuple([f"c{number + 1}" for number in range(count)]))
         return form
+    if (options.header, options.delimiter, options.quote, options.skip_lines) == (None,) * 4:
+        for text in texts:
+            _check_is_csv(text)
     is_own = all(_is_own_part(text.path) for text in texts)
     form, layout = detect(form, options, texts, is_own=is_own)
     if options.decimal is None and not is_own:
@@ -95,6 +100,19 @@ def find_dialect(
         line = total.string[:80].decode(errors="replace")
         note(f"{_name_of(texts[0].path)}: the last row looks like a total, and counts as a row: {line!r}")
     return form
+
+
+def _check_is_csv(text: Text) -> None:
+    """Refuses JSON, and the one line that a server sends in place of a file."""
+    line = text.head[:200].removeprefix(BOM).strip()
+    if line.startswith((b"{", b"[")) and re.match(_JSON, line):
+        what, remedy = "JSON", "read it with --format jsonl, in Python mr.read_jsonl()"
+    elif len(line) < 40 and text.is_whole and re.fullmatch(_HTTP_ERROR, line):
+        what, remedy = "the error of a server", "fetch the file again"
+    else:
+        return
+    found = line.splitlines()[0][:60].decode(errors="replace")
+    raise InputError(f"{what}, not CSV: {_name_of(text.path)}: {found!r}: {remedy}; if it is CSV, add --no-detect")
 
 
 def _name_of(path: bytes) -> str:
@@ -213,7 +231,7 @@ def find_columns(
         raise InputError("no rows yet, so columns are not known: name them, as in schema='ts timestamp, user string'")
     if found is None:
         empty = "no columns: the files are empty: name their columns, with --header, or give other files"
-        raise InputError(cut or empty)
+        raise InputError(cut or (empty if inputs else "no input: no file is left: --all-files reads skipped ones"))
     columns = found.columns(may_grow=may_grow)
     if found.kept_as_text:
         name, why = next(iter(found.kept_as_text.items()))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 
-from mrcore.errors import UsageError, shown
+from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import has_packed_name
 from mrcore.formats.decompression import open_start
 from mrcore.formats.inputs import find_inputs
@@ -53,6 +53,8 @@ def _format_of(source: Input) -> str:
         return source.content.lower()
     name = os.path.splitext(source.path)[0] if has_packed_name(source.path) else source.path
     known = FORMATS.get(os.path.splitext(name)[1].lower(), "")
+    if known in ("parquet", "arrow") and name != source.path and source.packing:
+        raise InputError(f"{known.capitalize()} inside compressed data: {shown(source.path)}: unpack it first")
     if known or source.size == 0:
         return known
     view, size = memoryview(bytearray(_START_BYTES)), 0

@@ -34,15 +34,17 @@ _MANIFEST_BYTES = 64 << 20
 
 
 def find_folder_columns(
-    paths: Iterable[str | bytes], inputs: Sequence[Input], types: Mapping[str, str]
+    paths: Iterable[str | bytes], inputs: Sequence[Input], types: Mapping[str, str], inside: Iterable[Column] = ()
 ) -> tuple[Column, ...]:
     """Returns a column for each folder ``name=value`` below a folder that the user names, or in a pattern.
 
-    A column has the type with which mrcore wrote it; else one by the rules of CSV, unless that loses digits. It is
-    ``guessed`` if it gives way to a column of the same name in the files: see :func:`beside_folders`.
+    A column has the type with which mrcore wrote it, or that the files state for it; else one by the rules of CSV,
+    unless that loses digits. It is ``guessed`` if it gives way to a column of the same name in the files: see
+    :func:`beside_folders`.
 
     Args:
         types: by column, those that the user states.
+        inside: the columns of Parquet or Arrow files.
 
     Raises:
         InputError: a file is in other such folders than the first one.
@@ -67,6 +69,8 @@ def find_folder_columns(
         if types.get(name) == "binary":
             raise UsageError(f"a folder as binary: {name!r}: names of folders are text: state its type as string")
     written, firm = _written_columns(folders), {*next(iter(sure.values())), *types}
+    typed = [one for one in inside if one.type in PLAIN_TYPES and one.type != "binary" and not one.is_empty]
+    written = {one.name: Column(one.name, one.type, arrow=one.arrow) for one in typed} | written
     columns = []
     for name in names:
         texts = list(dict.fromkeys([values[name] for values in found.values()]))

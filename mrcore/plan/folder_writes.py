@@ -6,15 +6,30 @@ writes one file at a time. Rows that were sorted before stay sorted in their fol
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.formats.row_form import PLAIN_TYPES
-from mrcore.plan.nodes import Node, Order, Write
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_DECIMALS
+from mrcore.kernels.value import DECIMALS
+from mrcore.plan.nodes import Node, Order, Table, Write, rebuild
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.formats.row_form import Column
+
+_NARROW = {**dict(zip(WIDE_DECIMALS, DECIMALS, strict=False)), "uuid": "string"}
+"""The types in which wide columns of Parquet are read if they name folders, because native code writes these."""
+
+
+def _narrow(column: Column, by: tuple[str, ...]) -> Column:
+    is_wide = column.name in by and column.type in _NARROW
+    return replace(column, type=_NARROW[column.type], arrow="") if is_wide else column
+
+
+def _with_narrow(node: Node, by: tuple[str, ...]) -> Node:
+    return replace(node, columns=tuple([_narrow(one, by) for one in node.columns])) if isinstance(node, Table) else node
 
 
 def write_in_folders(
@@ -31,12 +46,14 @@ def write_in_folders(
     Raises:
         UsageError: there is no such column, or it is named twice, or no other column is left.
     """
+    if any(column.name in by and column.type in _NARROW for column in columns):
+        rows, columns = rebuild(rows, lambda node: _with_narrow(node, by)), [_narrow(one, by) for one in columns]
     known = {column.name: column for column in columns}
     for name in by:
         if name not in known:
             raise UsageError(f"no column {name!r}{did_you_mean(name, known)}: there are {', '.join(known)}")
         if known[name].type not in PLAIN_TYPES:
-            raise UsageError(f"folders of column {name!r}, which has no plain values: state its type")
+            raise UsageError(f"folders of column {name!r}, which has no plain values: state its type in a schema")
         if known[name].type == "binary":
             raise UsageError(f"folders of column {name!r}, which has bytes: make text of them, with cast(str)")
     if len(set(by)) < len(by) or len(by) == len(known):

@@ -80,7 +80,8 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
             other = b if kinds[0] == "string" else a
             raise UsageError(
                 f"a join of {a!r}, which is {kinds[0]}, with {b!r}, which is {kinds[1]}: state one type for both where "
-                f"the files are read, as in --type {other}=string or types={{{other!r}: 'string'}}"
+                f"the files are read, as in --type {other}=string or types={{{other!r}: 'string'}}; of Parquet and "
+                "Arrow, in the schema= of each"
             )
         found.append(kinds[0] != kinds[1])
     return tuple(found)

@@ -169,10 +169,10 @@ def columnar_table(
         inputs = [source._replace(state=None) for source in inputs if _has_end(source)]
         if not inputs:
             raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
-    folders = _folders(paths, inputs, types or {}, ())
-    if other := next((name for name in types or () if name not in folders), None):
-        raise UsageError(f"--type is for CSV, JSON and partition columns: these files say what type {other!r} has")
     (columns, inner), size = columns_and_inner((), find(inputs, form, ())), _text_bytes(inputs)
+    folders = {column.name: column for column in find_folder_columns(paths, inputs, types or {}, columns)}
+    if other := next((name for name in types or () if name not in folders), None):
+        raise UsageError(f"--type is for CSV, JSON and partition columns: state the type of {other!r} in --schema")
     if may_grow:
         columns, inner = tuple(map(as_growing, columns)), tuple(map(as_growing, inner))
     size = size * EXPANSION if size and isinstance(form, Parquet) else size

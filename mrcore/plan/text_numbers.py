@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from mrcore.engine.expression_types import type_of_leaf, typed_call
+from mrcore.engine.expression_types import converted, scale_of, type_of_leaf, typed_call
 from mrcore.engine.expressions import IS_IN, OPERATIONS, Call, Col, Lit, columns_in, compact, fold, literals_of
 from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError
@@ -252,6 +252,8 @@ def fit_columns(rows: Node, beside: Mapping[str, Column]) -> Node:
             continue
         if column.is_empty:
             made[column.name] = Lit(None, other.type)
+        elif column.type in DECIMALS and other.type in DECIMALS and scale_of(column.type) < scale_of(other.type):
+            made[column.name] = converted(Col(column.name), column.type, other.type)
         elif column.type == "json" and not column.markers:  # 1 and "1" stay apart
             continue
         elif other.type in _NUMERIC and (

@@ -66,3 +66,27 @@ def test_a_time_of_day_is_read_back_from_a_result(tmp_path):
 def test_they_are_no_keys(rows, name):
     with pytest.raises(mr.UsageError, match=f"no plain values in column '{name}'"):
         rows.group_by(name)
+    with pytest.raises(mr.UsageError, match="compute plain ones with a function"):
+        rows.agg(first=mr.first(name))
+
+    def key(row) -> str:
+        return str(row[name])
+
+    found = rows.with_columns(key=key).group_by("key").agg().collect(HERE)
+    assert {row["key"] for row in found} == {str(VALUES[name]), "None"}
+
+
+def test_a_partition_column_has_the_type_that_the_files_state(tmp_path):
+    for value in (True, False):
+        (folder := tmp_path / f"b={str(value).lower()}").mkdir()
+        parquet.write_table(pa.table({"b": [value], "n": [1]}), folder / "a.parquet")
+    assert [row["b"] for row in mr.read_parquet(tmp_path).collect(HERE)] == [False, True]
+
+
+def test_decimals_name_folders_and_join_with_other_places(tmp_path):
+    for name, kind in (("wide", pa.decimal128(38, 18)), ("one", pa.decimal128(9, 1)), ("two", pa.decimal128(9, 2))):
+        parquet.write_table(pa.table({"p": pa.array([Decimal("1.5")], kind), name: [1]}), tmp_path / name)
+    mr.read_parquet(tmp_path / "wide").write_parquet(tmp_path / "out", partition_by="p", executor=HERE)
+    assert mr.read_parquet(tmp_path / "out").collect(HERE) == [{"wide": 1, "p": Decimal("1.5")}]
+    joined = mr.read_parquet(tmp_path / "one").join(mr.read_parquet(tmp_path / "two"), on="p")
+    assert joined.collect(HERE) == [{"p": Decimal("1.5"), "one": 1, "two": 1}]

@@ -238,3 +238,13 @@ def test_a_schema_with_a_column_of_unseen_values_reads_back(tmp_path, capfd):
     (path := tmp_path / "a.csv").write_text("k,v\n" + f"{LONG},\n" * MANY + "a,b\n")
     (tmp_path / "schema").write_text(_run(capfd, "schema", path)[1])
     assert _run(capfd, "convert", "-j", 0, "--schema", tmp_path / "schema", path)[1].endswith("a,b\n")
+
+
+@pytest.mark.parametrize(("text", "advice", "count"), [
+    ('{"a":1,"b":2}\n{"a":3,"b":4}\n', "--format jsonl", 2), ("404: Not Found", "--no-detect", 0),
+])  # fmt: skip
+def test_what_is_no_csv_is_refused(tmp_path, capfd, text, advice, count):
+    (path := tmp_path / "a.csv").write_text(text)
+    status, _, err = _run(capfd, "aggregate", "-j", 0, "--agg", "count", path)
+    assert status == 3 and advice in err and text[:6] in err
+    assert _run(capfd, "aggregate", "-j", 0, "--agg", "count", path, *advice.split())[:2] == (0, f"count\n{count}\n")
