@@ -150,7 +150,7 @@ class RowMethods(TimeMethods[T_co]):
         for rows, names, partner, partners in zip((self, other), keys, (other, self), keys[::-1], strict=True):
             schema = schema_of(partner.plan) or NO_COLUMNS
             met = {name: schema[one] for name, one in zip(names, partners, strict=True) if one in schema}
-            tell_of_keys(rows.plan, names)
+            tell_of_keys(rows.plan, names, meets_others=True)
             sides.append(fit_columns(rows.plan, met))
         made = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix)
         known = [fields_of(side) for side in sides]

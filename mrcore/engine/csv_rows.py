@@ -175,6 +175,8 @@ class CsvRows:
             return f"{other.removeprefix(': ')}; {skip}"
         if fault == "few fields":
             return f"take what it lacks as null with --fill, {skip}"
+        if len(header.names) == 1 and re.match(rb"-?\d+,\d+\s", row) and form.delimiter == ",":
+            return f"if that is a decimal comma, write --delimiter ';' --decimal ','; {skip}"
         title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " * is_first
         return f"{title}name more columns with --skip-lines 1 --header a,b,c --fill, {skip}"
 
@@ -187,7 +189,7 @@ def _checks_of(column: Column, form: Csv) -> int:
 
 
 def _quoted(text: bytes | bytearray) -> str:
-    return repr(bytes(text[:_SHOWN_BYTES]).rstrip(b"\r\n").decode(errors="backslashreplace"))
+    return "'" + shown(bytes(text[:_SHOWN_BYTES]).rstrip(b"\r\n")) + "'"
 
 
 def fault_end(reader: TextReader, buffer: bytearray, held: int, *, final: bool) -> int:

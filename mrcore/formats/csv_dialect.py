@@ -214,6 +214,10 @@ def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
     if is_tsv and b'"' in text.head:
         strict = _try(msgspec.structs.replace(form, lazy_quotes=False), text) if form.lazy_quotes else best
         bare = _try(msgspec.structs.replace(form, quote=""), text)
+        # A value over several lines shows in a single column, and in lines that lack the number with which rows begin.
+        is_numbered = len(re.findall(rb"\n\d+\t", text.head)) == strict.rows
+        if not strict.faults and bare.rows > strict.rows and (is_numbered or b"\t" not in text.head):
+            return msgspec.structs.replace(form, lazy_quotes=False, detected=_without(form.detected, "lazy_quotes"))
         if (
             not bare.faults
             and (strict.faults or bare.rows > strict.rows + (not text.is_whole))

@@ -55,6 +55,8 @@ class Layout(NamedTuple):
         is_data: the header looks like the rows below it.
         is_distinctive: no row can be mistaken for the header.
         has_row_names: the rows begin with a field that the header lacks, as R writes them.
+        second_header: the number, from 0, of a line below the header that looks like one, too; else 0.
+        hash_row: the first row that may be a comment; else empty.
     """
 
     header_line: int = 0
@@ -65,6 +67,8 @@ class Layout(NamedTuple):
     is_data: bool = False
     is_distinctive: bool = False
     has_row_names: bool = False
+    second_header: int = 0
+    hash_row: str = ""
 
 
 def first_lines(text: bytes, *, is_whole: bool) -> list[str]:
@@ -85,7 +89,10 @@ def find_delimiter(lines: Sequence[str], usual: str, split: Split, *, has_header
     for delimiter in dict.fromkeys(usual + DELIMITERS):
         if delimiter != split.quote and any(delimiter in line for line in lines):
             records = _records(lines, split._replace(delimiter=delimiter))
-            table = records[_header_index(records) if has_header else 0 :]
+            table = records[(index := _header_index(records) if has_header else 0) :]
+            is_titled = any(not one.has_hash for one in records[:index])
+            if is_titled and delimiter != usual and len(table[0].cells) < 3 and not _is_header(table[0], table[1:]):
+                continue  # the title may as well be the header of one column
             table = [one for one in table if not one.has_hash] or table
             if not table or (width := len(table[0].cells)) < 2:
                 continue
@@ -135,6 +142,8 @@ def find_layout(lines: Sequence[str], split: Split, names: Sequence[str] | None,
         header.line if index else 0, has_comments, _has_spaces(shown, split.delimiter), *edges, is_data,
         names is None and not is_data and (width > 1 or _is_header(header, rows)),
         names is None and width > 1 and not edges[1] and _has_row_names(shown[1:], rows, width, split),
+        rows[0].line if names is None and len(rows) > 2 and width > 1 and _is_header(rows[0], rows[1:]) else 0,
+        next((lines[one.line].strip() for one in rows if width > 1 and lines[one.line].startswith("# ")), ""),
     )  # fmt: skip
 
 

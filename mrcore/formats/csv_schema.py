@@ -91,11 +91,20 @@ def find_dialect(
         form = _with_separators(form, options, texts, types)
     place = _name_of(texts[0].path) + " and others" * (len(inputs) > 1)
     if (found := describe(form, only_detected=True)) and not is_own:
-        note(f"{place}: detected {show_dialect(found)}: options override this, and --no-detect turns it off")
+        header = header_in(texts[0].head, texts[0].path, form, is_whole=True)
+        title = f", the first is {header.title[:60].decode(errors='replace')!r}" if header and header.title else ""
+        if title and "lines above the header" in found:  # last, so that its first line can follow
+            found["lines above the header"] = found.pop("lines above the header")
+        note(f"{place}: detected {show_dialect(found)}{title}: options override this, and --no-detect turns it off")
     if layout.is_data and options.header is None:
         header = header_in(texts[0].head, texts[0].path, form, is_whole=True)
         line = header.line[:80].decode(errors="replace") if header else ""
         note(f"{place}: the header looks like a row of data: {line!r}: if it is one, write --no-header (header=False)")
+    if layout.second_header and options.header is None and options.skip_lines is None and not is_own:
+        lines, option = layout.second_header, f"--skip-lines {layout.second_header}"
+        note(f"{place}: line {lines + 1} looks like a header, and counts as a row: if it is, write {option}")
+    if layout.hash_row and options.comment is None and not is_own:
+        note(f"{place}: a line may be a comment, and counts as a row: {layout.hash_row[:60]!r}: --comment '#' drops it")
     if texts[0].is_whole and (total := _TOTAL.match(texts[0].head.rstrip(b",;\t\r\n").rpartition(b"\n")[2])):
         line = total.string[:80].decode(errors="replace")
         note(f"{_name_of(texts[0].path)}: the last row looks like a total, and counts as a row: {line!r}")
@@ -162,6 +171,9 @@ def _with_separators(form: Csv, options: CsvOptions, texts: Sequence[Text], type
     commas = {name: [one for one in found if _DECIMAL_COMMA.fullmatch(one)] for name, found in values.items()}
     # 1,234 may be either.
     sure = [name for name, found in commas.items() if any(number_option(one) != "--thousands ','" for one in found)]
+    if form.delimiter == ",":  # where "1,3" is more often a list
+        is_stated = {name for name, kind in types.items() if kind == "float" or kind.startswith("decimal")}
+        sure = [name for name in sure if name in is_stated or any("." in one for one in commas[name])]
     ways = [(",", ".")] if any("." in one for name in sure for one in commas[name]) else [(",", ""), (",", ".")]
     if not sure:
         sure = [name for name, found in values.items() if any(map(_BOTH_SEPARATORS.fullmatch, found))]
@@ -233,6 +245,9 @@ def find_columns(
         empty = "no columns: the files are empty: name their columns, with --header, or give other files"
         raise InputError(cut or (empty if inputs else "no input: no file is left: --all-files reads skipped ones"))
     columns = found.columns(may_grow=may_grow)
+    if form.delimiter == ";" and "delimiter" in form.detected and (odd := found.may_have_thousands()):
+        place = f"column {odd[0]!r} of {_name_of(first)}"
+        note(f"{place}: {odd[1]} is read as a fraction: if the point separates thousands, write --thousands '.'")
     if found.kept_as_text:
         name, why = next(iter(found.kept_as_text.items()))
         others = ", ".join(list(found.kept_as_text)[1:6])
@@ -332,6 +347,14 @@ class Sample:
         """Returns the examples of a column, but for texts that stand for null, which may be quoted."""
         found = {text.decode(errors="replace"): bits for text, bits in self._examples[name].items()}
         return {text: bits for text, bits in found.items() if text.strip() not in self._form.nulls}
+
+    def may_have_thousands(self) -> tuple[str, str] | None:
+        """Returns a column of floats whose points may all separate thousands, and one of its values."""
+        for name, lines in self._floats.items() if self._form.decimal == "." else ():
+            pointed = [one.decode(errors="replace") for one in b"".join(lines).split() if b"." in one]
+            if pointed and all(map(_THOUSANDS.fullmatch, pointed)):
+                return name, pointed[0]
+        return None
 
     def texts_of(self, name: str) -> list[str]:
         """Returns the first few values of a column that are no numbers."""

@@ -20,7 +20,7 @@ from mrcore.formats.time_formats import TIMES, split_types
 from mrcore.notes import note
 from mrcore.plan.folder_columns import beside_folders, find_folder_columns, may_have_folder_columns
 from mrcore.plan.nodes import Table
-from mrcore.storage.mapped import open_input
+from mrcore.storage.mapped import STDIN, open_input
 from mrcore.storage.remote_files import host_and_place
 
 TYPE_CHECKING = False
@@ -60,6 +60,8 @@ def csv_table(
         if not stated:
             raise
         inputs = []  # they may be there when the job runs
+    if stated:  # to open a named pipe would wait for its writer
+        inputs = [source for source in inputs if not source.is_stream or source.path == STDIN]
     form = stated_form(options, [source.path for source in inputs] or [os.fsencode(path) for path in paths])
     encoding = form.encoding
     kinds = types or {column.name: column.type for column in stated}

@@ -7,6 +7,7 @@ has. Aggregates, ordering, arithmetic and comparisons with numbers parse it firs
 from __future__ import annotations
 
 import functools
+import re
 import shlex
 from typing import NamedTuple
 
@@ -21,7 +22,7 @@ from mrcore.formats.row_form import NUMBERS
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.value import DECIMALS
 from mrcore.notes import note
-from mrcore.plan.nodes import Select
+from mrcore.plan.nodes import Select, Table, walk
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.json_columns import plain_operands
 from mrcore.plan.text_times import as_time, fit_times
@@ -74,7 +75,11 @@ def why_text(column: Column) -> str:
         return ""
     value = column.markers[0]
     if option := number_option(value):
-        return f"it has the value {value!r}: write {option} to read such numbers"
+        other = ", or --decimal ',' if that is a fraction" * bool(re.fullmatch(r"[-+]?\d+,\d{3}", value.strip()))
+        return f"it has the value {value!r}: write {option} to read such numbers{other * ('thousands' in option)}"
+    if is_missing(value.encode()):
+        options = f"--null={shlex.quote(value)} --type {shlex.quote(f'{column.name}=float')}"
+        return f"it has only markers such as {value!r} in the sample: write {options} if the others are numbers"
     if not any(character.isdigit() for character in value):
         return f"it has the value {value!r}: write --null={shlex.quote(value)} if that stands for a missing one"
     if value.lstrip("+-").replace(".", "", 1).isdigit():
@@ -82,27 +87,43 @@ def why_text(column: Column) -> str:
     return f"it has the value {value!r}: make numbers of it with replace() and cast()"
 
 
-def _tell_of_text(rows: Node, column: Column) -> None:
-    if why := why_text(column):
-        _tell(rows, f"column {column.name!r} is compared as text, because {why}")
-
-
-def tell_of_keys(rows: Node, names: Sequence[str]) -> None:
-    """Says so if keys of floats may be different texts, behind the sample."""
-    schema = schema_of(rows) or NO_COLUMNS
-    for column in [schema[name] for name in names if name in schema]:
-        if column.type == "float" and column.is_sampled and column.markers:
-            typed = shlex.quote(f"{column.name}=string")
+def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
+    """Says so if a column that is ordered is text, or may be, although its file has numbers in it."""
+    if column is not None and (why := why_text(column)):
+        _tell(rows, f"column {name!r} is compared as text, because {why}")
+    elif column is None or (column.type == "string" and not column.guessed):
+        read = (schema_of(_source_of(rows)) or NO_COLUMNS).get(name)
+        if read is not None and read.numbers and read.markers:
             _tell(
-                rows, f"keys of column {column.name!r} are numbers, so {column.markers[0]} equals its other spellings: "
-                f"--type {typed} keeps them apart",
-            )  # fmt: skip
+                rows,
+                f"column {name!r} has {read.markers[0]!r} among its numbers, and is compared as text where a step has "
+                f"made text of it: --null={shlex.quote(read.markers[0])} (nulls={[read.markers[0]]}) reads numbers",
+            )
+
+
+def tell_of_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False) -> None:
+    """Says so if keys of floats may be different texts: behind the sample, or in the files of another dataset."""
+    schema = schema_of(rows) or NO_COLUMNS
+    for name in [name for name in names if name in schema and schema[name].type == "float"]:
+        tables = [node for node in walk(rows) if isinstance(node, Table)]
+        for column in [one for table in tables for one in table.columns if one.name == name and one.type == "float"]:
+            if column.markers and (column.is_sampled or meets_others or len(tables) > 1):
+                _tell(
+                    rows,
+                    f"keys of column {name!r} are numbers, so {column.markers[0]} equals its other spellings: "
+                    f"--type {shlex.quote(f'{name}=string')} keeps them apart",
+                )
+                break
+
+
+def _source_of(rows: Node) -> Node:
+    while rows.inputs:
+        rows = rows.inputs[0]
+    return rows
 
 
 def _tell(rows: Node, text: str) -> None:
-    while rows.inputs:
-        rows = rows.inputs[0]
-    _tell_once(rows.digest, text)
+    _tell_once(_source_of(rows).digest, text)
 
 
 @functools.lru_cache(256)
@@ -175,7 +196,9 @@ def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[C
         return [0] if columns[0] is not None and columns[0].separators else []
     takes = OPERATIONS[call.operation].takes
     alike = [at for at, wanted in enumerate(takes) if wanted == "same"]
-    are_numbers = call.operation == "less" and all(column is not None and column.numbers for column in columns)
+    are_numbers = call.operation in ("less", "equal") and all(
+        one is not None and one.numbers and (call.operation == "less" or one.markers) for one in columns
+    )
     if not are_numbers and not any(arguments[at].type in _NUMERIC for at in alike):
         alike = []
     return [*alike, *[at for at, wanted in enumerate(takes) if wanted in ("number", "float", "int")]]
@@ -188,6 +211,8 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
     def column_for(function: str, name: str) -> str:
         column = schema.get(name)
         if column is None:
+            if function in _OF_ORDER:
+                _tell_of_text(rows, name, None)
             return name
         if function in _OF_ORDER and not column.numbers and (times := as_time(rows, name)) is not None:
             made[new := f"{PARSED}time{HIDDEN}{name}"] = times
@@ -195,7 +220,7 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
         needs_numbers = function in OF_NUMBERS and _may_be_numbers(column)
         if not needs_numbers and not (column.numbers and (function in _OF_ORDER or column.markers)):
             if function in _OF_ORDER:
-                _tell_of_text(rows, column)
+                _tell_of_text(rows, name, column)
             return name
         value, new = as_number(rows, column), f"{PARSED}number{HIDDEN}{name}"
         if function in _COUNTS and (column.type, function) != ("json", "count"):  # texts that differ stay apart
@@ -227,8 +252,8 @@ def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> 
             made[name := _unused(f"{name} as number", schema)] = as_number(rows, column)
         elif column is not None and (times := as_time(rows, name)) is not None:
             made[name := _unused(f"{name} as time", schema)] = times
-        elif column is not None:
-            _tell_of_text(rows, column)
+        else:
+            _tell_of_text(rows, name, column)
         fitted.append((name, descends))
     if not made:
         return make(rows, order)

@@ -61,6 +61,24 @@ def test_gaps_in_windows_joins_and_unions(read):
     assert column(clean.union(rows).agg(v=mr.sum("v"))) == [118]
 
 
+@pytest.mark.parametrize("step", [lambda rows: rows.map(dict), lambda rows: rows.select(v=v.strip())])
+def test_gaps_that_a_step_has_made_text_are_told(read, capsys, step):
+    step(read("v\n9\nNA\n100\n")).agg(v=mr.min("v"))
+    assert "compared as text" in capsys.readouterr().err
+    assert column(read("v\n9\nNA\n100\n", nulls=["NA"]).map(dict).agg(v=mr.min("v"))) == [9]
+
+
+def test_two_columns_with_gaps_are_compared_as_numbers(read):
+    assert column(read("v,w\n9,9.0\nNA,NA\n100,25\n").where(v == mr.col("w"))) == ["9"]
+
+
+def test_keys_that_may_merge_with_those_of_another_file_are_told(read, capsys):
+    one, other = read("v\n3.1\n"), read("v\n3.10\n", "b.csv")
+    one.union(other).group_by("v").agg()
+    one.join(other, on="v")
+    assert capsys.readouterr().err.count("3.10 equals its other spellings") == 2
+
+
 def test_gaps_in_json(tmp_path):
     (tmp_path / "a.jsonl").write_text('{"v":100}\n{"v":"NA"}\n{"v":9}\n')
     assert column(mr.read_jsonl(tmp_path / "a.jsonl").sort_by("v")) == ["NA", 9, 100]

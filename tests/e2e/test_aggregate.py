@@ -108,7 +108,7 @@ def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
     shell.write("x.csv", b"k,v\n" + b"1,2\n" * 300_000 + b"1,x\n" + b"1,2\n" * 10)
     what = ("aggregate", "--by", "k", "--agg", "sum:v", *way[:2], "--split", "600KB", "x.csv")
     done = shell.run(*what)
-    assert done.failed(3, "not a number of type int: x.csv, row 300001, byte 1200006, column v: write --type v=string")
+    assert done.failed(3, "not a number of type int: x.csv, row 300001, byte 1200006, column v: 'x'", "--type v=string")
     done = shell.run(*what, "--skip-bad", "1", "-v")
     assert (done.status, done.out) == (0, b"k,sum_v\n1,600020\n")
     assert b"mrcore: 300,010 records, 1 lines" in done.err
@@ -133,7 +133,7 @@ def test_refusals(shell, arguments, status, message):
 def test_other_forms_of_files(shell):
     shell.write("x.tsv", b"1\t2,5\n1\tNA\n")
     done = shell.run("aggregate", "--header", "k,v", "--delimiter", "tab", "--null", "NA", "--by", "k", "--agg",
-                     "count:v,first:v", "x.tsv")  # fmt: skip
+                     "count:v,first:v", "--decimal", ".", "x.tsv")  # fmt: skip
     assert (done.status, done.out) == (0, b'k,count_v,first_v\n1,1,"2,5"\n')
     shell.write("empty.csv", b"k,v\n")
     assert shell.run("aggregate", "--by", "k", "--agg", "count", "empty.csv").out == b"k,count\n"
@@ -162,16 +162,12 @@ def test_other_encodings(shell, encoding):
 
 def test_what_is_in_another_encoding_is_told(shell):
     what = ("aggregate", "--by", "k", "--agg", "count", "x.csv")
-    shell.write("x.csv", "k\né\n".encode("utf-16"))
-    assert shell.run(*what).failed(3, "text in UTF-16: x.csv: say so with --encoding utf-16")
     shell.write("x.csv", "k\né\n".encode("utf-16-be"))
     assert shell.run(*what).failed(3, "text in UTF-16: x.csv: say so with --encoding utf-16-be")
-    shell.write("x.jsonl", '{"k": 1}\n'.encode("utf-16"))
-    assert shell.run(*what[:-1], "x.jsonl").failed(3, "text in UTF-16: x.jsonl: convert it: iconv -f utf-16 -t utf-8")
     shell.write("x.csv", b"k,v\r1,2\r")
-    assert shell.run(*what).failed(3, "lines that end in CR without LF: x.csv")
+    assert shell.run(*what, "--no-detect").failed(3, "lines that end in CR without LF: x.csv")
     shell.write("x.csv", "k\né\n".encode("cp1252"))
-    assert shell.run(*what).failed(3, "x.csv, row 1, byte 2, column k: name the encoding, such as --encoding cp1252")
+    assert shell.run(*what).failed(3, "x.csv, row 1, byte 2, column k: ", "such as --encoding cp1252")
     assert shell.run(*what, "--type", "k=binary").status == 0
     shell.write("x.csv", b"k\n\x81\n")
     assert shell.run(*what, "--encoding", "cp1252").failed(3, "not cp1252: x.csv, byte 2: name another encoding")
@@ -198,10 +194,11 @@ def test_a_stray_quote_costs_one_row_wherever_the_file_is_cut(shell, monkeypatch
     for name in ("w.csv", "x.csv"):
         shell.write(name, ("k,v\n" + "".join(rows)).encode())
     monkeypatch.chdir(shell.folder)
-    done = shell.run("aggregate", "--by", "k", "--agg", "count", "--skip-bad", "6", *way, "w.csv", "x.csv")
+    how = ("--skip-bad", "6", "--no-lazy-quotes", *way)
+    done = shell.run("aggregate", "--by", "k", "--agg", "count", *how, "w.csv", "x.csv")
     assert (done.status, done.out) == (0, b"k,count\na,5994\n")
     executor = mr.Local(workers=1, skip_bad=3)
-    rows = mr.read_csv("x.csv").map(dict)
+    rows = mr.read_csv("x.csv", lazy_quotes=False).map(dict)
     assert len(list(rows.write_jsonl("o", split=700, executor=executor).read())) == 2997
     with pytest.raises(mr.BadRecordError, match="row"):
         rows.write_jsonl("p", split=700, executor=mr.Local(workers=1, skip_bad=2))

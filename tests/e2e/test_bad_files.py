@@ -54,10 +54,10 @@ def test_files_without_rows_and_files_with_other_columns(shell, monkeypatch, kin
     result = alone.write_csv("none", executor=mr.Inline())
     assert [Path(path).read_bytes() for path in result.outputs] in ([], [b"k,v\n"])
     done = shell.run(*WHAT, f"full.{kind}", f"other.{kind}")
-    if kind == "jsonl":
-        assert done.out == b"k,sum_v\n1,3.0\n2,1.5\n"
+    if kind == "csv":
+        assert done.failed(3, "files with other columns: ", "other.csv", "read them apart")
     else:
-        assert done.failed(3, "files with other columns: ", f"other.{kind}", "read them apart")
+        assert done.out == b"k,sum_v\n1,3.0\n2,1.5\n"
     shell.write(f"nothing.{kind}", b"")
     done = shell.run(*WHAT, f"nothing.{kind}", f"full.{kind}")
     assert done.out == ANSWER or done.failed(3, f"or damaged: nothing.{kind}")

@@ -53,7 +53,7 @@ def test_a_fault_has_its_row_and_byte_in_the_text(shell, files, way):
     for name, bad, at, behind in bad_rows:
         text = (files[name] + bad).encode()
         shell.write(f"bad-{name}.gz", gzip.compress(text))
-        done = shell.run(*JOBS[name], *way, f"bad-{name}.gz")
+        done = shell.run(*JOBS[name], *way, "--type", "k=int", f"bad-{name}.gz")
         assert done.failed(3, f"bad-{name}.gz, {at}, byte {len(files[name].encode()) + behind}")
 
 

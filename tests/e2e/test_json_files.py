@@ -74,9 +74,9 @@ def test_an_array_comes_through_a_pipe_and_is_shared_among_workers(shell):
 
 
 def test_a_named_pipe_with_a_schema_is_opened_only_by_the_job():
-    os.mkfifo("pipe")
-    read = mr.read_jsonl("pipe", schema="k int")
-    writer = threading.Thread(target=Path("pipe").write_text, args=(DOCUMENTS["one line"],))
+    os.mkfifo(pipe := Path("pipe").absolute())
+    read = mr.read_jsonl(pipe, schema="k int")
+    writer = threading.Thread(target=pipe.write_text, args=(DOCUMENTS["one line"],))
     writer.start()
     assert read.collect(HERE) == [{"k": row["k"]} for row in ROWS]
     writer.join()

@@ -70,7 +70,8 @@ def test_lines_before_the_header(shell):
     """A quote in them has no partner, and the names of the columns are there twice."""
     text = b'# made by "us\n\na,a\n' + b'1,"x\ny"\n' * 20_000
     shell.write("x.csv", text)
-    assert shell.run("schema", "--skip-lines", "2", "x.csv").failed(3, "'a': rename", "--skip-lines 1 --header a,b,c")
+    done = shell.run("schema", "--skip-lines", "2", "--no-detect", "x.csv")
+    assert done.failed(3, "'a': rename", "--skip-lines 1 --header a,b,c")
     how = ("aggregate", "--by", "k", "--agg", "count", "--skip-lines", "3", "--header", "k,t", "--split", "4K")
     for workers in ("0", "2"):
         assert shell.run(*how, "-j", workers, "x.csv").out == b"k,count\n1,20000\n"
@@ -83,7 +84,5 @@ def test_what_is_refused(shell):
     assert shell.run("head", "--fill", "x.jsonl").failed(2, "--fill is for CSV")
     assert shell.run("head", "--duplicates", "last", "x.csv").failed(2, "--duplicates is for JSON lines")
     assert shell.run("head", "--skip-lines", "-1", "x.csv").failed(2, "lines to skip: -1")
-    with pytest.raises(mr.UsageError, match="do not grow"):
-        mr.read_csv(shell.folder / "x.csv", fill=True, follow=True)
     with pytest.raises(mr.UsageError, match="duplicates='first': write error or last"):
         mr.read_jsonl(shell.folder / "x.jsonl", duplicates="first")

@@ -15,7 +15,7 @@ FAULTS = {  # by the number of the row, from 1
     3: "1", 700: "x,2,t", 1601: '1,2,"a"b', 1602: "1,2,3,4", 2999: '1,2,5" pipe', ROWS: "1,7x,",
 }  # fmt: skip
 WAYS = [("-j", "0"), ("-j", "0", "--split", "900"), ("-j", "2", "--split", "5KB")]
-WHAT = ("aggregate", "--by", "k", "--agg", "sum:v", "--type", "k=int", "--type", "v=int")
+WHAT = ("aggregate", "--by", "k", "--agg", "sum:v", "--type", "k=int", "--type", "v=int", "--no-lazy-quotes")
 
 
 def rows_with_faults() -> bytes:
@@ -86,7 +86,7 @@ def test_python_gets_the_list(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x.csv", rows_with_faults())
     shell.write("old.jsonl", b"")
-    read, found = mr.read_csv("x.csv", types={"k": int, "v": int}), []
+    read, found = mr.read_csv("x.csv", types={"k": int, "v": int}, lazy_quotes=False), []
     for number, split in enumerate((None, 700)):
         executor = mr.Local(workers=1, skip_bad=len(FAULTS), skipped="old.jsonl")
         result = read.map(lambda row: row["v"]).write_text(f"out{number}", split=split, executor=executor)

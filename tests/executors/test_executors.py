@@ -49,7 +49,7 @@ NAMES = [name for name in dir(errors) if name.endswith("Error")]
 def test_an_error_comes_back_as_the_kind_it_was(name, text):
     error = error_of(name, text, "where it was raised")
     assert type(error) is getattr(errors, name)
-    assert str(error) == text
+    assert error.args == (text,)
     assert error.__notes__ == ["where it was raised"]
 
 

@@ -3,9 +3,11 @@
 import csv
 import gzip
 import io
+import os
 import random
 import re
 import shlex
+import threading
 
 import pytest
 
@@ -64,7 +66,10 @@ def test_a_dialect_gives_the_clean_rows(read, capsys, text, told):
     ('n\tt\n1\t"two\nlines"\n2\t"a ""b"""\n', "a.tsv", [(1, "two\nlines"), (2, 'a "b"')]),
     ("k;v\na;1,5\nb;-2,25\n", "a.csv", [("a", 1.5), ("b", -2.25)]),
     ("k;v\na;1.234,5\nb;2.000\n", "a.csv", [("a", 1234.5), ("b", 2000.0)]),
-    ('k,v\na,"1,5"\nb,2\n', "a.csv", [("a", 1.5), ("b", 2.0)]),
+    ('k,v\na,"1,3"\nb,2\n', "a.csv", [("a", "1,3"), ("b", "2")]),
+    ('tags\n""\na;b\nc;d\n', "a.csv", [("",), ("a;b",), ("c;d",)]),
+    ('t\nok\n"a\nb"\n', "a.tsv", [("ok",), ("a\nb",)]),
+    ('n\tt\n1\t"a\nb\tc"\n2\tz\n', "a.tsv", [(1, "a\nb\tc"), (2, "z")]),
     ('k,v\na,"1,234.50"\nb,7\n', "a.csv", [("a", 1234.5), ("b", 7.0)]),
     ("k;v\na;1,234\n", "a.csv", [("a", "1,234")]),
     ("k;v\n1,2;0.5\n", "a.csv", [("1,2", 0.5)]),
@@ -108,6 +113,9 @@ def test_options_win(read, text, options, rows):
     ("1.5,20\n2.5,30\n1.5,20\n", 2, "looks like a row of data: '1.5,20'"),
     ("k,v\na,1\n,\n,\n", 3, "rows of delimiters alone .*: 2, .*--drop-empty-rows"),
     ("k,v\na,1\nb,2\nTotal,3\n", 3, "looks like a total, and counts as a row: 'Total,3'"),
+    ("a,b\n1,2\n# by Ann, in May\n3,4\n", 3, "may be a comment.*'# by Ann, in May'"),
+    ("Sales, March\nshop,n\na,1\nb,2\n", 3, "line 2 looks like a header.*--skip-lines 1"),
+    ("a;b\nx;1.500\ny;900\n", 2, "1.500 is read as a fraction.*--thousands"),
     ("land,2025,2026\na,1,2\n", 1, "^$"),
 ])  # fmt: skip
 def test_what_may_be_meant_is_told_and_not_changed(read, capsys, text, count, told):
@@ -205,12 +213,22 @@ def test_the_advice_for_a_fault_behind_the_sample_works(tmp_path, capfd, late, a
     ("Title\nk,v\na,b\n", "", "--skip-lines 1", "k,v\na,b\n"),
     ("k,v\n1,2,3\n4,5\n", "", "--skip-lines 1 --header a,b,c --fill", "a,b,c\n1,2,3\n4,5,\n"),
     ("a,a,b\n1,2,3\n", "--no-detect", "--skip-lines 1 --header a,b,c", "a,b,c\n1,2,3\n"),
+    ("v\n1,5\n2,5\n", "", "--delimiter ';' --decimal ','", "v\n1.5\n2.5\n"),
     ("1,2\n3,4\n", "", "--no-header", "c1,c2\n1,2\n3,4\n"),
 ])  # fmt: skip
 def test_the_advice_about_a_header_works(tmp_path, capfd, text, given, advice, expected):
     (path := tmp_path / "a.csv").write_text(text)
     assert advice in _run(capfd, "convert", "-j", 0, path, *given.split())[2]
     assert _run(capfd, "convert", "-j", 0, path, *given.split(), *shlex.split(advice)) == (0, expected, "")
+
+
+def test_a_named_pipe_with_a_schema_is_not_opened_at_planning(tmp_path):
+    os.mkfifo(tmp_path / "pipe")
+    rows = mr.read_csv(tmp_path / "pipe", schema="k int")
+    writer = threading.Thread(target=(tmp_path / "pipe").write_text, args=("k\n1\n",))
+    writer.start()
+    assert rows.collect(INLINE) == [{"k": 1}]
+    writer.join()
 
 
 def test_two_hyphens_can_be_named_as_null(tmp_path, capfd):

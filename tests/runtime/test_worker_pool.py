@@ -168,7 +168,7 @@ def test_an_idle_process_finds_keys_that_divide_the_others(pool, tmp_path):
     parquet.write_table(arrow.table({"n": list(range(3000))}), path, row_group_size=300)
     columns = (Column("n", "int"),)
     rows, grouping = RowSource((), Parquet(), columns), Grouping(columns, ("n",), (RowAggregate("count", "count"),))
-    wanted = RowKeys(((os.fsencode(path), path.stat().st_size, False, None, ""),), 3, rows, grouping)
+    wanted = RowKeys(((os.fsencode(path), path.stat().st_size, False, None, "", ""),), 3, rows, grouping)
     question, answers = Question(keys=msgspec.msgpack.encode(wanted)), queue.SimpleQueue()
     on(pool, lambda: pool.ask(0, question, answers.put))
     assert answers.get(timeout=30) == b"", "none is started for this"
