@@ -185,6 +185,11 @@ class Unpacker:
 
     def _take(self, size: int) -> None:
         """Takes bytes from the disk budget; waits for tasks to give some back if it has too few."""
+        with self._changed:  # text that no task waits for leaves a quarter of the budget to the output of tasks
+            limit = self._disk.limit
+            while limit and self._held and not self._is_over and 4 * (self._disk.held + size) > 3 * limit:
+                if not self._changed.wait(PATIENCE_S / 10) and self._is_asked():
+                    break
         waited = 0.0
         while True:
             self._check()
