@@ -25,7 +25,7 @@ from mrcore.notes import note
 from mrcore.plan.nodes import Select, Table, walk
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.json_columns import plain_operands
-from mrcore.plan.text_times import as_time, fit_times
+from mrcore.plan.text_times import as_time, first_text_of_json, fit_times
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -91,6 +91,12 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     """Says so if a column that is ordered is text, or may be, although its file has numbers in it."""
     if column is not None and (why := why_text(column)):
         _tell(rows, f"column {name!r} is compared as text, because {why}")
+    elif column is not None and re.fullmatch(r"-?(0|[1-9]\d{0,14})(\.\d+)?", first := first_text_of_json(rows, name)):
+        _tell(
+            rows,
+            f"column {name!r} has numbers in quotes, such as {first!r}, which are compared as text: "
+            f"--type {shlex.quote(f'{name}=float')} reads them, with --null for texts such as NA",
+        )
     elif column is None or (column.type == "string" and not column.guessed):
         read = (schema_of(_source_of(rows)) or NO_COLUMNS).get(name)
         if read is not None and read.numbers and read.markers:

@@ -84,6 +84,13 @@ def test_gaps_in_json(tmp_path):
     assert column(mr.read_jsonl(tmp_path / "a.jsonl").sort_by("v")) == ["NA", 9, 100]
 
 
+def test_numbers_in_quotes_of_json_are_told(tmp_path, capsys):
+    (path := tmp_path / "a.jsonl").write_text('{"v":"9"}\n{"v":"NA"}\n{"v":"100"}\n')
+    mr.read_jsonl(path).agg(v=mr.min("v"))
+    assert "numbers in quotes, such as '9'" in capsys.readouterr().err
+    assert column(mr.read_jsonl(path, types={"v": float}, nulls=["NA"]).agg(v=mr.min("v"))) == [9.0]
+
+
 def test_gaps_among_decimal_commas(read):
     assert column(read("k;v\na;1,5\nb;NA\nc;10,25\n").agg(v=mr.sum("v"))) == [11.75]
 
