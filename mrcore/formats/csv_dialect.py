@@ -13,13 +13,14 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, shown
 from mrcore.formats.compressed import has_packed_name
 from mrcore.formats.csv_header import Split, behind_lines, header_in, reader_of, sep_line
 from mrcore.formats.csv_layout import Layout, find_delimiter, find_layout, first_lines
 from mrcore.formats.decompression import CR_LINES
 from mrcore.formats.row_form import BOM, Csv
 from mrcore.kernels.columns import Columns
+from mrcore.notes import note
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -212,20 +213,9 @@ def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
     if best.faults and options.escape is None and form.quote and b"\\" + form.quote.encode() in text.head:
         others.append({"escape": "\\", "lazy_quotes": bool(options.lazy_quotes)})
     if is_tsv and b'"' in text.head:
-        strict = _try(msgspec.structs.replace(form, lazy_quotes=False), text) if form.lazy_quotes else best
-        bare = _try(msgspec.structs.replace(form, quote=""), text)
-        # A value over several lines shows in a single column, and in lines that lack the number with which rows begin.
-        is_numbered = len(re.findall(rb"\n\d+\t", text.head)) == strict.rows
-        if not strict.faults and bare.rows > strict.rows and (is_numbered or b"\t" not in text.head):
-            return msgspec.structs.replace(form, lazy_quotes=False, detected=_without(form.detected, "lazy_quotes"))
-        if (
-            not bare.faults
-            and (strict.faults or bare.rows > strict.rows + (not text.is_whole))
-            and not (others and "escape" in others[-1] and not _try(_changed(form, others[-1]), text).faults)
-        ):
-            return _changed(form, {"quote": "", "lazy_quotes": False})
-        if bare.badness > strict.badness and not strict.faults:  # a writer that quotes what needs it
-            return msgspec.structs.replace(form, lazy_quotes=False, detected=_without(form.detected, "lazy_quotes"))
+        is_escaped = any("escape" in one and not _try(_changed(form, one), text).faults for one in others)
+        if not is_escaped and (found := _quoting_of_tsv(form, text)) is not None:
+            return found
     if may_be_stray and any(fault in _QUOTE_FAULTS or (is_tsv and fault == "open quote") for fault in best.faults):
         others += [{"lazy_quotes": True}, {"quote": "", "lazy_quotes": False}]
     for change in others:
@@ -234,7 +224,24 @@ def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
             if not trial.faults:
                 return changed
             return _by_trial(changed, options, text)
-    return with_detected(form, lazy_quotes=True) if is_tsv and not form.escape else form
+    is_undecided = is_tsv and not form.escape and "quote" not in form.detected
+    return with_detected(form, lazy_quotes=True) if is_undecided else form
+
+
+def _quoting_of_tsv(form: Csv, text: Text) -> Csv | None:
+    """Returns the form in which quotes are text, or count as in CSV, if a text with quotes shows which they do."""
+    detected = (*[name for name in form.detected if name not in ("lazy_quotes", "quote")], "quote")
+    quoted = msgspec.structs.replace(form, lazy_quotes=False, detected=detected)
+    strict, bare = _try(quoted, text), _try(msgspec.structs.replace(form, quote=""), text)
+    if not strict.faults and bare.rows > strict.rows > 0:
+        if b"\t" not in text.head:
+            note(f"{shown(text.path)}: a quoted value goes over several lines: if quotes are text, write --quote ''")
+            return quoted
+        if len(re.findall(rb"\n\d+\t", text.head)) == strict.rows:  # other lines lack the number that rows begin with
+            return quoted
+    if not bare.faults and (strict.faults or bare.rows > strict.rows + (not text.is_whole)):
+        return _changed(form, {"quote": "", "lazy_quotes": False})
+    return quoted if bare.badness > strict.badness and not strict.faults else None
 
 
 def _changed(form: Csv, change: dict[str, Any]) -> Csv:
@@ -242,10 +249,6 @@ def _changed(form: Csv, change: dict[str, Any]) -> Csv:
     if form.header and ("leading" in change or "trailing" in change):  # the header gains columns without names
         return msgspec.structs.replace(form, header=form.header if form.title_lines else ())
     return form
-
-
-def _without(names: tuple[str, ...], name: str) -> tuple[str, ...]:
-    return tuple([one for one in names if one != name])
 
 
 def _are_comments(head: bytes, form: Csv) -> bool:

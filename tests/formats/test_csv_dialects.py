@@ -123,6 +123,18 @@ def test_what_may_be_meant_is_told_and_not_changed(read, capsys, text, count, to
     assert re.search(told, capsys.readouterr().err)
 
 
+def test_a_file_of_tsv_without_quotes_leaves_the_quoting_of_others_alone(tmp_path):
+    (tmp_path / "1.tsv").write_text('n\tt\n1\t"a\nb\tc"\n')
+    (tmp_path / "2.tsv").write_text("n\tt\n2\tz\n")
+    assert [row["t"] for row in mr.read_csv(tmp_path).collect(INLINE)] == ["a\nb\tc", "z"]
+
+
+def test_a_value_over_several_lines_in_the_only_column_of_tsv_is_told(read, capsys):
+    assert read('t\n"So it\ngoes."\n', "a.tsv").size(INLINE) == 1
+    assert "--quote ''" in capsys.readouterr().err
+    assert read('t\n"So it\ngoes."\n', "a.tsv", quote="").size(INLINE) == 2
+
+
 def test_each_file_has_its_own_title(tmp_path):
     (tmp_path / "1.csv").write_text("k;v\na;1\n")
     (tmp_path / "2.csv.gz").write_bytes(gzip.compress(b"February\nof 2026\n\nv;k\n2;b\n"))
