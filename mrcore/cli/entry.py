@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import os
 import sys
 
@@ -20,6 +19,8 @@ def entry() -> NoReturn:
     """Entry point of the installed script, and of ``python -m mrcore``."""
     requests = Requests()
     requests.install()
+    import gc
+
     gc.set_threshold(_YOUNG_OBJECTS)
     from mrcore.cli.main import main
 
