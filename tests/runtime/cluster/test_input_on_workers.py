@@ -100,7 +100,7 @@ def test_a_folder_there_is_read_by_the_rules_of_one_here(cluster, tmp_path, caps
         (tmp_path / "disk" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "disk" / name).write_bytes(data)
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
-    options_of(there)
+    assert mr.from_items([1]).map(str).collect(there) == ["1"]  # so a worker has registered
     far = f"{socket.gethostname()}:{tmp_path}"
     for path in ("disk", "disk/*/*.csv"):
         assert mr.read_csv(f"{far}/{path}").collect(there) == [{"v": 1, "k": "a"}]

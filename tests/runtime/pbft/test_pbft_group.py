@@ -118,7 +118,12 @@ def test_a_dataset_outlasts_the_keys_with_which_it_was_written(tmp_path, interva
         make_keys(os.fsencode(tmp_path / "keys"), group.addresses, replace=True)
         group.start_server()
         group.workers = [group.start_worker(0)]
-        copy_dataset(group.cluster(), "logs", os.fsencode(tmp_path / "back"))
+
+        def is_copied():
+            with contextlib.suppress(mr.InputError):  # until the worker has registered with its new port
+                return copy_dataset(group.cluster(), "logs", os.fsencode(tmp_path / "back"))
+
+        wait_for(is_copied)
         assert (tmp_path / "back" / "a").read_bytes() == b"a part"
 
 

@@ -100,7 +100,7 @@ def test_an_old_file_that_was_changed_meanwhile_is_in_doubt(
         (tmp_path / name).write_text(f"{name}\n")
         stream.run_on()
     stream.cut()
-    time.sleep(0.005)  # more than a tick of the file system's clock
+    time.sleep(0.05)  # several ticks of the file system's clock
     (tmp_path / "a").rename(tmp_path / "d")
     stream.restart()
     if on_gap == "fail":
