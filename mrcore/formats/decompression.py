@@ -347,6 +347,7 @@ class _Frames:
 
     def readinto(self, view: memoryview) -> int:
         while True:
+            is_spent = False
             if self._frame is None or self._frame.eof:
                 self._data = self._next_frame(b"" if self._frame is None else self._frame.unused_data or b"")
                 if not self._data:
@@ -356,13 +357,14 @@ class _Frames:
                 self._frame, self.head = self._make(), self._data[:HEAD_BYTES]
             elif self._frame.needs_input:
                 self._data = self._source.read()
-                if not self._data:
-                    raise EOFError
+                is_spent = not self._data  # a library may ask for input and still hold output, so it is asked once more
             made = self._frame.decompress(self._data, len(view))
             self._data = b""
             if made:
                 view[: len(made)] = made
                 return len(made)
+            if is_spent and not self._frame.eof:
+                raise EOFError
 
     def _next_frame(self, data: bytes) -> bytes:
         """Returns data that begins with a frame. Zeros between frames are padding, as of xz files and of tapes."""
