@@ -83,8 +83,8 @@ def find_dialect(
             return msgspec.structs.replace(form, names=tuple([f"c{number + 1}" for number in range(count)]))
         return form
     if (options.header, options.delimiter, options.quote, options.skip_lines) == (None,) * 4:
-        for text in texts:
-            _check_is_csv(text)
+        for sample in texts:
+            _check_is_csv(sample)
     is_own = all(_is_own_part(text.path) for text in texts)
     form, layout = detect(form, options, texts, is_own=is_own)
     if options.decimal is None and not is_own:
