@@ -23,6 +23,7 @@ from mrcore.engine.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors import process_tree
 from mrcore.executors.attach import Attach, encode_attach
+from mrcore.kernels.process import memfd_create, pidfd_open
 from mrcore.storage import standard_input
 from mrcore.wire.frames import encode_frame
 
@@ -120,7 +121,7 @@ class WorkerProcess:
                 raise
         self._line.hand_over()
         self.control = self._line.control
-        self.pidfd = _pidfd(self.pid)
+        self.pidfd = pidfd_open(self.pid)
 
     def _start(self, module: str, has_stream: bool) -> int:
         theirs = self._line.theirs
@@ -291,21 +292,14 @@ def shown_signal(number: int) -> str:
 def _memory_file() -> int:
     """Returns a descriptor of a page of memory that two processes can share; -1 where the system has no such thing."""
     try:
-        fd = os.memfd_create("mrcore-record", os.MFD_CLOEXEC)
-    except (AttributeError, OSError):
+        fd = memfd_create("mrcore-record")
+    except OSError:
         return -1
     if fd < 3:  # a program may have closed the standard three
         low, fd = fd, fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 3)
         os.close(low)
     os.ftruncate(fd, RECORD_PAGE_BYTES)
     return fd
-
-
-def _pidfd(pid: int) -> int:
-    try:
-        return os.pidfd_open(pid)
-    except (AttributeError, OSError):
-        return -1
 
 
 def _above_standard(*peers: socket.socket) -> tuple[socket.socket, ...]:

@@ -1016,6 +1016,11 @@ cdef extern from "mr_children.h" nogil:
     int mr_children_end()
     int mr_children_end_with(int parent)
 
+cdef extern from "mr_descriptors.h" nogil:
+    int mr_memfd_create(const char *name)
+    int mr_pidfd_open(int pid)
+    int mr_pidfd_send_signal(int fd, int number)
+
 cdef extern from "mr_clone.h" nogil:
     int mr_clone()
     int mr_clone_mark(const char *entry)

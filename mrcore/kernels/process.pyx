@@ -88,6 +88,45 @@ def mark_process(bytes entry not None):
     return not _c.mr_clone_mark(entry)
 
 
+def memfd_create(str name not None):
+    """Returns the descriptor of an empty file in memory, as ``os.memfd_create`` does on a Python that has it.
+
+    Raises:
+        OSError: the system refused.
+    """
+    cdef bytes encoded = name.encode()
+    cdef int fd = _c.mr_memfd_create(encoded)
+    if fd < 0:
+        raise OSError(-fd, os.strerror(-fd))
+    return fd
+
+
+def pidfd_open(int pid):
+    """Returns a descriptor that is readable once the process has ended; -1 if the system gives none, as before Linux 5.3."""
+    return max(_c.mr_pidfd_open(pid), -1)
+
+
+def signal_if(int pid, int number, is_the_one):
+    """Sends a signal to a process if ``is_the_one()`` says that the id has not gone to another; nothing if it has ended.
+
+    Where the system has pidfds, the id cannot go to another process between that answer and the signal.
+
+    Raises:
+        PermissionError: the process is another user's.
+    """
+    cdef int fd = _c.mr_pidfd_open(pid)
+    try:
+        if pid <= 0 or fd == -errno.ESRCH or not is_the_one():
+            return
+        if fd < 0 or _c.mr_pidfd_send_signal(fd, number) not in (0, -errno.ESRCH):
+            os.kill(pid, number)
+    except ProcessLookupError:
+        pass
+    finally:
+        if fd >= 0:
+            os.close(fd)
+
+
 def start_writeback(int fd, long long start, long long size):
     """Makes the system start to write the bytes ``[start, start + size)`` of a file to disk, without waiting for it.
 

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 
+from mrcore.kernels.process import memfd_create, pidfd_open
 from mrcore.service.refusal import Refusal
 
 TYPE_CHECKING = False
@@ -20,6 +21,7 @@ ASKED_MAX, WAITING_MAX = 2, 30
 """Commands that run for answers at a time, and that wait for their turn."""
 ANSWER_S = 300.0
 _ERROR_BYTES = 4096
+_POLL_S = 0.05  # where the system has no pidfds
 
 
 def start_apart(
@@ -36,7 +38,7 @@ def start_apart(
     Raises:
         OSError: the system has no room for it.
     """
-    with open(os.memfd_create("order"), "w+b") as order:
+    with open(memfd_create("order"), "w+b") as order:
         order.write(given)
         order.seek(0)
         return start_with_files(words, order.fileno(), subprocess.DEVNULL, folder, ended)
@@ -50,14 +52,23 @@ def start_with_files(
         [sys.executable, "-P", *words], stdin=given, stdout=log, stderr=log,
         cwd=folder if os.path.isdir(folder) else "/", start_new_session=True,
     )  # fmt: skip
-    loop, watch = asyncio.get_running_loop(), os.pidfd_open(process.pid)
+    loop, watch = asyncio.get_running_loop(), pidfd_open(process.pid)
 
     def reap() -> None:
         loop.remove_reader(watch)
         os.close(watch)
         ended(process.wait())
 
-    loop.add_reader(watch, reap)
+    def poll() -> None:
+        if process.poll() is None:
+            loop.call_later(_POLL_S, poll)
+        else:
+            ended(process.returncode)
+
+    if watch < 0:
+        loop.call_soon(poll)
+    else:
+        loop.add_reader(watch, reap)
     return process
 
 

@@ -12,6 +12,7 @@ import sqlite3
 import msgspec
 
 from mrcore.errors import MrcoreError
+from mrcore.kernels.process import signal_if
 from mrcore.service.access import audit
 from mrcore.service.job_index import decode_job, drop_job, put_job
 from mrcore.service.job_order import JobOrder
@@ -213,10 +214,4 @@ def _has_left_work(record: StoredJob) -> bool:
 
 def _interrupt(record: StoredJob) -> None:
     """Sends SIGTERM to the process of a job. The lock shows that its number has not gone to another one."""
-    with contextlib.suppress(ProcessLookupError):
-        process = os.pidfd_open(record.summary().pid)
-        try:
-            if is_locked(record.folder):
-                signal.pidfd_send_signal(process, signal.SIGTERM)
-        finally:
-            os.close(process)
+    signal_if(record.summary().pid, signal.SIGTERM, lambda: is_locked(record.folder))

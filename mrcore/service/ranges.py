@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from starlette.responses import Response, StreamingResponse
 
+from mrcore.kernels.process import memfd_create
 from mrcore.service.refusal import Refusal
 
 TYPE_CHECKING = False
@@ -75,7 +76,7 @@ def file_response(request: Request, served: Served) -> Response:
 
 def file_of(data: bytes) -> int:
     """Returns the descriptor of a file without a name that has these bytes."""
-    with open(os.memfd_create("answer"), "wb") as file:
+    with open(memfd_create("answer"), "wb") as file:
         file.write(data)
         return os.dup(file.fileno())
 

@@ -11,11 +11,11 @@ import fcntl
 import os
 import re
 import shutil
-import signal
 from typing import TypeVar
 
 import msgspec
 
+from mrcore.kernels.process import signal_if
 from mrcore.service.stream_messages import NewStream
 from mrcore.storage.history_files import LOCK, is_locked, make_folders, service_folder
 
@@ -105,13 +105,7 @@ class StreamFolder:
     def send(self, number: int) -> None:
         """Sends a signal to the process. The lock shows that its number has not gone to another one."""
         if (pid := self.pid) is not None and pid > 1:
-            with contextlib.suppress(ProcessLookupError):
-                process = os.pidfd_open(pid)
-                try:
-                    if self.is_alive:
-                        signal.pidfd_send_signal(process, number)
-                finally:
-                    os.close(process)
+            signal_if(pid, number, lambda: self.is_alive)
 
     def log_end(self, size: int) -> bytes:
         """Returns the last bytes that the stream has printed, in all its runs."""

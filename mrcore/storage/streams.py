@@ -11,6 +11,7 @@ import os
 import select
 
 from mrcore.errors import InputError, shown
+from mrcore.kernels.process import memfd_create
 from mrcore.storage import standard_input
 from mrcore.storage.files import open_apart, reading
 from mrcore.storage.mapped import STDIN
@@ -67,7 +68,7 @@ _held: dict[bytes, Stream | None] = {}  # None: a job has taken it
 
 def memory_file() -> io.FileIO:
     """Returns a file without a name, whose bytes are in memory."""
-    return io.FileIO(os.memfd_create("head"), "r+b")
+    return io.FileIO(memfd_create("head"), "r+b")
 
 
 def look(path: bytes, least: int, *, line: bool = True) -> Stream:

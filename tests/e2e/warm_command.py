@@ -185,6 +185,8 @@ def serve(fd: int) -> None:
     gc.collect()
     gc.freeze()
     assert len(os.listdir("/proc/self/task")) == 1, "a fork would lose threads"
+    from mrcore.kernels.process import pidfd_open
+
     asked = socket.socket(fileno=fd)
     news: dict[int, tuple[int, int]] = {}  # pidfd -> pid, pipe
     with selectors.DefaultSelector() as selector:
@@ -204,7 +206,7 @@ def serve(fd: int) -> None:
                     os.write(fds[3], _NUMBER.pack(pid))
                     for done in fds[:3]:
                         os.close(done)
-                    pidfd = os.pidfd_open(pid)
+                    pidfd = pidfd_open(pid)
                     news[pidfd] = (pid, fds[3])
                     selector.register(pidfd, selectors.EVENT_READ)
 

@@ -179,7 +179,7 @@ def test_a_clone_of_which_its_dead_maker_did_not_tell_is_killed(process, marked_
     untold.wait()
 
 
-@pytest.mark.parametrize("gone", ["_memory_file", "_pidfd"])
+@pytest.mark.parametrize("gone", ["_memory_file", "pidfd_open"])
 def test_one_works_where_the_system_has_no_shared_pages_or_descriptors_of_processes(monkeypatch, gone):
     monkeypatch.setattr(worker_process, gone, lambda *args: -1)
     made = WorkerProcess()

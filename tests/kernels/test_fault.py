@@ -16,6 +16,7 @@ from each import each
 from mrcore.kernels import cpu
 from mrcore.kernels.fault import TruncatedError
 from mrcore.kernels.merge import decode
+from mrcore.kernels.process import memfd_create
 from mrcore.kernels.radix import SortBuffer
 from mrcore.kernels.table import CountTable
 
@@ -24,7 +25,7 @@ PAGE = mmap.PAGESIZE
 
 def truncated_map() -> mmap.mmap:
     """Four pages of text of which the file has only the first."""
-    fd = os.memfd_create("text")
+    fd = memfd_create("text")
     os.write(fd, (b"some words of text and one_of_more_than_fifteen " * PAGE)[:4 * PAGE])
     pages = mmap.mmap(fd, 4 * PAGE, access=mmap.ACCESS_READ)
     os.ftruncate(fd, PAGE)
@@ -79,7 +80,7 @@ def truncation_is_an_error_of_the_sort_buffer_which_clear_makes_sound() -> None:
 
 
 def truncation_is_an_error_of_align() -> None:
-    fd = os.memfd_create("text")
+    fd = memfd_create("text")
     os.write(fd, b"x" * 4 * PAGE)
     pages = mmap.mmap(fd, 4 * PAGE, access=mmap.ACCESS_READ)
     os.ftruncate(fd, PAGE)

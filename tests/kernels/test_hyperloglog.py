@@ -21,6 +21,7 @@ from hypothesis import strategies as st
 
 from mrcore.kernels import cpu
 from mrcore.kernels.hyperloglog import HyperLogLog
+from mrcore.kernels.process import memfd_create
 from mrcore.kernels.table import TruncatedError
 from mrcore.kernels.tokenize import TOKENIZERS
 
@@ -223,7 +224,7 @@ def test_text_that_ends_with_its_page_is_not_read_beyond(
 
 
 def truncation_is_an_error_again_and_again() -> None:
-    fd = os.memfd_create("text")
+    fd = memfd_create("text")
     os.write(fd, (b"some words of text and_one_of_more_than_sixteen " * PAGE)[:4 * PAGE])
     pages = mmap.mmap(fd, 4 * PAGE, access=mmap.ACCESS_READ)
     os.ftruncate(fd, PAGE)

@@ -1,13 +1,16 @@
-"""Counters that processes share: added to and raised in one step. The system calls are tested where they are used."""
+"""Counters that processes share: added to and raised in one step. Most system calls are tested where they are used."""
 import mmap
 import os
+import select
+import signal
 import struct
+import subprocess
 import threading
 
 import pytest
 from each import each
 
-from mrcore.kernels.process import atomic_add, atomic_add_below, atomic_max
+from mrcore.kernels.process import atomic_add, atomic_add_below, atomic_max, memfd_create, pidfd_open, signal_if
 
 INT64_MIN, INT64_MAX = -2**63, 2**63 - 1
 
@@ -72,3 +75,19 @@ def test_processes_and_threads_lose_no_addition() -> None:
 def test_memory_that_cannot_be_written_is_refused() -> None:
     with pytest.raises(BufferError):
         atomic_add(b"12345678", 0, 1)  # type: ignore[arg-type]
+
+
+def test_a_file_in_memory_keeps_its_bytes_and_is_not_inherited():
+    with open(memfd_create("text"), "w+b", buffering=0) as file:
+        file.write(b"abc")
+        assert (os.pread(file.fileno(), 9, 1), os.get_inheritable(file.fileno())) == (b"bc", False)
+
+
+def test_only_the_process_that_is_meant_gets_a_signal_and_its_descriptor_tells_of_its_end():
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as child, open(pidfd_open(child.pid), "rb") as watch:
+        signal_if(child.pid, signal.SIGKILL, lambda: False)
+        signal_if(child.pid, signal.SIGTERM, lambda: True)
+        assert select.select([watch], [], [], 20)[0]
+        assert child.wait() == -signal.SIGTERM
+    assert pidfd_open(child.pid) == -1
+    signal_if(child.pid, 0, lambda: True)  # it has ended: no error

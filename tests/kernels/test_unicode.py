@@ -13,6 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mrcore.kernels import unicode
+from mrcore.kernels.process import memfd_create
 from mrcore.kernels.table import CountTable, TruncatedError
 from mrcore.kernels.unicode import UnicodeExpander
 
@@ -274,7 +275,7 @@ class memory_file(mmap.mmap):  # noqa: N801
     fd: int
 
     def __new__(cls, content: bytes) -> "memory_file":
-        fd = os.memfd_create("text")
+        fd = memfd_create("text")
         os.write(fd, content)
         pages = super().__new__(cls, fd, len(content), access=mmap.ACCESS_READ)
         pages.fd = fd

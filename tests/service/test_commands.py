@@ -18,3 +18,13 @@ def test_only_so_many_wait_for_their_turn(monkeypatch):
     monkeypatch.setattr(commands, "_run", run)
     answers, later = asyncio.run(ask_all())
     assert answers[:32] == [later] * 32 and [one.problem.status for one in answers[32:]] == [503] * 8
+
+
+def test_the_end_of_a_process_is_noticed_on_a_kernel_without_pidfds(monkeypatch):
+    async def status():
+        ended = asyncio.get_running_loop().create_future()
+        commands.start_apart(["-c", "raise SystemExit(int(input()))"], b"7", "/", ended.set_result)
+        return await ended
+
+    monkeypatch.setattr(commands, "pidfd_open", lambda pid: -1)
+    assert asyncio.run(status()) == 7

@@ -115,7 +115,7 @@ def scheduler_stands_alone(tree: Tree) -> Iterator[Breach]:
 
 def service_knows_only_the_history(tree: Tree) -> Iterator[Breach]:
     for path, package, module, target, _ in all_imports(tree):
-        is_known = target in SERVICE_KNOWS or module.startswith(HISTORY)
+        is_known = target in SERVICE_KNOWS or module.startswith((*HISTORY, "mrcore.kernels.process"))
         if package == "service" and module.startswith("mrcore.") and not is_known:
             yield Breach(path, f"imports {module}: the service has the command do that, and reads its records")
 
