@@ -14,6 +14,8 @@ import os
 import stat
 from typing import NamedTuple
 
+from xxhash import xxh3_64
+
 from mrcore.errors import InputError, shown
 from mrcore.storage import standard_input
 from mrcore.storage.files import open_apart, read_error, reading
@@ -31,6 +33,10 @@ HEAD_BYTES = 512
 """How many first bytes of a file are given to the function that checks its format."""
 
 STDIN = b"-"
+
+SAMPLED_BYTES = 64 << 10
+"""The limit of a :func:`prefix_checksum` that other machines compute again and again."""
+_HASHED_BYTES, _SAMPLES = 256 << 10, 16
 
 
 def shown_name(path: bytes) -> bytes:
@@ -54,15 +60,32 @@ class FileState(NamedTuple):
     mtime_ns: int  # or GROWS
 
     def is_kept(self, status: os.stat_result) -> bool:
-        """Whether a file is still in this state, from what the system says of it."""
-        if self.mtime_ns != GROWS:
-            return state_of(status) == self
-        return (status.st_dev, status.st_ino) == self[:2] and status.st_size >= self.size
+        """Whether a file is still in this state, or has become longer.
+
+        Only a checksum tells whether a longer file begins as before: see :mod:`mrcore.formats.growing`.
+        """
+        if (status.st_dev, status.st_ino) != self[:2] or status.st_size < self.size:
+            return False
+        return status.st_size > self.size or self.mtime_ns in (GROWS, status.st_mtime_ns)
 
 
 def state_of(status: os.stat_result) -> FileState:
     """Returns the state of a file, from what the system says of it."""
     return FileState(status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns)
+
+
+def prefix_checksum(fd: int, size: int, limit: int) -> int:
+    """Returns the XXH3-64 of a file's first ``size`` bytes, or of ``limit`` bytes in blocks from end to end of them."""
+    if size <= limit:
+        blocks = [(start, min(_HASHED_BYTES, size - start)) for start in range(0, size, _HASHED_BYTES)]
+    else:
+        length = limit // _SAMPLES
+        starts = [(size - length) * number // (_SAMPLES - 1) for number in range(_SAMPLES)]
+        blocks = [(start, length) for start in starts]
+    checksum = xxh3_64()
+    for start, length in blocks:
+        checksum.update(os.pread(fd, length, start))
+    return checksum.intdigest()
 
 
 def changed(path: bytes, state: FileState | None = None) -> InputError:

@@ -132,7 +132,7 @@ def test_a_file_that_changes_is_noticed(tmp_path):
     with open(path, "wb") as file:
         file.write(b"n,text\n1,a\n")
     state = state_of(os.stat(path))
-    with open(path, "ab") as file:
+    with open(path, "wb") as file:
         file.write(b"2,b\n")
     with pytest.raises(InputError, match="changed while it was read"):
         rows_of(RowSource((), Csv(), COLUMNS), path, 0, 11, state=state)
