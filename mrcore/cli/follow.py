@@ -9,7 +9,10 @@ import select
 
 from mrcore.cli.options import settle_output
 from mrcore.cli.output import check_open
+from mrcore.cli.stream_options import add_stream_options, stream_options_of
 from mrcore.errors import UsageError
+from mrcore.notes import note
+from mrcore.plan.stream_options import OPTIONS, flag_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,35 +23,45 @@ if TYPE_CHECKING:
 
 LOOK_S = 0.5
 """How often to look whether somebody still reads the output."""
-USELESS = {  # options that a stream does not have, and their defaults
+_OF_JOBS = {  # options of batch jobs, and their defaults
     "top": None, "single": False, "overwrite": False, "resume": False, "json": False,
     "reducers": None, "split": None, "tmp_limit": None, "max_attempts": 4, "skip_bad": 0, "skipped": None,
     "speculation": "auto", "task_timeout": 0, "dry_run": False, "field": None,
     "executor": "local", "detach": False, "coordinator": None, "token_file": None,
     "replicas": None, "hedge": None, "verify_tasks": None, "to": None, "plain_types": False,
 }  # fmt: skip
+USELESS = {name: default for name, default in _OF_JOBS.items() if name not in OPTIONS}
+"""Those of them that a stream does not have."""
+FOLLOW_ONLY = tuple([name.replace("_", "-") for name in OPTIONS if name not in _OF_JOBS])
+"""The flags of streams that batch jobs do not have, without their dashes."""
 
 
 def add_follow(parser: argparse.ArgumentParser) -> None:
-    """Adds the options."""
+    """Adds the options. The verb has those of batch jobs already."""
     group = parser.add_argument_group("files that grow")
     group.add_argument("--follow", action="store_true", help="go on, and print the new counts of words that have come")
     group.add_argument("--every", metavar="TIME", help="how often, such as 500ms or 1m (default: 1s)")
     group.add_argument("--state", metavar="DIR", help="with which the same command goes on later, and counts on")
+    add_stream_options(group)
 
 
 def check_follows(arguments: argparse.Namespace) -> bool:
     """Returns whether the verb follows files, when it has checked that its options fit together."""
     if not arguments.follow:
-        for name in ("every", "state"):
-            if getattr(arguments, name) is not None:
-                raise UsageError(f"--{name} without --follow: a job ends with its files: add --follow, or leave it out")
+        for name in ("every", "state", *stream_options_of(arguments)):
+            if getattr(arguments, name) is not None and name not in _OF_JOBS:
+                remedy = "add --follow, or leave it out"
+                raise UsageError(f"{flag_of(name)} without --follow: a job ends with its files: {remedy}")
         return False
     for name, default in USELESS.items():
         if getattr(arguments, name) != default:
             raise UsageError(f"--{name.replace('_', '-')} with --follow: a stream has no such thing: leave it out")
     if arguments.output is not None and arguments.state is None:
         raise UsageError("-o with --follow: the stream needs its state to go on there: name a directory with --state")
+    if arguments.tmp is not None and arguments.state is not None:
+        note("--tmp has no effect with --state, which holds all files of the stream: leave it out")
+    if arguments.progress == "on":
+        note("--progress has no effect with --follow: 'mrcore stream show STATE' says how far a stream is")
     return True
 
 
@@ -67,7 +80,7 @@ def follow(keys: KeyExtraction, arguments: argparse.Namespace) -> int:
             how, spool = {"state": work.file("state"), "sync": "none"}, work.file("spool")
         sink = _sink_of(keys, _text_of(arguments, spool), arguments)
         resources = Local(workers=arguments.workers or 1, memory=arguments.memory)
-        handle = stream_to(sink, resources, {**how, "epoch": "10ms"})
+        handle = stream_to(sink, resources, {**how, "epoch": "10ms", **stream_options_of(arguments)}, is_command=True)
         _attend(handle, arguments)
     return 0
 

@@ -9,6 +9,7 @@ import sys
 
 from mrcore.cli.output import write_note
 from mrcore.cli.output_options import add_escape_formulas, add_output_compression
+from mrcore.cli.stream_options import add_stream_options, stream_options_of
 from mrcore.errors import UsageError, shown
 
 TYPE_CHECKING = False
@@ -56,13 +57,7 @@ def add_run(actions: argparse._SubParsersAction[argparse.ArgumentParser]) -> Non
     parser.add_argument("--drain", action="store_true", help="read what is there, close all windows, and end for good")
     parser.add_argument("-j", "--workers", type=int, metavar="N", help="processes that read the files (default: 1)")
     parser.add_argument("--memory", metavar="SIZE", help="that it may hold, with all processes (default: 256 MiB)")
-    parser.add_argument(
-        "--sync", choices=("epoch", "interval", "none"), default="interval",
-        help="what a power failure may take: nothing, a second (default), or more",
-    )  # fmt: skip
-    parser.add_argument("--epoch", metavar="TIME", default="100ms", help="rows come out so often at most (100ms)")
-    parser.add_argument("--snapshot", metavar="TIME", default="10s", help="the state is written down so often (10s)")
-    parser.add_argument("--compact", metavar="SIZE", help="merge files of old epochs, up to this size")
+    add_stream_options(parser)
     parser.add_argument("-q", "--quiet", action="store_true", help="no progress")
     parser.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
 
@@ -76,8 +71,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.requests.is_installed:
         own_process(arguments)
     with prints_are_notes():
-        how = {name: getattr(arguments, name) for name in ("state", "sync", "epoch", "snapshot", "compact")}
-        handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), how)
+        how = {"state": arguments.state, **stream_options_of(arguments)}
+        handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), how, is_command=True)
         if handle.workers < (arguments.workers or 1) and not arguments.quiet:
             write_note("mrcore: one process reads all: several cannot share this kind of stream")
         result = _attend(handle, arguments)
@@ -113,6 +108,8 @@ def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
         if arguments.escape_formulas or arguments.output_compression != "auto":
             remedy = "leave out the option, and pass escape_formulas= or compression= there"
             raise UsageError(f"{name} says itself how its rows are written: {remedy}")
+        if arguments.format is not None and arguments.format != getattr(made.end, "format", "").replace("tabs", "tsv"):
+            write_note(f"mrcore: note: --format has no effect, because {name} says how its rows are written")
     elif not isinstance(made, Dataset):
         what = f"{name} returned {type(made).__name__}"
         raise UsageError(f"{what}: return a dataset, or an end of one that was called with run=False")

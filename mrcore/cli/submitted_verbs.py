@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import importlib
 
+from mrcore.cli.follow import FOLLOW_ONLY, USELESS
 from mrcore.cli.parser import Parser, below
 
 TYPE_CHECKING = False
@@ -17,7 +18,7 @@ MODULES = ("wordcount", "ngrams", "distinct", "index", "aggregate", "convert", "
 """Those whose verbs run one job."""
 NOT_SUBMITTED = (
     "help", "json", "dry-run", "progress", "quiet", "verbose", "coordinator", "token-file", "detach", "follow", "every",
-    "state",
+    "state", *FOLLOW_ONLY,
 )  # fmt: skip
 """Options about the terminal, and those that the service sets or has other operations for."""
 FIELDS = ("output", "reducers", "combiner", "workers", "memory", "paths", "job")
@@ -39,7 +40,6 @@ def named_actions(parser: argparse.ArgumentParser) -> Iterator[tuple[str, argpar
 
 def grammar() -> Grammar:
     """Returns what the service needs to know of the command."""
-    from mrcore.cli.follow import USELESS
     from mrcore.cli.stream_run import add_run
     from mrcore.service.settings import Grammar
 
@@ -51,7 +51,8 @@ def grammar() -> Grammar:
         for verb, its in below(parser).items()
     }
     add_run(actions := under.add_parser("stream").add_subparsers(dest="action", parser_class=kind))
-    left_out = {*NOT_SUBMITTED, *FIELDS, *[name.replace("_", "-") for name in USELESS], "tmp"} - {"every"}
+    left_out = {*NOT_SUBMITTED, *FIELDS, *[name.replace("_", "-") for name in USELESS], "tmp"}
+    left_out -= {"every", *FOLLOW_ONLY}
     streams = {
         verb: {name: _option(one) for name, one in named_actions(its) if name not in left_out}
         for verb, its in (("run", actions.choices["run"]), ("wordcount", under.choices["wordcount"]))

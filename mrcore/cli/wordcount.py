@@ -30,8 +30,8 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
     )
     parser.set_defaults(run=run)
     add_selection(add_keys(parser))
-    add_follow(parser)
     add_common(parser)
+    add_follow(parser)
     best = add_verb(
         verbs,
         "top",

@@ -44,7 +44,10 @@ if TYPE_CHECKING:
         resume: bool
         compression: str
 
-    class WrittenCells(Written, total=False):
+    class WrittenRows(Written, StreamOptions, total=False):
+        """The same for an end that a stream can have."""
+
+    class WrittenCells(WrittenRows, total=False):
         """The same for CSV and TSV."""
 
         escape_formulas: bool
@@ -245,11 +248,11 @@ class Ends(Generic[T_co]):
     ) -> JobHandle[JobResult]: ...  # fmt: skip
     @overload
     def submit(
-        self, path: View | ForEachEpoch, *, state: Path, executor: Executor | None = None,
+        self, path: Path | View | ForEachEpoch, *, state: Path, executor: Executor | None = None,
         **stream: Unpack[StreamOptions],
     ) -> StreamHandle: ...
     @overload
-    def submit(self, path: View | ForEachEpoch, *, run: Literal[False]) -> Sink: ...
+    def submit(self, path: View | ForEachEpoch, *, run: Literal[False], **stream: Unpack[StreamOptions]) -> Sink: ...
     def submit(
         self, path: Path | View | ForEachEpoch | None = None, *, reducers: int | None = None,
         split: int | str | None = None, single: bool = False, overwrite: bool = False, resume: bool = False,
@@ -260,7 +263,8 @@ class Ends(Generic[T_co]):
         Args:
             path: where to write pairs or rows, as :meth:`write_tsv` does with the same arguments; a file of rows
                 has the format that its name says. None: the elements stay in memory, and ``handle.wait().read()`` gives
-                them. A dataset that never ends goes to a :class:`mrcore.View` or :class:`mrcore.ForEachEpoch`.
+                them. A dataset that never ends goes to a folder, a :class:`mrcore.View` or a
+                :class:`mrcore.ForEachEpoch`.
             run: as for :meth:`collect`, for ends of datasets that never end.
             stream: as for :meth:`write_csv`.
 
@@ -269,13 +273,23 @@ class Ends(Generic[T_co]):
         """
         from mrcore.dataflow.starting import start
 
+        how = Writing(reducers, single, overwrite, resume, compression)
         if path is not None and not isinstance(path, str | bytes | os.PathLike):
             from mrcore.dataflow.stream_ends import submit_to
+            from mrcore.dataflow.streams import note_unused
 
+            plain = Writing(None, single=False, overwrite=False, resume=False)
+            unused = [name for name in how._fields if getattr(how, name) != getattr(plain, name)]
+            unused += ["split"] * (split is not None) + ["executor"] * (executor is not None and not run)
+            note_unused(unused, "this end")
             return submit_to(path, self._plan, executor, stream, run=run)
+        if path is not None and run and not self._plan.is_bounded:
+            from mrcore.dataflow.streams import note_unused, stream_to
+
+            note_unused([] if split is None else ["split"])
+            return stream_to(self._sink("submit", "", path, how), executor, stream).start()
         if stream or not run:
             raise TypeError(f"submit() got an unexpected keyword argument {min(stream, default='run')!r}")
-        how = Writing(reducers, single, overwrite, resume, compression)
         return start(self._job("submit", path, how, split, executor), lambda results: results[0])
 
     def _job(
@@ -338,14 +352,24 @@ class Ends(Generic[T_co]):
             self._plan, form, columns or (), single=target.single, reducers=how.reducers, by=by,
             text=target.text_options(form, escape_formulas=how.escape_formulas), plain_types=how.plain_types,
         )  # fmt: skip
+        if not self._plan.is_bounded:
+            from mrcore.dataflow.streams import note_unused
+
+            note_unused([name for name in ("overwrite", "resume") if getattr(how, name)])
         return Sink(end, place_at(path, single=target.single, overwrite=how.overwrite, resume=target.resume))
 
     def _write(
         self, sink: Sink, executor: Executor | None, split: int | str | None, stream: Mapping[str, Any], *, run: bool
     ) -> JobResult | Sink | StreamResult:
-        if run and (stream or not sink.end.is_bounded):
-            return run_stream(sink, executor, stream)
-        return self._finish(sink.end, executor, split, sink.place, run=run)
+        if sink.end.is_bounded and not stream:
+            return self._finish(sink.end, executor, split, sink.place, run=run)
+        from mrcore.dataflow.streams import note_unused, stream_to, with_options
+
+        if not run:
+            self._finish(sink.end, executor, split, sink.place, run=False)  # checks the arguments
+            return with_options(sink, stream)
+        note_unused([] if split is None else ["split"])
+        return stream_to(sink, executor, stream).wait()
 
     def _no_columns(self, name: str) -> UsageError:
         from mrcore.plan.unions import difference
@@ -386,13 +410,6 @@ class Ends(Generic[T_co]):
         if executor is not None or split is not None:
             raise UsageError("executor= or split= of an end with run=False: give it to mr.run(), it is for all ends")
         return Sink(end, place)
-
-
-def run_stream(sink: Sink, executor: Executor | None, how: Mapping[str, Any]) -> StreamResult:
-    """Runs an end whose dataset never ends, until it is interrupted."""
-    from mrcore.dataflow.streams import stream_to
-
-    return stream_to(sink, executor, how).wait()
 
 
 def place_at(path: Path, *, single: bool, overwrite: bool, resume: bool) -> Callable[[], Place]:

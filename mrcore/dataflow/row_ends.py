@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Unpack
 
-    from mrcore.dataflow.ends import Written, WrittenCells
+    from mrcore.dataflow.ends import WrittenCells, WrittenRows
     from mrcore.dataflow.results import Result
     from mrcore.dataflow.streams import StreamOptions
     from mrcore.runtime.streams.run import StreamResult
@@ -78,6 +78,7 @@ class RowEnds(Ends[T_co]):
     def write_parquet(
         self, path: Path, *, run: Literal[False], reducers: int | None = None, single: bool = False,
         partition_by: Names = (), overwrite: bool = False, resume: bool = False, plain_types: bool = False,
+        **stream: Unpack[StreamOptions],
     ) -> Sink: ...  # fmt: skip
     @overload
     def write_parquet(
@@ -113,6 +114,7 @@ class RowEnds(Ends[T_co]):
     def write_ipc(
         self, path: Path, *, run: Literal[False], reducers: int | None = None, single: bool = False,
         partition_by: Names = (), overwrite: bool = False, resume: bool = False, plain_types: bool = False,
+        **stream: Unpack[StreamOptions],
     ) -> Sink: ...  # fmt: skip
     @overload
     def write_ipc(
@@ -139,7 +141,7 @@ class RowEnds(Ends[T_co]):
     ) -> Result[T_co]: ...  # fmt: skip
     @overload
     def write_jsonl(
-        self, path: Path, *, run: Literal[False], partition_by: Names = (), **how: Unpack[Written]
+        self, path: Path, *, run: Literal[False], partition_by: Names = (), **how: Unpack[WrittenRows]
     ) -> Sink: ...
     @overload
     def write_jsonl(

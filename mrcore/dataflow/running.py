@@ -153,8 +153,9 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
         UsageError: an argument is invalid. ``handle.wait()`` raises all other errors.
     """
     if sinks := _endless(job):
-        from mrcore.dataflow.streams import stream_of
+        from mrcore.dataflow.streams import note_unused, stream_of
 
+        note_unused([name for name, value in (("inputs", inputs), ("output", output)) if value is not None])
         return stream_of(sinks, options.pop("executor", None), options).start()
     if unknown := set(options) - set(RunOptions.__annotations__):
         raise TypeError(f"submit() got an unexpected keyword argument {min(unknown)!r}")

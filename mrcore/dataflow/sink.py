@@ -21,11 +21,13 @@ class Sink(NamedTuple):
         end: the last node of its plan.
         place: makes the sink that takes the output; returns None if the output goes to the caller.
         stream_end: of a stream, what takes the output if that are no files.
+        options: of a stream, as pairs of name and value.
     """
 
     end: End
     place: Callable[[], Place | None]
     stream_end: StreamEnd | None = None
+    options: tuple[tuple[str, object], ...] = ()
 
     def __repr__(self) -> str:
         return f"<Sink {self.steps}>"

@@ -183,7 +183,7 @@ def submit_to(
     end: View | ForEachEpoch, plan: Node, executor: Executor | None, how: Mapping[str, Any], *, run: bool
 ) -> StreamHandle | Sink:
     """Starts the stream of a dataset with one end; without ``run``, returns the end for :func:`mrcore.submit`."""
-    from mrcore.dataflow.streams import stream_to
+    from mrcore.dataflow.streams import stream_to, with_options
 
     if not isinstance(end, View | ForEachEpoch):
         raise UsageError(f"submit({end!r}): write a path, mr.View('name') or mr.ForEachEpoch(function)")
@@ -191,7 +191,7 @@ def submit_to(
         raise UsageError(f"{type(end).__name__}() of a dataset that ends: read with follow=True, or call collect()")
     sink = end.end_of(plan)
     if not run:
-        return sink
+        return with_options(sink, how)
     handle = stream_to(sink, executor, how)
     handle.start()
     return handle

@@ -6,8 +6,10 @@ import os
 from typing import TypedDict
 
 from mrcore.dataflow.arguments import path_of
-from mrcore.dataflow.executors import options_of, parse_bytes
+from mrcore.dataflow.executors import Local, local_of, options_of
 from mrcore.errors import UsageError
+from mrcore.notes import note
+from mrcore.plan.stream_options import OPTIONS, parse_settings, spelled
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,9 +26,6 @@ if TYPE_CHECKING:
 MEMORY = 256 << 20
 """Bytes that a stream may hold, if its executor says nothing."""
 MEMORY_MIN = 16 << 20
-COMPACT_MIN = 1 << 20
-
-
 WORKERS_MAX = 64
 
 
@@ -34,6 +33,7 @@ class StreamOptions(TypedDict, total=False):
     """How an end runs whose dataset follows files, beside ``state``.
 
     That names a directory, with which the stream goes on after a stop or a crash. One stream has it at a time.
+    An end that is called with ``run=False`` takes them, too, for the whole stream; ``compact`` only for its own files.
 
     Attributes:
         sync: what survives a power failure: with ``epoch`` all that readers have seen; with ``interval`` all but about
@@ -53,17 +53,24 @@ class StreamOptions(TypedDict, total=False):
     on_gap: str
 
 
-def stream_to(sink: Sink, executor: Executor | None, how: Mapping[str, object]) -> StreamHandle:
+def stream_to(
+    sink: Sink, executor: Executor | None, how: Mapping[str, object], *, is_command: bool = False
+) -> StreamHandle:
     """Returns a stream with one end that has not begun; see :func:`stream_of`."""
-    return stream_of([sink], executor, how)
+    with spelled(is_command=is_command):
+        return stream_of([sink], executor, how, is_command=is_command)
 
 
-def stream_of(sinks: Sequence[Sink], executor: Executor | None, how: Mapping[str, object]) -> StreamHandle:
+def stream_of(
+    sinks: Sequence[Sink], executor: Executor | None, how: Mapping[str, object], *, is_command: bool = False
+) -> StreamHandle:
     """Returns a stream that has not begun.
 
     Args:
         sinks: its ends.
         executor: says how much memory it may hold, and how many workers there are: by default one.
+        how: ``state`` and the options of streams. They are merged with those of the ends and of the executor.
+        is_command: whether messages name flags instead of arguments.
 
     Raises:
         UsageError: an argument is wrong, or streams do not have a step of the dataset.
@@ -74,24 +81,18 @@ def stream_of(sinks: Sequence[Sink], executor: Executor | None, how: Mapping[str
     from mrcore.plan.stream_ends import code_of_ends
     from mrcore.runtime.streams.handle import StreamHandle
     from mrcore.runtime.streams.run import StreamPlan
-    from mrcore.windowing.times import parse_duration
 
-    if unknown := set(how) - {"state", *StreamOptions.__annotations__}:
-        raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
-    if "state" not in how:
-        raise UsageError("a dataset that follows files never ends: say where its state is: state='DIR'")
+    check_option_names(how)
+    state = _state_of(sinks, how)
     if any(sink.end.is_bounded for sink in sinks):
         raise UsageError("state= is for datasets that never end: read with follow=True, or leave it out")
-    sync = how.get("sync", "interval")
-    if sync not in ("epoch", "interval", "none"):
-        raise UsageError(f"sync={sync!r}: write 'epoch', 'interval' or 'none'")
-    on_gap = how.get("on_gap", "fail")
-    if on_gap not in ("fail", "skip"):
-        raise UsageError(f"on_gap={on_gap!r}: write 'fail' or 'skip'")
-    state = os.path.abspath(os.fsencode(path_of(how["state"])))  # type: ignore[arg-type]
+    given = [("in the command" if is_command else "in the call", how), ("of the executor", _of_executor(executor))]
+    of_ends = [("of an end", dict(sink.options) | {"compact": None}) for sink in sinks]
+    settings = parse_settings([*given, *of_ends])
     sinks = as_begun(sorted(sinks, key=lambda sink: is_passing(sink.end)), state)
-    compact = _compact_of(how.get("compact"), sinks)
-    ends = tuple([_end_of(sink, compact) for sink in sinks])
+    sizes = [parse_settings([*given, ("of an end", dict(sink.options))]).compact for sink in sinks]
+    _check_compacted([sink for sink, size in zip(sinks, sizes, strict=True) if size])
+    ends = tuple([_end_of(sink, size) for sink, size in zip(sinks, sizes, strict=True)])
     if len({end.name for end in ends}) < len(ends):
         raise UsageError("two ends of one name: each needs a directory or a name of its own")
     code = _with_views(code_of_ends([sink.end for sink in sinks]), ends)
@@ -107,12 +108,56 @@ def stream_of(sinks: Sequence[Sink], executor: Executor | None, how: Mapping[str
         raise UsageError(f"a stream with {memory:,} bytes of memory: it needs {MEMORY_MIN * workers >> 20} MiB or more")
     options = Options(
         early_us=code.early or None,
-        epoch_us=parse_duration(how.get("epoch", "100ms"), "epoch"),  # type: ignore[arg-type]
-        snapshot_us=parse_duration(how.get("snapshot", "10s"), "snapshot", least=1),  # type: ignore[arg-type]
+        epoch_us=100_000 if settings.epoch is None else settings.epoch,
+        snapshot_us=settings.snapshot,
         idle_us=code.idle_us,
     )
     steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
-    return StreamHandle(StreamPlan(code, steps, options, state, ends, memory, str(sync), workers, str(on_gap)))
+    return StreamHandle(
+        StreamPlan(code, steps, options, state, ends, memory, settings.sync, workers, settings, is_command)
+    )
+
+
+def check_option_names(how: Mapping[str, object]) -> None:
+    """Raises a ``TypeError`` for a keyword argument that is no option of streams."""
+    if unknown := set(how) - {"state", *OPTIONS}:
+        raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
+
+
+def with_options(sink: Sink, how: Mapping[str, object]) -> Sink:
+    """Returns an end that was called with ``run=False``, with the options of streams that it was given."""
+    check_option_names(how)
+    if sink.end.is_bounded:
+        note_unused(list(how), "a job whose files end", "read with follow=True, or leave it out")
+        return sink
+    return sink._replace(options=tuple(how.items()))
+
+
+def note_unused(names: Sequence[str], what: str = "a stream", remedy: str = "leave it out") -> None:
+    """Tells the user of arguments that have no effect. They are not refused, because earlier releases took them."""
+    for name in names:
+        note(f"{name}= has no effect on {what}: {remedy}")
+
+
+def _state_of(sinks: Sequence[Sink], how: Mapping[str, object]) -> bytes:
+    """Returns the absolute path of the state. That of the call counts before those of its ends."""
+    named = [one["state"] for one in (how, *[dict(sink.options) for sink in sinks]) if "state" in one]
+    paths = [os.path.abspath(os.fsencode(path_of(one))) for one in named]  # type: ignore[arg-type]
+    if not paths:
+        raise UsageError("a dataset that follows files never ends: say where its state is: state='DIR'")
+    if len(set(map(os.path.realpath, paths))) > 1:
+        if "state" not in how:
+            raise UsageError(f"the ends of one stream name several states: {named!r}: give state= to mr.submit()")
+        note_unused(["state"], "an end whose stream is started with another state")
+    return paths[0]
+
+
+def _of_executor(executor: Executor | None) -> dict[str, object]:
+    """Returns the options of streams that an executor sets, and notes those of its fields that streams do not have."""
+    fields = local_of(executor)._asdict()
+    given = {name: value for name, value in fields.items() if value != Local._field_defaults[name]}
+    note_unused([name for name in given if name not in ("workers", "memory", *OPTIONS)])
+    return given
 
 
 def _text_steps(sink: Sink) -> str:
@@ -144,18 +189,12 @@ def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
     return code._replace(program=replace(code.program, output=output))
 
 
-def _compact_of(size: object, sinks: Sequence[Sink]) -> int:
-    """Returns up to which size files are merged; 0: they are not."""
-    if size is None:
-        return 0
-    found = parse_bytes(size) or 0  # type: ignore[arg-type]
-    if found < COMPACT_MIN:
-        raise UsageError(f"compact={size!r}: write the size that files are to have, from 1MiB on, such as '256MiB'")
-    if all(sink.stream_end is not None for sink in sinks):
+def _check_compacted(sinks: Sequence[Sink]) -> None:
+    """Checks the ends whose files are to be merged."""
+    if sinks and all(sink.stream_end is not None for sink in sinks):
         raise UsageError("compact= without files: it merges what write_csv() and its like write: leave it out")
     if any((text := getattr(sink.end, "text", None)) and text.compression for sink in sinks):
         raise UsageError("compact= with compression=: compressed files are not merged: leave one out, or write Parquet")
-    return found
 
 
 def _end_of(sink: Sink, compact: int) -> StreamEnd:

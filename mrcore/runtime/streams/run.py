@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from mrcore.epochs.options import Options
 from mrcore.errors import OutputExistsError, plain_text, shown
 from mrcore.formats.paths import followed_paths
+from mrcore.plan.stream_options import StreamSettings, spelled
 from mrcore.plan.stream_programs import StreamCode
 from mrcore.runtime.listening.source import ListeningSource
 from mrcore.runtime.streams.control import StreamControl
@@ -51,7 +52,8 @@ class StreamPlan(NamedTuple):
         memory: bytes that all its processes may hold.
         sync: see :class:`mrcore.dataflow.streams.StreamOptions`.
         workers: how many read and group rows. A single one is this process.
-        on_gap: see :class:`mrcore.dataflow.streams.StreamOptions`.
+        settings: all options that the user has given.
+        is_command: whether messages name flags instead of arguments.
     """
 
     code: StreamCode
@@ -62,7 +64,8 @@ class StreamPlan(NamedTuple):
     memory: int
     sync: str
     workers: int = 1
-    on_gap: str = "fail"
+    settings: StreamSettings = StreamSettings()
+    is_command: bool = False
 
 
 class StreamResult(NamedTuple):
@@ -103,7 +106,11 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
     )  # fmt: skip
     check_place(plan.state)
     _check_apart(plan, inputs)
-    with StreamControl(plan.state, shown_ends) as control, StateFolder(plan.state, identity, plan.sync) as state:
+    with (
+        StreamControl(plan.state, shown_ends) as control,
+        spelled(is_command=plan.is_command),
+        StateFolder(plan.state, identity, plan.sync) as state,
+    ):
         if not is_shared(state.program):  # which is the one with which the stream began
             plan = plan._replace(workers=1)
         with contextlib.ExitStack() as opened:
@@ -173,6 +180,6 @@ def _open_source(plan: StreamPlan, inputs: tuple[str, ...], state: StateFolder, 
     """Opens what the stream reads, from what the last snapshot knew of it."""
     if plan.code.listener is None:
         paths, memory = followed_paths(plan.code.paths, inputs), plan.memory // plan.workers
-        return Followed(paths, on_gap=plan.on_gap, is_raw=state.program.raw, state=found, memory=memory)
+        return Followed(paths, on_gap=plan.settings.on_gap, is_raw=state.program.raw, state=found, memory=memory)
     state.spooled = source = ListeningSource(plan.code.listener, is_durable=plan.sync == "epoch", state=found)
     return source

@@ -1,0 +1,23 @@
+"""The flags of streams, made from the table in :mod:`mrcore.plan.stream_options`."""
+
+from __future__ import annotations
+
+import argparse
+
+from mrcore.plan.stream_options import OPTIONS, flag_of
+
+
+def add_stream_options(parser: argparse._ActionsContainer) -> None:
+    """Adds a flag for each option of streams, unless the verb has that flag for its batch jobs already."""
+    for name, option in OPTIONS.items():
+        if (flag := flag_of(name)) in parser._option_string_actions:
+            continue
+        if option.metavar or option.choices:
+            parser.add_argument(flag, metavar=option.metavar or None, choices=option.choices or None, help=option.help)
+        else:
+            parser.add_argument(flag, action="store_true", help=option.help)
+
+
+def stream_options_of(arguments: argparse.Namespace) -> dict[str, object]:
+    """Returns the options of streams that a command line has, by their names in Python."""
+    return {name: value for name in OPTIONS if (value := getattr(arguments, name, None))}

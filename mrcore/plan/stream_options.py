@@ -1,0 +1,139 @@
+"""The options of streams: one table for Python, the command and the service.
+
+An option is a field of :class:`StreamSettings` and a row of :data:`OPTIONS`. For type checkers and the reference, it
+is also a key of :class:`mrcore.dataflow.streams.StreamOptions`. Ends and ``submit`` then take it as an argument, and
+the command as a flag, from which the service learns it. An executor's field of the same name sets it, too.
+
+Messages name an option as Python has it, as in ``on_gap='skip'``; :func:`as_flags` rewrites them for the command.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from typing import Any, NamedTuple
+
+from mrcore.config import parse_size
+from mrcore.errors import MrcoreError, UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping
+
+COMPACT_MIN = 1 << 20
+
+
+class StreamSettings(NamedTuple):
+    """The parsed options of a stream; see :class:`mrcore.dataflow.streams.StreamOptions`.
+
+    Attributes:
+        epoch, snapshot: microseconds. None: the user has not chosen one.
+        compact: bytes. 0: files are not merged.
+    """
+
+    sync: str = "interval"
+    epoch: int | None = None
+    snapshot: int = 10_000_000
+    compact: int = 0
+    on_gap: str = "fail"
+
+
+class Option(NamedTuple):
+    """An option of streams.
+
+    Attributes:
+        help: of its flag.
+        metavar: of its flag. Without it and without ``choices``, the option is a switch.
+        parse: takes what the user wrote, which is text in the command, and raises a ``UsageError`` if that is invalid.
+    """
+
+    help: str
+    metavar: str = ""
+    parse: Callable[[Any], object] | None = None
+    choices: tuple[str, ...] = ()
+
+
+def _duration(name: str, least: int = 0) -> Callable[[Any], int]:
+    def parse(value: Any) -> int:
+        from mrcore.windowing.times import parse_duration
+
+        return parse_duration(value, name, least=least)
+
+    return parse
+
+
+def _compact(value: object) -> int:
+    size = parse_size(value) if isinstance(value, str) else value
+    if not isinstance(size, int) or size < COMPACT_MIN:
+        raise UsageError(f"compact={value!r}: write the size that files are to have, from 1MiB on, such as '256MiB'")
+    return size
+
+
+OPTIONS = {
+    "sync": Option(
+        "what a power failure may take: nothing, a second (default), or more", choices=("epoch", "interval", "none")
+    ),
+    "epoch": Option("rows come out so often at most (100ms)", "TIME", _duration("epoch")),
+    "snapshot": Option("the state is written down so often (10s)", "TIME", _duration("snapshot", least=1)),
+    "compact": Option("merge files of old epochs, up to this size", "SIZE", _compact),
+    "on_gap": Option("if input was deleted before it was read (default: fail)", choices=("fail", "skip")),
+}
+
+
+def flag_of(name: str) -> str:
+    """Returns the command's flag for an option."""
+    return f"--{name.replace('_', '-')}"
+
+
+def parse_settings(sources: Iterable[tuple[str, Mapping[str, object]]]) -> StreamSettings:
+    """Merges the options that a stream was given in several places.
+
+    Args:
+        sources: for each place, how a message names it, and its options. None stands for no value.
+
+    Raises:
+        UsageError: a value is invalid, or two places give an option different values.
+    """
+    parsed: dict[str, Any] = {}
+    first: dict[str, str] = {}
+    for place, options in sources:
+        for name, value in options.items():
+            if name in OPTIONS and value is not None:
+                found = _parse(name, value)
+                given = f"{value!r} {place}"
+                if parsed.setdefault(name, found) != found:
+                    raise UsageError(f"two values for {name}: {first[name]}, and {given}: leave one of them out")
+                first.setdefault(name, given)
+    return StreamSettings(**parsed)
+
+
+def _parse(name: str, value: object) -> object:
+    option = OPTIONS[name]
+    if option.parse is not None:
+        return option.parse(value)
+    allowed = option.choices or (True, False)
+    if value not in allowed:
+        raise UsageError(f"{name}={value!r}: write {', '.join(map(repr, allowed[:-1]))} or {allowed[-1]!r}")
+    return value
+
+
+def as_flags(text: str) -> str:
+    """Returns a message with flags in place of Python's arguments: ``on_gap='skip'`` becomes ``--on-gap skip``."""
+
+    def flag(found: re.Match[str]) -> str:
+        value = found[2].strip("'\"")
+        return flag_of(found[1]) + ("" if value in ("", "True") else f" {value}")
+
+    # The value must end a word, so that a folder such as "epoch=5/" in a path stays as it is.
+    return re.sub(rf"""(?<!\S)({"|".join(OPTIONS)})=('[^']*'|"[^"]*"|[\w.]*?)(?=[.,:;]?(?:\s|$))""", flag, text)
+
+
+@contextlib.contextmanager
+def spelled(*, is_command: bool) -> Iterator[None]:
+    """Makes the errors of a block name options as the user can type them."""
+    try:
+        yield
+    except MrcoreError as error:
+        if is_command and error.args and isinstance(error.args[0], str):
+            error.args = (as_flags(error.args[0]), *error.args[1:])
+        raise
