@@ -125,6 +125,25 @@ cdef class Columns:
                     found.numbers[at] = found.numbers[row]
         self.rows = len(rows)
 
+    def copy_rows(self, Columns source not None, size_t start, size_t stop):
+        """Replaces the rows by a range of those of ``source``. They are valid as long as the rows there."""
+        cdef size_t column, row
+        cdef mr_column *to
+        cdef mr_column *found
+        if source is self or source.types != self.types or not start <= stop <= source.rows:
+            raise ValueError(f"rows {start} to {stop} of {source.rows}, or columns of other types")
+        for column in range(self.count):
+            to, found = &self.column[column], &source.column[column]
+            to.nulls = 0
+            for row in range(stop - start if found.nulls else 0):
+                to.null[row] = found.null[start + row]
+                to.nulls += to.null[row]
+            if _c.mr_type_is_text(to.type):
+                memcpy(to.strings, found.strings + start, (stop - start) * sizeof(mr_string))
+            else:
+                memcpy(to.numbers, found.numbers + start, (stop - start) * sizeof(uint64_t))
+        self.rows, self.decode, self.owner = stop - start, source.decode, source
+
     def dicts(self, tuple names not None, size_t start=0, stop=None):
         """Returns the rows, or some of them, as a list of dicts, whose keys are the names of the columns.
 

@@ -12,6 +12,7 @@ from base64 import b64encode
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from row_batches import json_batches
 
 from mrcore.formats.csv_header import encode_row
 from mrcore.kernels.columns import Columns, LineWriter, encode_key
@@ -122,3 +123,13 @@ def test_there_is_one_zero_and_one_nan_in_keys():
 def test_values_of_other_types_have_no_key(value):
     with pytest.raises((TypeError, OverflowError)):
         encode_key([value])
+
+
+def test_a_range_of_rows_is_copied_with_its_nulls():
+    rows = [(1, None), (None, "a"), (3, "b"), (4, None)]
+    source, copy = next(json_batches(rows, ("int", "string"))), Columns(("int", "string"))
+    for start, stop in ((0, 4), (1, 3), (2, 3), (4, 4)):
+        copy.copy_rows(source, start, stop)
+        assert list(zip(copy.values(0), copy.values(1), strict=True)) == rows[start:stop]
+    with pytest.raises(ValueError, match="rows 2 to 5 of 4"):
+        copy.copy_rows(source, 2, 5)
