@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.options import add_compression, add_verb, check_streams
-from mrcore.cli.output import write_out
+from mrcore.cli.output import write_pieces
 from mrcore.cli.output_options import add_raw_control_chars
 from mrcore.cli.row_options import add_rows, rows_of
 from mrcore.errors import UsageError
@@ -50,5 +50,5 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     rows: list[dict[str, Any]] = Dataset(table).take(arguments.rows, Inline()) if arguments.rows else []
     lines += [encode_row([row.get(name) for name in names]) for row in rows]
     text = b"".join(lines).decode(errors="backslashreplace")  # bytes need not be text
-    write_out(text.removesuffix("\n"), is_raw=arguments.raw_control_chars)
+    write_pieces([text.encode()], is_raw=arguments.raw_control_chars)
     return 0

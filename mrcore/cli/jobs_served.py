@@ -38,7 +38,10 @@ def run(arguments: argparse.Namespace) -> int:
     match arguments.action:
         case "show":
             job = handle.detail()
-            write_out(*([msgspec.json.encode(job).decode()] if arguments.json else _lines(job)))
+            if arguments.json:
+                write_pieces([msgspec.json.encode(job), b"\n"])
+            else:
+                write_out(*_lines(job))
         case "watch":
             watch(handle, shows=True, always=True)
             write_out(f"job {handle.id}: succeeded")
@@ -98,7 +101,7 @@ def print_output(handle: ServedHandle) -> None:
 def _list(client: Client, arguments: argparse.Namespace) -> None:
     jobs = list(client.jobs(state=arguments.state, search=arguments.search, limit=arguments.limit))[::-1]
     if arguments.json:
-        write_out(msgspec.json.encode(jobs).decode())
+        write_pieces([msgspec.json.encode(jobs), b"\n"])
     elif jobs:
         rows = [(job.id, _state(job), clock(job.seconds), shown(job.owner) or "-", _what(job)) for job in jobs]
         write_out(*table(["ID", "STATE", "ELAPSED", "OWNER", "WHAT"], rows))

@@ -28,16 +28,24 @@ def write_out(*lines: str, is_raw: bool = False) -> None:
     escapes = not is_raw and needs_escapes(1)
     try:
         for line in lines:
-            print(escape_controls(line) if escapes else line)
+            _print(escape_controls(line) if escapes else line)
         sys.stdout.flush()
     except OSError as error:
         raise _unwritten(error) from error
 
 
-def write_pieces(pieces: Iterable[bytes]) -> None:
-    """Prints bytes: as they are, unless a terminal gets them. Raises what :func:`write_out` does."""
+def _print(line: str) -> None:
+    """Escapes characters that the encoding of the locale lacks, as Python does on standard error."""
+    try:
+        print(line)
+    except UnicodeEncodeError:
+        print(line.encode(sys.stdout.encoding, "backslashreplace").decode(sys.stdout.encoding))
+
+
+def write_pieces(pieces: Iterable[bytes], *, is_raw: bool = False) -> None:
+    """Prints bytes as they are, in any locale. Terminals, ``is_raw`` and errors are as for :func:`write_out`."""
     write_out()
-    if needs_escapes(1):
+    if not is_raw and needs_escapes(1):
         pieces = escape_pieces(pieces)
     for piece in pieces:
         try:

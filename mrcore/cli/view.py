@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.output import check_open, write_note, write_out
+from mrcore.cli.output import check_open, write_note, write_out, write_pieces
 from mrcore.cli.view_rebuild import PLACES, add_rebuild, find_view
 from mrcore.errors import MrcoreError, shown
 
@@ -118,7 +118,8 @@ def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
     else:
         head = [list(found.rows[0])] if found.rows and moment.version.current.form.columns else []
         for row in (*head, *[list(row.values()) for row in found.rows]):
-            write_out("\t".join([shown(one) if type(one) is str else json.dumps(one) for one in row]))
+            line = "\t".join([shown(one) if type(one) is str else json.dumps(one) for one in row])
+            write_pieces([line.encode() + b"\n"])
         if found.next or not arguments.quiet:
             more = ": more rows follow: raise --limit" if found.next else ""
             write_note(f"mrcore: as of {_as_of(found.as_of)}{more}")

@@ -35,6 +35,9 @@ SERVER_VARIABLE = "MRCORE_SERVER"
 SILENCE_S, AGAIN_S, FIRST_S = 330.0, 60.0, 3.0
 """How long an answer may take; how long a service that has answered may be away; and one that never has."""
 PIECE_BYTES = 1 << 20
+UPLOAD_BYTES = 64 << 10  # no proxy is likely to refuse a smaller body
+_SMALLER = "raise the proxy's limit (client_max_body_size in nginx), or keep fewer files beside the job's"
+_CLOSED = (ConnectionError, ssl.SSLEOFError)
 _TOKEN = re.compile(rb"^\s*(mrcore-api-[A-Za-z0-9_-]{43})\s*(?:#.*)?$", re.MULTILINE)
 _LOST = (OSError, http.client.HTTPException)
 _KINDS: dict[int | str, type[MrcoreError]] = {
@@ -147,6 +150,7 @@ class Requests:
             raise AuthenticationError(f"cannot trust {self.url}: {error.verify_message}: {remedy}") from error
         except _Busy as busy:
             self._last_error = MrcoreError(str(busy))
+            self._last_error.exit_code = busy.exit_code
         except _LOST as error:
             why = reason(error) if isinstance(error, OSError) else "its answer is cut, or no HTTP"
             self._last_error = _unreachable(f"cannot reach {self.url}: {why}")
@@ -164,28 +168,58 @@ class Requests:
             connection.connect()
             connection.sock.settimeout(SILENCE_S)
             line = connection.sock
-            connection.request(
-                method, f"{self._base}/api/v1/{path}", body, {"Authorization": f"Bearer {self._token}", **headers}
-            )
-            with connection.getresponse() as response:
+            size, sent = len(body or b""), {"Authorization": f"Bearer {self._token}", **headers}
+            try:
+                with contextlib.suppress(*_CLOSED):  # a proxy answers and closes without reading a body that it refuses
+                    connection.request(method, f"{self._base}/api/v1/{path}", body, sent)
+                response = connection.getresponse()
+            except _CLOSED as error:
+                if size < UPLOAD_BYTES:
+                    raise
+                what = f"the connection was closed during an upload of {size:,} bytes: {self.url}"
+                raise _Busy(f"{what}: the service has ended, or a proxy refuses that size: {_SMALLER}", 7) from error
+            with response:
                 if response.status >= 300:
-                    raise self._error_of(response)
+                    raise self._error_of(response, size)
                 self._patience_s, response.line = AGAIN_S, line  # type: ignore[attr-defined]
                 yield response
 
-    def _error_of(self, response: http.client.HTTPResponse) -> Exception:
+    def _error_of(self, response: http.client.HTTPResponse, size: int) -> Exception:
         try:
             problem = msgspec.json.decode(response.read(PIECE_BYTES), type=Problem)
-        except msgspec.MsgspecError:
-            text = f"an answer that is not mrcore's: {self.url}: status {response.status}: check the URL"
-            return _Busy(text) if response.status in (502, 503, 504) else ProtocolError(text)  # of a proxy
+        except (msgspec.MsgspecError, ValueError, *_LOST):
+            return _proxy_error(self.url, response, size)
         if problem.status == 503 or (problem.code == "rate" and response.getheader("Retry-After") == "1"):
             return _Busy(shown(problem.detail))
         return _KINDS.get(problem.code, _KINDS.get(problem.status, MrcoreError))(shown(problem.detail))
 
 
 class _Busy(Exception):
-    """The service asks to try again."""
+    """The service or a proxy asks to try again. ``exit_code`` is that of the error if all tries fail."""
+
+    def __init__(self, text: str, exit_code: int = 1) -> None:
+        super().__init__(text)
+        self.exit_code = exit_code
+
+
+def _proxy_error(url: str, response: http.client.HTTPResponse, size: int) -> Exception:
+    """Explains an answer that is not the service's, to a request whose body had ``size`` bytes."""
+    status = response.status
+    where = f"{url}: status {status}"
+    if status == 413:
+        return UsageError(f"an upload of {size:,} bytes is too large for a proxy: {where}: {_SMALLER}")
+    if status in (502, 503):
+        return _Busy(f"a proxy cannot reach the service: {where}: check whether 'mrcore serve' runs behind it", 7)
+    if status in (408, 504):
+        return _Busy(f"a proxy has stopped waiting: {where}: check the service, or raise the proxy's timeout", 7)
+    if status == 429:
+        return _Busy(f"a proxy limits the rate of requests: {where}: try again later")
+    if status in (401, 403, 407):
+        return AuthenticationError(f"a proxy refuses access: {where}: ask its admin to pass requests with a token on")
+    if status < 400 and (target := response.getheader("Location", "").partition("?")[0]):
+        return ProtocolError(f"redirected to {shown(target[:200])}: {where}: name the URL of the service itself")
+    remedy = "see the log of the proxy" if status >= 500 else "check the URL"
+    return ProtocolError(f"an answer that is not mrcore's: {where}: {remedy}")
 
 
 def _unreachable(what: str) -> MrcoreError:

@@ -1,7 +1,7 @@
 """The collector that OpenTelemetry's variables name, and one request to it by HTTP.
 
-The request is written by hand, because ``http.client`` takes longer to load than a small job takes to run. Of the
-answer, only the status counts. No error shows a header, a path or a password, because any of them may be a secret.
+The request is written by hand, because ``http.client`` takes longer to load than a small job takes to run. No
+error shows a header, a path or a password, because any of them may be a secret.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import socket
 import time
 
 from mrcore.errors import UsageError, reason, shown
+from mrcore.runtime.trace.answer import Answer, read_answer
 from mrcore.runtime.trace.context import ENDPOINTS, parse_pairs
 from mrcore.version import __version__
 
@@ -19,7 +20,6 @@ if TYPE_CHECKING:
     import ssl
 
 TIMEOUT_S, TIMEOUT_S_MAX = 10.0, 600.0
-ANSWER_BYTES_MAX = 16 << 10  # until the line with the final status has ended
 _OWN_HEADERS = ("connection", "content-encoding", "content-length", "content-type", "host", "transfer-encoding")
 
 
@@ -53,8 +53,8 @@ class Collector:
         lines = [f"POST {path} HTTP/1.1", f"Host: {authority}", "Connection: close", *_headers(user)]
         self._head = "\r\n".join(lines + ["Content-Encoding: gzip"] * self._compresses)
 
-    def post(self, content_type: str, body: bytes) -> int:
-        """Sends a request on a connection of its own; returns the status of the answer.
+    def post(self, content_type: str, body: bytes) -> Answer:
+        """Sends a request on a connection of its own; returns the answer.
 
         Raises:
             OSError: there is no connection, the time is over, or the answer is no HTTP.
@@ -73,7 +73,12 @@ class Collector:
                 while rest:
                     link.settimeout(_left_s(deadline))
                     rest = rest[link.send(rest) :]
-                return _read_status(link, deadline)
+
+                def receive(size: int) -> bytes:
+                    link.settimeout(_left_s(deadline))
+                    return link.recv(size)
+
+                return read_answer(receive)
 
     def _secured(self, plain: socket.socket) -> socket.socket:
         import ssl
@@ -144,24 +149,3 @@ def _left_s(deadline: float) -> float:
     if (left_s := deadline - time.monotonic()) <= 0:
         raise TimeoutError
     return left_s
-
-
-def _read_status(link: socket.socket, deadline: float) -> int:
-    """Returns the status of the final answer; those from 100 to 199 only say that it will come."""
-    data, size = b"", 0
-    while size < ANSWER_BYTES_MAX:
-        line, end, _ = data.partition(b"\r\n")
-        if end:
-            words = line.split(b" ")
-            if not (line.startswith(b"HTTP/1.") and len(words) > 1 and len(words[1]) == 3 and words[1].isdigit()):
-                break
-            if int(words[1]) >= 200:
-                return int(words[1])
-            if b"\r\n\r\n" in data:
-                data = data.partition(b"\r\n\r\n")[2]
-                continue
-        link.settimeout(_left_s(deadline))
-        if not (more := link.recv(4096)):
-            break
-        data, size = data + more, size + len(more)
-    raise OSError("its answer is no HTTP")

@@ -5,7 +5,8 @@ put these into a queue of limited length. What does not fit, or is not taken, is
 says so in the end. ``mrcore trace --format otlp`` can make the same spans later.
 
 The job's own span is complete only when the job is over, so a process has to stay a little for it. When it exits, it
-waits as long as the collector answers each request within ``PATIENCE_S``, and no longer than one request may take.
+waits as long as the collector answers each request within ``PATIENCE_S`` or says when to try again, and no longer than
+one request may take.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ import threading
 import time
 
 from mrcore.errors import UsageError, reason, shown
+from mrcore.runtime.trace.answer import Answer
 from mrcore.runtime.trace.collector import Collector
 from mrcore.telemetry.spans import SpanTree, origin_of
 
@@ -42,6 +44,7 @@ QUEUE_TASKS = 16_384  # more than a job has whose tasks do not fail
 BATCH_TASKS, BATCH_SPANS = 512, 2048  # a request of about a megabyte
 DELAY_S = 5.0  # after which a batch goes that is not full
 PAUSES_S = (1.0, 2.0, 4.0)  # between the tries of a request
+RETRY_AFTER_S_MAX = 60.0
 PATIENCE_S, HURRY_S = 2.0, 0.5  # the latter for all requests together, if somebody has interrupted the job
 _PASSING = (429, 502, 503, 504)  # answers after which OTLP wants another try
 
@@ -57,7 +60,9 @@ class TraceExport(threading.Thread):
         self._last: list[Span] = []  # of the stages and the job
         self._is_due, self._is_over, self._is_done = threading.Event(), threading.Event(), threading.Event()
         self._limit_s, self._heard = collector.timeout_s, 0.0
+        self._ended = self._not_before = 0.0  # when the job ended, and until when the collector wants no request
         self._complaint, self._has_complained = "", threading.Lock()
+        self._failure, self._rejected, self._was_warned = "", 0, False
 
     def _put(self, task: Task) -> None:
         if len(self._tasks) >= QUEUE_TASKS:
@@ -71,7 +76,7 @@ class TraceExport(threading.Thread):
         """Has the last spans sent, after the event that has ended the job. It does not wait for that."""
         self._last = self.tree.finish(0, "", "")
         self._limit_s = min(self._limit_s, HURRY_S) if is_hurried else self._limit_s
-        self._heard = time.monotonic()
+        self._heard = self._ended = time.monotonic()
         self._is_over.set()
         self._is_due.set()
 
@@ -80,8 +85,12 @@ class TraceExport(threading.Thread):
         if not self._is_over.is_set() or self._pid != os.getpid():
             return
         give_up = time.monotonic() + self._limit_s
-        while not self._is_done.wait(max(0.0, min(give_up, self._heard + PATIENCE_S) - time.monotonic())):
-            if time.monotonic() >= min(give_up, self._heard + PATIENCE_S):
+
+        def left_s() -> float:
+            return min(give_up, max(self._heard, self._not_before) + PATIENCE_S) - time.monotonic()
+
+        while not self._is_done.wait(max(0.0, left_s())):
+            if left_s() <= 0:
                 self._complain(self._complaint or "it did not answer in time")
                 return
 
@@ -117,23 +126,48 @@ class TraceExport(threading.Thread):
         return spans
 
     def _send(self, requests: Requests, spans: list[Span]) -> bool:
-        """Returns whether the collector has taken spans. It tries again only while the job runs."""
+        """Returns whether the collector has taken the request. After the job, it tries again only if asked to."""
         body = requests.encode(spans)
         for pause_s in (*PAUSES_S, 0.0):
-            is_last = not pause_s or self._is_over.is_set()
-            try:
-                status = self._collector.post(requests.content_type, body)
-                why = f"it answers with status {status}"
-            except OSError as error:
-                status, why = _PASSING[0], "it did not answer in time" if type(error) is TimeoutError else reason(error)
-            if status < 300:
-                self._heard = time.monotonic()
-                return True
-            if is_last or status not in _PASSING:
+            if not self._wait_as_asked():
                 break
-            self._is_over.wait(pause_s)
-        self._complaint = why
+            was_over = self._is_over.is_set()
+            try:
+                answer = self._collector.post(requests.content_type, body)
+                self._failure = f"it answers with status {answer.status}"
+            except OSError as error:
+                answer = Answer(_PASSING[0])
+                self._failure = "it did not answer in time" if type(error) is TimeoutError else reason(error)
+            if answer.status < 300:
+                self._heard = time.monotonic()
+                self._note_partial_success(answer)
+                return True
+            if answer.status not in _PASSING or (was_over and answer.retry_after_s is None):
+                break
+            if answer.retry_after_s is None:
+                self._is_over.wait(pause_s)
+            else:
+                self._not_before = time.monotonic() + min(answer.retry_after_s, RETRY_AFTER_S_MAX)
+                self._failure += f", and asks to wait for {answer.retry_after_s:.0f} s"
+        self._complaint = self._failure
         return False
+
+    def _wait_as_asked(self) -> bool:
+        """Waits as long as ``Retry-After`` has said. Returns False if the process would not stay for that."""
+        if self._is_over.wait(max(0.0, self._not_before - time.monotonic())):
+            if self._not_before > self._ended + self._limit_s:
+                return False
+            time.sleep(max(0.0, self._not_before - time.monotonic()))
+        return True
+
+    def _note_partial_success(self, answer: Answer) -> None:
+        """OTLP forbids sending rejected spans again."""
+        if answer.rejected:
+            self._rejected += answer.rejected
+            self._complaint = f"it has rejected {self._rejected:,} of them: {answer.message or 'it does not say why'}"
+        elif answer.message and not self._was_warned:
+            self._was_warned = True
+            _tell(f"collector {self._collector.place} has taken the spans, and warns: {answer.message}")
 
     def _complain(self, why: str) -> None:
         if self._has_complained.acquire(blocking=False):

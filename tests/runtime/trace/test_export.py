@@ -1,5 +1,6 @@
 """Real jobs send their spans to a real endpoint, and come to no harm from it."""
 
+import gzip
 import ipaddress
 import os
 import socket
@@ -7,6 +8,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import time
 from types import SimpleNamespace
 
 import pytest
@@ -165,6 +167,44 @@ def test_a_collector_that_takes_nothing_is_one_line(collector, text, capsys, ans
     await_exports()
     (line,) = capsys.readouterr().err.splitlines()
     assert line.startswith("mrcore: spans were lost: collector 127.0.0.1:") and said in line
+
+
+JSON = b'{"partialSuccess":{"rejectedSpans":"300","errorMessage":"quota"}}'
+PROTOBUF = b"\x0a\x0a\x08\xac\x02\x12\x05quota"
+REJECTED = "it has rejected 300 of them: quota"
+
+
+@pytest.mark.parametrize(("rest", "said"), [
+    (b"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s" % (len(JSON), JSON), REJECTED),
+    (b"Content-Type: application/x-protobuf\r\n\r\n" + PROTOBUF, REJECTED),
+    (b"Transfer-Encoding: chunked\r\n\r\n2\r\n%s\r\na\r\n%s\r\n0\r\n\r\n" % (PROTOBUF[:2], PROTOBUF[2:]), REJECTED),
+    (b"Content-Encoding: gzip\r\n\r\n" + gzip.compress(JSON), REJECTED),
+    (b'\r\n{"partialSuccess":{"errorMessage":"old\\u001b"}}', "warns: old\\x1b"),
+    (b'\r\n{"partialSuccess":{}}', ""), (b'\r\n{"partialSuccess":[1]}', ""), (b"\r\n\x0a" + b"\xff" * 20, ""),
+], ids=["json", "protobuf", "chunked", "gzip", "warning", "empty", "wrong", "damaged"])  # fmt: skip
+def test_a_partial_success_is_reported_and_not_sent_again(collector, capsys, rest, said):
+    collector.answers = [b"HTTP/1.1 200 OK\r\n" + rest]
+    export.start_export("job", {}).end(is_hurried=False)
+    assert not collector.requests() and not collector.answers
+    printed = capsys.readouterr().err
+    assert said in printed and len(printed.splitlines()) == bool(said)
+
+
+@pytest.mark.parametrize(("status", "wait", "least_s"), [(429, "0.2", 0.2), (503, "Sun, 06 Nov 1994 08:49:37 GMT", 0)])
+def test_retry_after_is_honoured_even_when_the_job_is_over(collector, capsys, status, wait, least_s):
+    collector.answers = [f"HTTP/1.1 {status} Later\r\nretry-after: {wait}\r\n\r\n".encode()]
+    began = time.monotonic()
+    export.start_export("job", {}).end(is_hurried=False)
+    assert len(collector.requests()) == 1 and time.monotonic() - began >= least_s
+    assert not capsys.readouterr().err
+
+
+@pytest.mark.parametrize("wait", ["3600", "Fri, 31 Dec 2999 23:59:59 GMT"])
+def test_a_process_does_not_stay_for_a_long_retry_after(collector, monkeypatch, capsys, wait):
+    monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "50000")
+    collector.answers = [f"HTTP/1.1 502 Later\r\nRetry-After: {wait}\r\n\r\n".encode()]
+    export.start_export("job", {}).end(is_hurried=False)
+    assert not collector.requests() and "status 502, and asks to wait" in capsys.readouterr().err
 
 
 def test_a_job_ends_while_the_collector_is_silent_and_the_exit_gives_up(collector, text, monkeypatch, capsys):
