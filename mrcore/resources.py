@@ -17,6 +17,13 @@ if TYPE_CHECKING:
 CGROUP_ROOT = "/sys/fs/cgroup"
 MEMINFO = "/proc/meminfo"
 OWN_GROUPS = "/proc/self/cgroup"
+MOUNTS = "/proc/self/mounts"
+_NO_LIMIT = 1 << 62  # version 1 shows a number above this
+_RECLAIMABLE = ("inactive_file", "active_file", "slab_reclaimable")  # tmpfs and shared memory are in none of them
+_NETWORK = (
+    "nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "virtiofs", "vboxsf", "afs", "ceph", "lustre", "gpfs", "beegfs",
+    "panfs", "wekafs", "pvfs2", "gfs2", "ocfs2", "fuse",
+)  # fmt: skip
 _UNSYNC = 0x40  # STA_UNSYNC of <linux/timex.h>
 
 
@@ -34,18 +41,61 @@ def cores() -> int:
 
 def available_memory() -> int:
     """Returns the bytes of memory that the machine and every control group can give now without swapping."""
-    available = 1 << 62
+    available = _NO_LIMIT
     for line in _read(MEMINFO).splitlines():
         name, _, value = line.partition(":")
         if name == "MemAvailable":
             available = int(value.split()[0]) << 10
+    return min([available, *[limit.available for limit in memory_limits()]])
+
+
+class MemoryLimit(NamedTuple):
+    """The memory limit of a control group, in bytes."""
+
+    file: str  # that sets it
+    size: int
+    available: int  # with the caches that the kernel drops when memory is needed
+
+
+def memory_limits() -> list[MemoryLimit]:
+    """Returns the limits of this process's control group and of the groups above it.
+
+    ``memory.high`` counts as a limit, because the kernel throttles a group that is above it.
+    """
+    limits = []
     for group in _groups("memory"):
-        for limit, used in (("memory.max", "memory.current"), ("memory.limit_in_bytes", "memory.usage_in_bytes")):
-            most, now = _read(f"{group}/{limit}"), _read(f"{group}/{used}")
-            if most.isdigit() and now.isdigit():
-                # Page cache counts as used, but the system drops it when memory is needed.
-                available = min(available, max(0, int(most) - int(now) + _file_pages(group)))
-    return available
+        is_v2 = bool(used := _read(f"{group}/memory.current"))
+        used = used or _read(f"{group}/memory.usage_in_bytes")
+        if not used.isdecimal():
+            continue
+        names = ("memory.max", "memory.high") if is_v2 else ("memory.limit_in_bytes",)
+        sizes = [(int(text), name) for name in names if (text := _read(f"{group}/{name}")).isdecimal()]
+        stat = _memory_stat(group) if sizes else {}
+        if "hierarchical_memory_limit" in stat:  # version 1: of a group above that a container does not see
+            sizes.append((stat["hierarchical_memory_limit"], "memory.stat"))
+        size, name = min(sizes, default=(_NO_LIMIT, ""))
+        if size < _NO_LIMIT:
+            # The usage includes the groups below. In version 1, only the numbers named total_ do so, too.
+            cached = sum(stat.get(f"total_{kind}", stat.get(kind, 0)) for kind in _RECLAIMABLE)
+            limits.append(MemoryLimit(f"{group}/{name}", size, max(0, size - max(0, int(used) - cached))))
+    return limits
+
+
+def file_system_type(path: str | bytes) -> str:
+    """Returns the type of the file system of a path, such as ``ext4``, ``nfs4`` or ``fuse.sshfs``; empty: unknown."""
+    inside, found, longest = os.fsdecode(os.path.realpath(path)).rstrip("/") + "/", "", -1
+    for line in _read(MOUNTS).splitlines():
+        _, mount, kind = [*line.split(" ", 3), "", ""][:3]
+        for escaped in " \t\n\\":
+            mount = mount.replace(f"\\{ord(escaped):03o}", escaped)
+        if len(mount) >= longest and inside.startswith(mount.rstrip("/") + "/"):  # a later mount hides an earlier one
+            found, longest = kind, len(mount)
+    return found
+
+
+def is_network_file_system(path: str | bytes) -> bool:
+    """Whether other machines may use the files at a path. Any FUSE mount without a disk of its own counts."""
+    return file_system_type(path).partition(".")[0] in _NETWORK
 
 
 def descriptors() -> int:
@@ -150,13 +200,9 @@ def open_files() -> dict[int, str]:
     return found
 
 
-def _file_pages(group: str) -> int:
-    """Returns the bytes of page cache that count for a control group and that the system can drop at once."""
-    for line in _read(f"{group}/memory.stat").splitlines():
-        name, _, value = line.partition(" ")
-        if name in ("inactive_file", "total_inactive_file"):
-            return int(value) if value.isdecimal() else 0
-    return 0
+def _memory_stat(group: str) -> dict[str, int]:
+    pairs = [line.partition(" ") for line in _read(f"{group}/memory.stat").splitlines()]
+    return {name: int(value) for name, _, value in pairs if value.isdecimal()}
 
 
 def _groups(controller: str) -> Iterator[str]:
@@ -166,6 +212,8 @@ def _groups(controller: str) -> Iterator[str]:
         root = f"{CGROUP_ROOT}/{controllers}" if controllers else CGROUP_ROOT
         if controllers and controller not in controllers.split(","):
             continue
+        if controllers and not os.path.isdir(root):  # "cpuacct,cpu" may be mounted as "cpu,cpuacct", with a link
+            root = f"{CGROUP_ROOT}/{controller}"
         while True:
             yield root + path.rstrip("/")
             if path in ("", "/"):

@@ -61,10 +61,16 @@ class TestVersion2:
         assert resources.available_memory() == GIB, "what others in the service took is gone"
 
     def test_page_cache_that_can_be_dropped_is_available(self, machine):
-        stat = f"anon 7\nfile 99\ninactive_file {GIB // 2}\nactive_file 12"
+        stat = f"anon 7\nfile {GIB}\nshmem {GIB // 2}\ninactive_file {GIB // 4}\nactive_file {GIB // 4}"
         machine({"system.slice/memory.max": 2 * GIB, "system.slice/memory.current": 2 * GIB,
                  "system.slice/memory.stat": stat}, self.OWN)  # fmt: skip
         assert resources.available_memory() == GIB // 2
+
+    @pytest.mark.parametrize(("high", "most"), [(3 * GIB, "max"), (3 * GIB, 5 * GIB), (5 * GIB, 3 * GIB)])
+    def test_memory_high_is_a_limit(self, machine, high, most):
+        machine({"system.slice/memory.high": high, "system.slice/memory.max": most, "system.slice/memory.current": GIB},
+                self.OWN)  # fmt: skip
+        assert resources.available_memory() == 2 * GIB
 
     def test_a_group_above_its_limit_has_nothing(self, machine):
         machine({"system.slice/memory.max": GIB, "system.slice/memory.current": 2 * GIB}, self.OWN)
@@ -105,6 +111,21 @@ class TestVersion1:
                  "cpu,cpuacct/cpu.cfs_quota_us": 50_000, "cpu,cpuacct/cpu.cfs_period_us": 100_000},
                  self.OWN)  # fmt: skip
         assert (resources.cores(), resources.available_memory()) == (1, GIB // 4)
+
+    def test_page_cache_of_the_groups_below_is_available(self, machine):
+        stat = f"inactive_file 0\nactive_file 0\ntotal_inactive_file {4 * GIB}\ntotal_active_file {3 * GIB}"
+        machine({"memory/docker/memory.limit_in_bytes": 8 * GIB, "memory/docker/memory.usage_in_bytes": 8 * GIB,
+                 "memory/docker/memory.stat": stat}, self.OWN)  # fmt: skip
+        assert resources.available_memory() == 7 * GIB
+
+    def test_a_limit_above_the_root_that_a_container_sees(self, machine):
+        machine({"memory/memory.limit_in_bytes": (1 << 63) - 4096, "memory/memory.usage_in_bytes": GIB,
+                 "memory/memory.stat": f"hierarchical_memory_limit {3 * GIB}"}, self.OWN)  # fmt: skip
+        assert resources.available_memory() == 2 * GIB
+
+    def test_controllers_that_are_mounted_in_another_order(self, machine):
+        machine({"cpu/a/cpu.cfs_quota_us": 200_000, "cpu/a/cpu.cfs_period_us": 100_000}, "5:cpuacct,cpu:/a\n")
+        assert resources.cores() == 2
 
     def test_no_limit_is_minus_one_or_a_huge_number(self, machine):
         machine({"memory/docker/abc/memory.limit_in_bytes": (1 << 63) - 4096,
