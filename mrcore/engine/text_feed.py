@@ -7,6 +7,7 @@ into native code stays below 50 ms.
 
 from __future__ import annotations
 
+import contextlib
 import os
 
 from mrcore.config import MIB, show_size
@@ -18,6 +19,7 @@ from mrcore.formats.decompression import WINDOW_FREE, Decompressor, memory_of, w
 from mrcore.kernels.fault import TruncatedError
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import changed, open_bytes, open_input
+from mrcore.storage.mapping import NoMappingError
 from mrcore.storage.remote_files import find_remote, read_at, read_into
 
 TYPE_CHECKING = False
@@ -48,8 +50,13 @@ def feed_span(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, cop
     if span.is_stream:
         with open_input(span.place) as fd:
             return _feed_stream(feed, span.path, lambda view, _: os.readv(fd, [view]), progress, look=not span.raw)
-    if find_remote(span.place) is not None:
-        return _feed_remote(feed, span, progress)
+    if find_remote(span.place) is None:
+        with contextlib.suppress(NoMappingError):  # raised before anything is fed
+            return _feed_mapped(feed, span, progress, copied=copied)
+    return _feed_unmapped(feed, span, progress)
+
+
+def _feed_mapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
     look = None if span.raw or span.start else check_head
     with open_bytes(span.place, span.size, look, span.state) as data:
         try:
@@ -77,9 +84,9 @@ def _feed_map(feed: KeyFeed, data: object, at: int, stop: int, progress: Callabl
         at = fed
 
 
-def _feed_remote(feed: KeyFeed, span: Span, progress: Callable[[int], None]) -> int:
-    """Feeds a span of a file that is on another machine, and cannot be mapped."""
-    with open_input(span.place) as fd:
+def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None]) -> int:
+    """Feeds a span of a file that is on another machine, or on a file system that cannot map it."""
+    with open_input(span.place, span.state) as fd:
         if not span.raw and not span.start:
             check_head(span.path, read_at(fd, HEAD_BYTES, 0))
         at = _align(feed, fd, span.start, span.size)

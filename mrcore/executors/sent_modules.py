@@ -19,7 +19,7 @@ from mrcore.engine.later_imports import imported_later
 from mrcore.engine.module_files import checks_of_modules
 from mrcore.errors import ProtocolError, shown
 from mrcore.storage.blobs import name_of_file
-from mrcore.storage.files import writing
+from mrcore.storage.files import link_or_copy, writing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -110,5 +110,5 @@ def _copied(folder: bytes, place: bytes, modules: Sequence[SentModule], path_of:
                 raise ProtocolError(f"a module outside of its folder: {shown(module.name)}")
             os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
             with contextlib.suppress(FileExistsError):
-                os.link(path_of(module.blob), path)
+                link_or_copy(path_of(module.blob), path)
     return target

@@ -1,12 +1,15 @@
 """Unix sockets of jobs: each is in a directory of its job, and open only to processes of the same user.
 
 The path of a socket may have about a hundred bytes, and that of a job's directory may have many more. So both sides
-name the socket through an open descriptor of the directory.
+name the socket through an open descriptor of the directory. Where a file system has no sockets, the socket is in the
+abstract namespace of Linux, under a name that is derived from the directory. Everybody can reach that, so both sides
+check the user of the other.
 """
 
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import socket
 import struct
@@ -19,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 _BACKLOG = 128
+_NO_SOCKETS = (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL, errno.EIO)
 _DESCRIPTORS = "/proc/self/fd"
 _CREDENTIALS = struct.Struct("3i")  # of SO_PEERCRED: process, user, group
 
@@ -27,7 +31,7 @@ def listen(folder: bytes) -> socket.socket:
     """Returns a listening socket in a directory, and replaces one that a dead process left there.
 
     Raises:
-        OSError: the file system has no sockets, or the directory cannot be written.
+        OSError: the directory cannot be written.
         MrcoreError: the system does not show descriptors as files.
     """
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK)
@@ -35,8 +39,15 @@ def listen(folder: bytes) -> socket.socket:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(os.path.join(folder, SOCKET))
         with _address(folder) as address:
-            listener.bind(address)
-            os.chmod(address, 0o600)
+            try:
+                listener.bind(address)
+            except OSError as error:
+                if error.errno not in _NO_SOCKETS:
+                    raise
+                listener.bind(_abstract_address(folder))
+            else:
+                with contextlib.suppress(OSError):  # a file system with fixed permissions; peers are checked anyway
+                    os.chmod(address, 0o600)
         listener.listen(_BACKLOG)
     except BaseException as error:
         listener.close()
@@ -55,7 +66,11 @@ def connect(folder: bytes) -> socket.socket:
     peer = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     try:
         with _address(folder) as address:
-            peer.connect(address)
+            try:
+                peer.connect(address)
+            except FileNotFoundError:
+                if peer.connect_ex(_abstract_address(folder)) or not is_ours(peer):
+                    raise
     except BaseException:
         peer.close()
         raise
@@ -67,6 +82,12 @@ def is_ours(peer: socket.socket) -> bool:
     data = peer.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
     _, user, _ = _CREDENTIALS.unpack(data)
     return bool(user == os.geteuid())
+
+
+def _abstract_address(folder: bytes) -> bytes:
+    import hashlib
+
+    return b"\0mrcore-%d-%s" % (os.geteuid(), hashlib.sha256(os.path.realpath(folder)).hexdigest().encode())
 
 
 @contextlib.contextmanager

@@ -10,18 +10,19 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import mmap
 import os
 import re
 import threading
 
 from mrcore.errors import BudgetError, CorruptionError, MrcoreError, shown
 from mrcore.storage.files import publish, reading, sync_directory, writing
+from mrcore.storage.mapping import map_read_only
 from mrcore.storage.ownership import open_own_file, open_plain_file, own_opener
 from mrcore.storage.partfile import CHECK_BYTES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    import mmap
     from collections.abc import Iterable
 
     from mrcore.storage.budget import DiskBudget
@@ -126,7 +127,7 @@ class BlobStore:
         """Returns the bytes of a blob that is there. They stay readable when it has gone."""
         path = self.path(name)
         with reading(path), open(path, "rb", opener=own_opener) as file:
-            return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) if self._sizes[name] else b""
+            return map_read_only(file.fileno()) if self._sizes[name] else b""
 
     def pin(self, owner: str, names: Iterable[str]) -> None:
         """Keeps blobs, also such that will come, until their owner is done."""

@@ -16,15 +16,25 @@ ends the job.
 from __future__ import annotations
 
 import contextlib
-import mmap
+import io
 import os
 import sys
-from typing import NamedTuple
+import threading
+from typing import NamedTuple, TypeVar
 
 from mrcore.errors import BudgetError, DiskFullError, shown
 from mrcore.kernels.process import atomic_add, atomic_add_below, atomic_max
 from mrcore.storage.files import reading, writing
+from mrcore.storage.locks import lock_file, unlock_file
+from mrcore.storage.mapping import map_shared
 from mrcore.storage.ownership import open_own_file
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import mmap
+    from collections.abc import Callable
+
+T = TypeVar("T")
 
 RAISE = "raise --tmp-limit"
 STEP = 1 << 20
@@ -68,7 +78,8 @@ class DiskBudget:
         with reading(path):
             fd = open_own_file(path, os.O_RDWR)
             try:
-                self._counter = mmap.mmap(fd, _BYTES)
+                shared = map_shared(fd, _BYTES)
+                self._counter = _LockedCounter(fd) if shared is None else _MappedCounter(shared)
             finally:
                 os.close(fd)
 
@@ -109,27 +120,27 @@ class DiskBudget:
         """
         step = max(size, STEP)
         if self.limit is None:
-            held = atomic_add(self._counter, _HELD, step)
+            held = self._counter.apply(atomic_add, _HELD, step)
         else:
             limit = max(0, self.limit)
-            held = atomic_add_below(self._counter, _HELD, step, limit)
+            held = self._counter.apply(atomic_add_below, _HELD, step, limit)
             if held < 0:
                 step = size
-                held = atomic_add_below(self._counter, _HELD, step, limit)
+                held = self._counter.apply(atomic_add_below, _HELD, step, limit)
             if held < 0:
                 raise (DiskFullError if self._is_machines else BudgetError)(
                     f"temporary files would take more than {self.limit:,} bytes: {shown(path)}: {self._remedy}"
                 )
         if self.slot:
-            atomic_add(self._counter, _SLOTS + self.slot, step)
-        atomic_max(self._counter, _PEAK, held)
+            self._counter.apply(atomic_add, _SLOTS + self.slot, step)
+        self._counter.apply(atomic_max, _PEAK, held)
         return step
 
     def give(self, size: int) -> None:
         """Gives bytes back."""
         if self.slot:
-            atomic_add(self._counter, _SLOTS + self.slot, -size)
-        atomic_add(self._counter, _HELD, -size)
+            self._counter.apply(atomic_add, _SLOTS + self.slot, -size)
+        self._counter.apply(atomic_add, _HELD, -size)
 
     def begin(self) -> None:
         """Begins an attempt in this process. What the attempt before it has left stays held, but leaves this slot."""
@@ -149,25 +160,59 @@ class DiskBudget:
         attempt.
         """
         size = max(0, self._empty(slot))
-        atomic_add(self._counter, _HELD, -size)
+        self._counter.apply(atomic_add, _HELD, -size)
         return size
 
     def _empty(self, slot: int) -> int:
         assert 0 <= slot < SLOTS_MAX, slot
-        size = atomic_add(self._counter, _SLOTS + slot, 0)
-        atomic_add(self._counter, _SLOTS + slot, -size)
+        size = self._counter.apply(atomic_add, _SLOTS + slot, 0)
+        self._counter.apply(atomic_add, _SLOTS + slot, -size)
         return size
 
     @property
     def held(self) -> int:
         """Bytes taken now."""
-        return atomic_add(self._counter, _HELD, 0)
+        return self._counter.apply(atomic_add, _HELD, 0)
 
     @property
     def peak(self) -> int:
         """The most bytes that were taken at any time."""
-        return atomic_add(self._counter, _PEAK, 0)
+        return self._counter.apply(atomic_add, _PEAK, 0)
 
     def close(self) -> None:
-        """Unmaps the counter."""
+        """Closes the counter."""
         self._counter.close()
+
+
+class _MappedCounter:
+    def __init__(self, shared: mmap.mmap) -> None:
+        self._shared = shared
+
+    def apply(self, operation: Callable[..., T], index: int, *arguments: int) -> T:
+        return operation(self._shared, index, *arguments)
+
+    def close(self) -> None:
+        self._shared.close()
+
+
+class _LockedCounter:
+    """Reads and writes the numbers under the lock of their file, where the file system has no shared mappings."""
+
+    def __init__(self, fd: int) -> None:
+        self._file = io.FileIO(os.dup(fd), "r+")
+        self._threads = threading.Lock()  # they share the descriptor, and so its lock
+
+    def apply(self, operation: Callable[..., T], index: int, *arguments: int) -> T:
+        fd = self._file.fileno()
+        with self._threads:
+            try:
+                lock_file(fd, wait=True)
+                number = bytearray(os.pread(fd, 8, 8 * index))
+                result = operation(number, 0, *arguments)
+                os.pwrite(fd, number, 8 * index)
+            finally:
+                unlock_file(fd)
+        return result
+
+    def close(self) -> None:
+        self._file.close()

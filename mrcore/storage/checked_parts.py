@@ -14,7 +14,7 @@ import msgspec
 from xxhash import xxh3_64, xxh3_64_digest
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.files import publish, reading, sync_file, writing
+from mrcore.storage.files import link_or_copy, publish, reading, sync_file, writing
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.partfile import PartWriter, pieces_of_part
 from mrcore.storage.sealed import read_sealed, write_sealed
@@ -156,7 +156,7 @@ def link_checked(source: bytes, target: bytes, size: int, check: bytes) -> None:
         raise CorruptionError(f"corrupt output: {shown(source)}: its {size} bytes did not read back as written")
     with writing(target):
         if source != target:
-            os.link(source, target)
+            link_or_copy(source, target)
         sync_file(target)
     write_sealed(target + SUMS, msgspec.msgpack.encode(sums))
 

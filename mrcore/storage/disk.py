@@ -27,11 +27,12 @@ If only the process dies and not the machine, nothing that it wrote is lost.
 
 from __future__ import annotations
 
-import fcntl
 import os
 import time
 from typing import Protocol
 
+from mrcore.storage.files import sync_descriptor
+from mrcore.storage.locks import lock_file
 from mrcore.storage.ownership import open_own_file, open_own_folder
 
 LOCK = "journal.lock"
@@ -140,7 +141,7 @@ class RealFile:
 class RealDisk:
     """A directory of the operating system.
 
-    The lock is an flock of the file ``journal.lock``, which is never removed. The system releases it when the process
+    The lock is that of the file ``journal.lock``, which is never removed. The system releases it when the process
     ends. Programs that the process starts do not inherit it.
 
     Args:
@@ -163,7 +164,7 @@ class RealDisk:
         try:
             for tries_left in reversed(range(_LOCK_TRIES)):
                 try:
-                    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    lock_file(fd)
                     break
                 except BlockingIOError:
                     if not tries_left:
@@ -192,7 +193,7 @@ class RealDisk:
 
     def sync_directory(self) -> None:
         """Makes changes of names durable."""
-        os.fsync(self._fd)
+        sync_descriptor(self._fd)
 
     def close(self) -> None:
         """Closes the directory and releases its lock; a second call does nothing."""

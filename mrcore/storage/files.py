@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import stat
 import threading
 import time
 
@@ -26,6 +27,8 @@ NO_SPACE = "no space left"
 """Begins the text of errors of a full disk."""
 TOO_MANY = (errno.EMFILE, errno.ENFILE)
 _FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_NO_DIRECTORY_SYNC = (errno.EINVAL, errno.EBADF, errno.ENOSYS, errno.EOPNOTSUPP)
+_NO_LINKS = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.EOPNOTSUPP, errno.EMLINK, errno.EXDEV)
 
 
 class _Syncs(threading.local):
@@ -93,13 +96,59 @@ def sync_directory(path: bytes) -> None:
     sync_file(path)
 
 
-def sync_file(path: bytes) -> None:
+def sync_file(path: str | bytes) -> None:
     """Makes the bytes of a file durable, or the names in a directory."""
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        os.fsync(fd)
+        sync_descriptor(fd)
     finally:
         os.close(fd)
+
+
+def sync_descriptor(fd: int) -> bool:
+    """Syncs an open file or directory. Returns False for a directory that its file system cannot sync.
+
+    SMB and some others cannot. Their names are as durable as the server makes them.
+    """
+    try:
+        os.fsync(fd)
+    except OSError as error:
+        if error.errno not in _NO_DIRECTORY_SYNC or not stat.S_ISDIR(os.fstat(fd).st_mode):
+            raise
+        return False
+    return True
+
+
+def link_or_copy(source: str | bytes, target: str | bytes) -> None:
+    """Gives a file that never changes a second name, or copies it if the file system has no hard links.
+
+    Raises:
+        FileExistsError: the name is taken.
+        OSError: as of ``os.link``.
+    """
+    try:
+        os.link(source, target)
+        return
+    except OSError as error:
+        if error.errno not in _NO_LINKS:
+            raise
+    if os.path.lexists(target):
+        raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), target)
+    import shutil
+
+    new = b"%s.%s.new" % (os.fsencode(target), os.urandom(4).hex().encode())
+    try:
+        with open(source, "rb") as old, open(new, "xb", opener=_open_private) as copy:
+            shutil.copyfileobj(old, copy)
+        os.rename(new, target)
+    except BaseException:
+        with contextlib.suppress(OSError):
+            os.unlink(new)
+        raise
+
+
+def _open_private(path: str, flags: int) -> int:
+    return os.open(path, flags, 0o600)
 
 
 def publish(source: bytes, target: bytes) -> None:
@@ -144,7 +193,7 @@ def is_file_locked(path: bytes) -> bool:
     Raises:
         OSError: this process has no descriptor left, which says nothing of the file.
     """
-    import fcntl
+    from mrcore.storage.locks import is_held
 
     try:
         fd = open_apart(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
@@ -153,12 +202,9 @@ def is_file_locked(path: bytes) -> bool:
             raise
         return False
     try:
-        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
+        return is_held(fd)
     finally:
         os.close(fd)
-    return False
 
 
 def open_standard() -> None:

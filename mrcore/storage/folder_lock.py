@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
+import errno
 import os
 import time
 
 from mrcore.errors import OutputExistsError, shown
+from mrcore.resources import is_network_file_system
 from mrcore.storage.files import writing
+from mrcore.storage.locks import try_lock, unlock_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+TURN = b".turn"
 PATIENCE_S = 60.0
 """How long a process waits for its turn. Others need theirs for a few syncs, unless somebody has stopped them."""
 
@@ -26,14 +29,13 @@ def lock_folder(folder: bytes) -> int | None:
     Raises:
         MrcoreError: the folder cannot be made or opened.
     """
-    with writing(folder):
+    with writing(folder), contextlib.ExitStack() as undo:
         os.makedirs(folder, 0o700, exist_ok=True)
         lock = os.open(os.path.join(folder, b"lock"), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        os.close(lock)
-        return None
+        undo.callback(os.close, lock)
+        if not try_lock(lock):
+            return None
+        undo.pop_all()
     return lock
 
 
@@ -42,27 +44,38 @@ def taking_turn(folder: bytes) -> Iterator[None]:
     """Runs the body while no other process or thread runs such a body for the folder. :func:`lock_folder` is apart.
 
     Raises:
-        OutputExistsError: the folder cannot be opened, or somebody else does not end their turn.
+        OutputExistsError: the folder cannot be locked, or somebody else does not end their turn.
     """
     with writing(folder):
-        fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        fd = _take_turn(folder)
     try:
+        yield
+    finally:
+        try:
+            unlock_file(fd)
+        finally:
+            os.close(fd)
+
+
+def _take_turn(folder: bytes) -> int:
+    """Locks the folder itself. Where such a lock is refused, or unseen by other machines, it locks a file in it."""
+    if not is_network_file_system(folder):
+        try:
+            return _wait_for_lock(folder, os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC))
+        except OSError as error:
+            if error.errno not in (errno.EBADF, errno.EISDIR, errno.ENOLCK):
+                raise
+    flags = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
+    return _wait_for_lock(folder, os.open(os.path.join(folder, TURN), flags, 0o666))
+
+
+def _wait_for_lock(folder: bytes, fd: int) -> int:
+    with contextlib.ExitStack() as undo:
+        undo.callback(os.close, fd)
         until_s = time.monotonic() + PATIENCE_S
-        while not _try_lock(fd):
+        while not try_lock(fd):
             if time.monotonic() > until_s:
                 raise OutputExistsError(f"another process keeps it locked: {shown(folder)}: end that, or let it go on")
             time.sleep(0.002)
-        try:
-            yield
-        finally:
-            fcntl.flock(fd, fcntl.LOCK_UN)  # a child that was forked meanwhile has a copy of the descriptor
-    finally:
-        os.close(fd)
-
-
-def _try_lock(fd: int) -> bool:
-    try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
+        undo.pop_all()
+    return fd

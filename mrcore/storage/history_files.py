@@ -10,16 +10,16 @@ time.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 import re
-import shutil
 import stat
 import time
 
 from mrcore.errors import plain_text
 from mrcore.storage.files import is_file_locked
+from mrcore.storage.locks import lock_file, unlock_file
 from mrcore.storage.ownership import why_not_own
+from mrcore.storage.removal import remove_tree
 
 JOBS_MAX = 200
 BYTES_MAX = 512 << 20
@@ -110,7 +110,7 @@ def take_lock(folder: bytes) -> int:
     """Makes and takes the lock of a new record. Returns its descriptor, which programs started later do not inherit."""
     fd = os.open(os.path.join(folder, LOCK.encode()), os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600)
     try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        lock_file(fd)
     except BaseException:
         os.close(fd)
         raise
@@ -120,7 +120,7 @@ def take_lock(folder: bytes) -> int:
 def release_lock(fd: int) -> None:
     """Releases a lock, also for the children that this process forked while it held the lock."""
     try:
-        fcntl.flock(fd, fcntl.LOCK_UN)
+        unlock_file(fd)
     finally:
         os.close(fd)
 
@@ -159,7 +159,7 @@ def prune(root: bytes, jobs_max: int = JOBS_MAX, bytes_max: int | None = BYTES_M
     """
     fd = os.open(os.path.join(root, PRUNED.encode()), os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        lock_file(fd)
         if bytes_max is not None:
             os.utime(fd)
         _prune(root, jobs_max, bytes_max)
@@ -215,14 +215,14 @@ def remove_record(root: bytes, name: str) -> bool:
         return False
     try:
         if fd >= 0:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock_file(fd)
         os.rename(folder, hidden)
     except OSError:  # its job lives, somebody tests its lock just now, or we may not rename it
         return not os.path.lexists(folder)
     finally:
         if fd >= 0:
             os.close(fd)
-    shutil.rmtree(hidden, ignore_errors=True)
+    remove_tree(hidden, ignore_errors=True)
     return True
 
 
@@ -230,7 +230,7 @@ def _sweep(hidden: bytes) -> None:
     """Removes a hidden folder whose process died while it made or removed a record."""
     with contextlib.suppress(OSError):
         if time.time() - os.lstat(hidden).st_mtime > HIDDEN_OLD_S and _is_own(hidden) and not is_locked(hidden):
-            shutil.rmtree(hidden, ignore_errors=True)
+            remove_tree(hidden, ignore_errors=True)
 
 
 def _is_own(folder: bytes) -> bool:

@@ -22,7 +22,6 @@ Invariants: keys ascend, and none occurs twice. A file never changes. The same r
 
 from __future__ import annotations
 
-import mmap
 import os
 import struct
 from typing import NamedTuple
@@ -33,6 +32,7 @@ from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.key_index import COMMON_MAX, HEAD_SIZE, KeyIndex, index_blocks, whole_records
 from mrcore.kernels.totals import seek
 from mrcore.storage.files import read_error
+from mrcore.storage.mapping import map_read_only
 from mrcore.storage.ownership import open_plain_file
 from mrcore.storage.partfile import PartWriter, pieces_of_part
 
@@ -144,7 +144,7 @@ class KeyFile:
                 trailer = os.pread(fd, _TRAILER.size, max(_HEAD.size, self.size - _TRAILER.size))
                 if len(trailer) < _TRAILER.size or len(head) < _HEAD.size or not head.startswith(b"mrckey"):
                     raise CorruptionError(damage)
-                data = mmap.mmap(fd, self.size, access=mmap.ACCESS_READ)
+                data = map_read_only(fd, self.size)
             finally:
                 os.close(fd)
         except FileNotFoundError:

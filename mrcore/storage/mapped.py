@@ -19,6 +19,7 @@ from xxhash import xxh3_64
 from mrcore.errors import InputError, shown
 from mrcore.storage import standard_input
 from mrcore.storage.files import open_apart, read_error, reading
+from mrcore.storage.mapping import NoMappingError, map_read_only
 from mrcore.storage.remote_files import close_remote, find_remote, open_remote, read_at
 from mrcore.storage.replaced import replaced_path, where_it_is
 
@@ -171,6 +172,7 @@ def open_bytes(
 
     Raises:
         InputError: the file cannot be read, is shorter than ``size``, or in another state.
+        NoMappingError: its file system cannot map it, so the caller has to read it.
     """
     fd = _open(path, state)
     data: mmap.mmap | bytes = b""
@@ -178,11 +180,13 @@ def open_bytes(
         try:
             if state is None and os.fstat(fd).st_size < size:
                 raise changed(path, state)
-            data = _read_exactly(fd, size) if size < MAP_MIN else mmap.mmap(fd, size, access=mmap.ACCESS_READ)
+            data = _read_exactly(fd, size) if size < MAP_MIN else map_read_only(fd, size)
             # Python must not read from a map, because its pages may be gone.
             head = data[:HEAD_BYTES] if isinstance(data, bytes) else os.pread(fd, HEAD_BYTES, 0)
         except ValueError:  # the file became shorter just now
             raise changed(path, state) from None
+        except NoMappingError:
+            raise
         except OSError as error:
             raise read_error(path, error) from error
         if len(data) != size:

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-import mmap
 import os
 import tempfile
 
 from mrcore.storage.files import writing
+from mrcore.storage.mapping import map_read_only
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    import mmap
+
     from typing_extensions import Buffer
 
 
@@ -22,4 +24,4 @@ def map_out(data: Buffer, folder: bytes) -> mmap.mmap:
     with writing(folder), tempfile.TemporaryFile(dir=os.fsdecode(folder)) as file:
         file.write(data)
         file.flush()
-        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+        return map_read_only(file.fileno())

@@ -96,7 +96,8 @@ def is_in(folder: bytes, output: bytes, size: int) -> bool:
 def _put(path: bytes, target: bytes, mark: os.stat_result) -> None:
     if not _link(path, target, mark):
         copy_part(path, target)
-    os.chmod(target, stat.S_IMODE(mark.st_mode))
+    if os.stat(target).st_mode != mark.st_mode:  # a file system with fixed permissions refuses any chmod
+        os.chmod(target, stat.S_IMODE(mark.st_mode))
 
 
 def _link(path: bytes, target: bytes, mark: os.stat_result) -> bool:

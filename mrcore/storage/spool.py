@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import fcntl
 import os
 import re
 import threading
@@ -24,7 +23,9 @@ import time
 
 from mrcore.errors import InputError, OutputExistsError, shown
 from mrcore.storage.files import open_apart, reading, sync_file, writing
-from mrcore.storage.ownership import others_may_write
+from mrcore.storage.locks import try_lock
+from mrcore.storage.ownership import others_may_write, why_not_own
+from mrcore.storage.removal import list_names
 
 PART_BYTES = 64 << 20
 """A part with so many bytes is complete."""
@@ -184,13 +185,13 @@ class Spool:
         return os.path.join(folder, b"part-%012d.%s" % (number, self._ending))
 
     def _check(self) -> None:
-        names = os.listdir(self.path)
+        names = list_names(self.path)
         if set(names) - {_WORK} and not {_SIGN, _WORK} <= set(names):
             raise OutputExistsError(f"not a spool: {shown(self.path)}: name a directory that is empty or not there yet")
         fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             status = os.fstat(fd)
-            if status.st_uid != os.geteuid() or others_may_write(status, fd):
+            if why_not_own(status, b".", fd) or others_may_write(status, fd):
                 raise OutputExistsError(f"others may write there: {shown(self.path)}: chmod 700 it, or name another")
         finally:
             os.close(fd)
@@ -198,12 +199,12 @@ class Spool:
     def _take_lock(self) -> int:
         with writing(self.path):
             fd = open_apart(os.path.join(self.work, b"lock"), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW)
-        try:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            os.close(fd)
-            message = f"another stream has the spool: {shown(self.path)}: stop it, or name another"
-            raise OutputExistsError(message) from None
+            with contextlib.ExitStack() as undo:
+                undo.callback(os.close, fd)
+                if not try_lock(fd):
+                    message = f"another stream has the spool: {shown(self.path)}: stop it, or name another"
+                    raise OutputExistsError(message)
+                undo.pop_all()
         return fd
 
 

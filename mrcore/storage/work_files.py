@@ -16,6 +16,7 @@ from typing import NamedTuple
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.ids import FileKind, kind_of_file, parse_step
 from mrcore.storage.ownership import open_own_folder, others_may_write, why_not_own
+from mrcore.storage.removal import is_leftover, remove_empty
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -121,7 +122,7 @@ def open_to_others(path: bytes, anew: str) -> OutputExistsError:
     )
 
 
-def remove_known(fd: int, but: bytes = b"") -> None:
+def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
     """Removes all files with names of ours from an open work folder, except ``but``, and the folders of journals.
 
     Raises:
@@ -129,13 +130,13 @@ def remove_known(fd: int, but: bytes = b"") -> None:
     """
     for name in sorted(_names(fd), key=lambda name: name == DONE):
         if kind_of_file(name) is FileKind.JOURNAL:
-            _remove_journal(fd, name)
+            _remove_journal(fd, path, name)
         elif _is_known(name) and name != but:
             with contextlib.suppress(FileNotFoundError, IsADirectoryError):
                 os.unlink(name, dir_fd=fd)
 
 
-def remove_steps(fd: int, but: Collection[int]) -> None:
+def remove_steps(fd: int, path: bytes, but: Collection[int]) -> None:
     """Removes journals and outputs of a job's steps from an open work folder, except those of the steps in ``but``.
 
     Raises:
@@ -147,12 +148,12 @@ def remove_steps(fd: int, but: Collection[int]) -> None:
         if kind is FileKind.OTHER or step is None or step[0] in but:
             continue
         if kind is FileKind.JOURNAL:
-            _remove_journal(fd, name)
+            _remove_journal(fd, path, name)
         else:
             os.unlink(name, dir_fd=fd)
 
 
-def _remove_journal(fd: int, name: bytes) -> None:
+def _remove_journal(fd: int, path: bytes, name: bytes) -> None:
     try:
         folder = open_own_folder(name, dir_fd=fd)
     except OSError:  # a link, or another user's folder: it stays
@@ -164,7 +165,7 @@ def _remove_journal(fd: int, name: bytes) -> None:
     finally:
         os.close(folder)
     with contextlib.suppress(OSError):  # it holds something else, and stays
-        os.rmdir(name, dir_fd=fd)
+        remove_empty(os.path.join(path, name))
 
 
 def _is_known(name: bytes) -> bool:
@@ -172,4 +173,4 @@ def _is_known(name: bytes) -> bool:
 
 
 def _names(fd: int) -> list[bytes]:
-    return sorted(map(os.fsencode, os.listdir(fd)))
+    return sorted(os.fsencode(name) for name in os.listdir(fd) if not is_leftover(name))

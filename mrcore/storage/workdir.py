@@ -12,16 +12,16 @@ it is removed as a whole.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 import re
-import shutil
 import time
 
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.ids import FileKind, kind_of_file
 from mrcore.storage.files import writing
+from mrcore.storage.locks import lock_file, unlock_file
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write
+from mrcore.storage.removal import remove_empty, remove_tree
 from mrcore.storage.work_files import remove_known, remove_steps
 
 TYPE_CHECKING = False
@@ -105,14 +105,16 @@ class WorkDir:
             os.mkdir(path, 0o700)
             try:
                 self._lock = os.open(os.path.join(path, LOCK), os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
-                fcntl.flock(self._lock, fcntl.LOCK_EX)
+                lock_file(self._lock, wait=True)
                 self._spare += [os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC) for _ in range(SPARE)]
             except BaseException:
                 self._give_spare()
+                if self._lock >= 0:
+                    os.close(self._lock)
                 with contextlib.suppress(OSError):  # by names, because there may be no descriptor left
                     with contextlib.suppress(FileNotFoundError):
                         os.unlink(os.path.join(path, LOCK))
-                    os.rmdir(path)
+                    remove_empty(path)
                 raise
 
     def file(self, name: str) -> bytes:
@@ -123,7 +125,7 @@ class WorkDir:
         """Leaves the directory there and releases its lock, so that a later job can resume this one."""
         if self._lock >= 0:
             self._give_spare()
-            fcntl.flock(self._lock, fcntl.LOCK_UN)  # because a forked child may still hold the descriptor
+            unlock_file(self._lock)
             os.close(self._lock)
             self._lock = -1
 
@@ -132,7 +134,7 @@ class WorkDir:
         with writing(self.path):
             fd = open_own_folder(self.path)
             try:
-                remove_known(fd, but=LOCK)
+                remove_known(fd, self.path, but=LOCK)
             finally:
                 os.close(fd)
 
@@ -141,7 +143,7 @@ class WorkDir:
         with writing(self.path):
             fd = open_own_folder(self.path)
             try:
-                remove_steps(fd, numbers)
+                remove_steps(fd, self.path, numbers)
             finally:
                 os.close(fd)
 
@@ -159,15 +161,25 @@ class WorkDir:
         if self._lock < 0:
             return
         self._give_spare()
-        remove = _remove_named if self._named else _remove_whole
         try:
-            remove(self.path)
+            self._remove()
         except BaseException:  # a signal came just now: it stops the job, but not its cleaning up
-            remove(self.path)
+            self._remove()
             raise
-        finally:
-            os.close(self._lock)
-            self._lock = -1
+
+    def _remove(self) -> None:
+        """Closes the lock after the files are gone but before the directory is, which it would keep on NFS."""
+        if self._named and self._lock >= 0:  # once the lock is closed, the files may be another job's
+            with contextlib.suppress(OSError):
+                _remove_named(self.path)
+        lock, self._lock = self._lock, -1
+        if lock >= 0:
+            os.close(lock)
+        if self._named:
+            with contextlib.suppress(OSError):
+                remove_empty(self.path)
+        else:
+            remove_tree(self.path, ignore_errors=True)
 
     def _give_spare(self) -> None:
         while self._spare:
@@ -187,18 +199,12 @@ def temporary(tmp: bytes) -> WorkDir:
     return WorkDir(os.path.join(tmp, b"%s%d-%s" % (PREFIX, os.getpid(), os.urandom(4).hex().encode())))
 
 
-def _remove_whole(path: bytes) -> None:
-    shutil.rmtree(path, ignore_errors=True)
-
-
 def _remove_named(path: bytes) -> None:
-    with contextlib.suppress(OSError):
-        fd = open_own_folder(path)
-        try:
-            remove_known(fd)
-        finally:
-            os.close(fd)
-        os.rmdir(path)
+    fd = open_own_folder(path)
+    try:
+        remove_known(fd, path)
+    finally:
+        os.close(fd)
 
 
 def _sweep(tmp: bytes) -> None:
@@ -217,9 +223,10 @@ def _sweep(tmp: bytes) -> None:
 def _sweep_one(path: bytes, folder: int) -> None:
     lock = open_own_file(LOCK, os.O_RDWR, dir_fd=folder)
     try:
-        if time.time() - os.fstat(lock).st_mtime > YOUNG_S:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            if os.path.samestat(os.fstat(folder), os.lstat(path)):
-                _remove_whole(path)
+        if time.time() - os.fstat(lock).st_mtime <= YOUNG_S:
+            return
+        lock_file(lock)
     finally:
         os.close(lock)
+    if os.path.samestat(os.fstat(folder), os.lstat(path)):
+        remove_tree(path, ignore_errors=True)

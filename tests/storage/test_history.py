@@ -3,6 +3,7 @@
 import errno
 import json
 import os
+import shutil
 import stat
 import subprocess
 import sys
@@ -280,7 +281,7 @@ class TestNoPlaceForARecord:
 
     def test_a_folder_that_is_removed_meanwhile(self):
         record = begin()
-        history_files.shutil.rmtree(record.folder)
+        shutil.rmtree(record.folder)
         record.say("a")
         record.progress(a=1)
         record.tick()

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import shutil
 import stat
 import subprocess
 import sys
@@ -10,7 +11,6 @@ import time
 import pytest
 
 from mrcore.errors import OutputExistsError
-from mrcore.storage import workdir
 from mrcore.storage.workdir import LOCK, PREFIX, YOUNG_S, WorkDir, default_tmp, temporary
 
 
@@ -52,26 +52,27 @@ def test_removing_twice_is_harmless(tmp):
 
 
 def test_a_signal_in_the_middle_of_removing_does_not_stop_it(tmp, monkeypatch):
-    work, real, calls = temporary(tmp), workdir.shutil.rmtree, []
+    work, real, calls = temporary(tmp), shutil.rmtree, []
 
-    def interrupted(path, ignore_errors):
+    def interrupted(path, ignore_errors=False):
         calls.append(path)
         if len(calls) == 1:
             raise KeyboardInterrupt
         real(path, ignore_errors=ignore_errors)
 
-    monkeypatch.setattr(workdir.shutil, "rmtree", interrupted)
+    monkeypatch.setattr(shutil, "rmtree", interrupted)
     with pytest.raises(KeyboardInterrupt):
         work.remove()
     assert os.listdir(tmp) == []
 
 
 def test_nothing_is_left_when_it_cannot_be_locked(tmp, monkeypatch):
-    def refuse(fd, how):
+    def refuse(*arguments):
         raise OSError(37, "No locks available")
 
-    monkeypatch.setattr(workdir.fcntl, "flock", refuse)
-    with pytest.raises(OutputExistsError, match="no locks available"):
+    monkeypatch.setattr(fcntl, "flock", refuse)
+    monkeypatch.setattr(fcntl, "fcntl", refuse)
+    with pytest.raises(OutputExistsError, match=r"has no file locks \(no locks available\): mount it with locks"):
         WorkDir(os.path.join(tmp, b"work"))
     assert os.listdir(tmp) == []
 

@@ -32,7 +32,7 @@ from mrcore.runtime.agent.removal import remove_counted
 from mrcore.runtime.agent.waiting_attempt import WaitingAttempt, missing_in
 from mrcore.runtime.cluster.job_runs import shown_attempt
 from mrcore.runtime.workers.pool import ProcessEnvironment
-from mrcore.storage.files import writing
+from mrcore.storage.files import link_or_copy, writing
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import TEXT_MAX, InputFile, RunningAttempt, clipped
 
@@ -371,4 +371,4 @@ class JobHere:
 def _link(source: bytes, target: bytes) -> None:
     """Gives a file a second name, unless it has it."""
     with writing(target), contextlib.suppress(FileExistsError):
-        os.link(source, target)
+        link_or_copy(source, target)

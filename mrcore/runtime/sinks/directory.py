@@ -8,7 +8,6 @@ in the way, it refuses the job before that runs.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import os
 import stat
@@ -29,10 +28,12 @@ from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.publication import Publication
 from mrcore.runtime.sinks.separation import regular_file, regular_files
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
-from mrcore.storage.files import writing
+from mrcore.storage.files import write_error, writing
+from mrcore.storage.locks import lock_file
 from mrcore.storage.manifest import FORMAT, PART, Part, read_parts, version_of
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.partfile import PartWriter, copy_part
+from mrcore.storage.removal import list_names, remove_empty
 from mrcore.storage.work_files import DONE, MOVES, OLD, Remedies, check_work, foreign, open_to_others
 from mrcore.storage.workdir import LOCK, WorkDir
 
@@ -94,7 +95,7 @@ class DirectorySink:
             return None
         if os.path.lexists(self._in(OUTPUT_WORK)):
             lock = self._claim(alone=False)
-            left = set(os.listdir(self._in(OUTPUT_WORK))) - {LOCK}
+            left = set(list_names(self._in(OUTPUT_WORK))) - {LOCK}
             if left and DONE not in left:
                 os.close(lock)  # an interrupted job was about to replace this complete output
                 return None
@@ -127,7 +128,7 @@ class DirectorySink:
         self._check_kind()
         with writing(self.path):
             self._make(self.path)
-            present = os.listdir(self.path)
+            present = list_names(self.path)
         if present and not self._overwrite and not (self._resume and OUTPUT_WORK in present):
             raise self._exists(present)
         self._learn(self._in(OUTPUT_MANIFEST))
@@ -216,9 +217,9 @@ class DirectorySink:
             return
         mode = stat.S_IMODE(os.lstat(self.path).st_mode)
         if mode & _OTHERS:
-            self._mode = mode
-            with writing(self.path):
+            with contextlib.suppress(OSError):  # a file system with fixed permissions; only resuming needs this
                 os.chmod(self.path, mode & ~_OTHERS)
+                self._mode = mode
 
     # ---- an earlier run's work directory ------------------------------------------------
 
@@ -262,12 +263,15 @@ class DirectorySink:
         with writing(work):
             lock = open_own_file(LOCK, os.O_RDWR | os.O_CREAT, dir_fd=fd)
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock_file(lock)
             if not os.path.samestat(os.fstat(lock), os.lstat(os.path.join(work, LOCK))):
                 raise BlockingIOError
         except (BlockingIOError, FileNotFoundError):
             os.close(lock)
             raise OutputExistsError(f"another job writes there: {shown(self.path)}: wait until it ends") from None
+        except OSError as error:
+            os.close(lock)
+            raise write_error(self.path, error) from error
         return lock
 
     def _remove_work(self, lock: int) -> None:
@@ -366,7 +370,7 @@ class DirectorySink:
     def _put_old_aside(self) -> None:
         """Moves an earlier output away: first the marker, last the manifest, because it lists which files are ours."""
         with writing(self.path):
-            present = os.listdir(self.path)
+            present = list_names(self.path)
             self._check_in_the_way(present)
         parts = [os.fsencode(name) for name in sorted(self._known)]
         wanted = (*_BESIDE, *parts, OUTPUT_MANIFEST)
@@ -380,7 +384,7 @@ class DirectorySink:
         """Removes the directories that open() made, if they are empty."""
         with contextlib.suppress(OSError):
             for path in reversed(self._made):
-                os.rmdir(path)
+                remove_empty(path)
 
 
 def _names_of_old(work: bytes) -> list[bytes]:

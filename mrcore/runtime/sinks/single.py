@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import fcntl
 import os
 import re
 import stat
@@ -18,6 +17,7 @@ from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.files import publish, sync_directory, write_error, writing
+from mrcore.storage.locks import lock_file, try_lock
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.work_files import foreign
@@ -86,12 +86,13 @@ class FileSink(Unresumed):
         with writing(self.path):
             self._fd = self._make()
         try:
-            fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            with writing(self.path):
+                is_ours = try_lock(self._fd)
+            if not is_ours:  # another job found our file before we locked it
+                os.close(self._fd)
+                self._fd = -1
+                raise self._taken()
             return temporary(tmp)
-        except BlockingIOError:  # another job found our file before we locked it
-            os.close(self._fd)
-            self._fd = -1
-            raise self._taken() from None
         except BaseException:
             self.abandon()
             raise
@@ -131,7 +132,7 @@ class FileSink(Unresumed):
             how = "move it away, or name another file"
             raise foreign(self._temporary, reason(error), how) from error
         try:
-            fcntl.flock(left, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock_file(left)
             if _is_at(left, self._temporary):  # not renamed into place between our open and our lock
                 os.unlink(self._temporary)
         except BlockingIOError:

@@ -8,7 +8,6 @@ more than are being read. If it meets an error, it ends, and the tasks that stil
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import itertools
 import os
 import threading
@@ -22,6 +21,7 @@ from mrcore.formats.decompression import reader_of, text_reader
 from mrcore.formats.inputs import STREAM
 from mrcore.storage import streams
 from mrcore.storage.files import open_apart, writing
+from mrcore.storage.locks import lock_file
 from mrcore.storage.mapped import open_input
 
 TYPE_CHECKING = False
@@ -67,7 +67,7 @@ class Unpacker:
             self._clear()
             with writing(self._folder):
                 self._lock = open_apart(os.path.join(self._folder, LOCK), os.O_RDWR | os.O_CREAT)
-            fcntl.flock(self._lock, fcntl.LOCK_EX)
+                lock_file(self._lock, wait=True)
             self._thread.start()
         return self
 
@@ -77,6 +77,7 @@ class Unpacker:
                 self._is_over = True
                 self._changed.notify_all()
             self._thread.join()
+            os.close(self._lock)
             self._clear()
             self._disk.give(sum(self._held.values()))
             if isinstance(error[0], type) and issubclass(error[0], InputError) and self._has_streams:
