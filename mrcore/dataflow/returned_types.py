@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import sys
 import types
 import typing
 from typing import Any
@@ -50,7 +51,12 @@ def _is_choice(found: Any) -> bool:
 def _returned(function: Any) -> Any:
     """Returns the type behind a function's ``->``; None if there is none, or it cannot be found."""
     try:
-        stated = inspect.signature(function).return_annotation
+        if sys.version_info >= (3, 14):  # other annotations may name what only a type checker imports
+            import annotationlib
+
+            stated = inspect.signature(function, annotation_format=annotationlib.Format.FORWARDREF).return_annotation
+        else:
+            stated = inspect.signature(function).return_annotation
         if isinstance(stated, str):  # as ``from __future__ import annotations`` leaves it
             made = inspect.unwrap(function.func if isinstance(function, functools.partial) else function)
             alone = types.SimpleNamespace(__annotations__={"return": stated})

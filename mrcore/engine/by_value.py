@@ -9,11 +9,13 @@ module writes it:
 - enums: aliases of members, names for several bits, and what a member's ``__init__`` set.
 - functions under ``functools.lru_cache`` and ``singledispatch``, and ``functools.cached_property``: each is made anew,
   with an empty cache.
+- annotations, which are lazy from Python 3.14 on: cloudpickle fails at an undefined name, and drops those of classes.
 - open files: they are refused, because cloudpickle would send their content.
 """
 
 from __future__ import annotations
 
+import builtins
 import dataclasses
 import enum
 import functools
@@ -26,9 +28,18 @@ from typing import Any
 
 import cloudpickle
 
+from mrcore.engine.annotations import LAZY_TYPES, annotations_of, lazy_type_parts
 from mrcore.engine.enum_parts import enum_parts
 from mrcore.engine.job_file import job_modules
-from mrcore.engine.user_main import define_class, fill_class, fill_function, found, is_of_main, token_of
+from mrcore.engine.user_main import (
+    define_class,
+    define_sentinel,
+    fill_class,
+    fill_function,
+    found,
+    is_of_main,
+    token_of,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,7 +48,9 @@ if TYPE_CHECKING:
 # Every function that singledispatch makes has this code.
 _DISPATCH_CODE = getattr(functools.singledispatch(len), "__code__")  # noqa: B009
 _NAMED = (type, types.FunctionType, functools._lru_cache_wrapper)
-_SENTINELS = {type(getattr(dataclasses, name)): name for name in ("MISSING", "KW_ONLY")}
+_SENTINELS = {name: getattr(dataclasses, name) for name in ("MISSING", "KW_ONLY")}
+_LAZY_ANNOTATIONS = sys.version_info >= (3, 14)
+_LAZY_IMPORT, _SENTINEL = getattr(types, "LazyImportType", None), getattr(builtins, "sentinel", None)  # Python 3.15
 
 
 def dump_by_value(value: object, sent: dict[str, Any] | None = None) -> bytes:
@@ -92,8 +105,15 @@ class _ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no typ
             return _file_parts(value)
         if kind is functools.cached_property:
             return _make_cached_property, (value.func, value.attrname)
-        if kind in _SENTINELS:
-            return _SENTINELS[kind]
+        for name, sentinel in _SENTINELS.items():
+            if value is sentinel:
+                return name
+        if kind is _SENTINEL and value.__module__ == "__main__":
+            return define_sentinel, (value.__name__,)
+        if kind in LAZY_TYPES and (parts := lazy_type_parts(value)):
+            return parts
+        if kind is _LAZY_IMPORT:
+            return _itself, (value.resolve(),)
         if isinstance(value, _NAMED):
             return self._named_parts(value)
         if isinstance(value, enum.Enum) and not _is_found(kind):
@@ -113,7 +133,7 @@ class _ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no typ
         elif jobs := [module.__name__ for module in self._jobs if vars(module) is value.__globals__]:
             parts = _function_parts(value, jobs[0])
         else:
-            parts = super().reducer_override(value)
+            parts = super().reducer_override(_with_evaluated_annotations(value) if _LAZY_ANNOTATIONS else value)
         if not isinstance(parts, tuple) or len(parts) != 6:
             return parts  # one of Python's own types that have no name
         name = value.__qualname__ if is_of_main(value) else ""
@@ -124,6 +144,8 @@ class _ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no typ
             return make, arguments, (name, fill, state), None, None, fill_function
         if "__slots__" in vars(value) and not isinstance(value, enum.EnumType):
             make, arguments = _make_slotted, _slotted(value)
+        if _LAZY_ANNOTATIONS and (annotations := annotations_of(value)):
+            fill, state = _fill_annotated_class, (fill, state, annotations)
         owner = found("__main__", name.partition(".")[0]) if name else None
         return define_class, (token_of(value), make, arguments), (name, fill, state, owner), None, None, fill_class
 
@@ -164,10 +186,32 @@ def _fill_cell(cell: types.CellType, content: tuple[object]) -> None:
 
 
 def _function_parts(function: types.FunctionType, module: str) -> Any:
-    names = ("__defaults__", "__kwdefaults__", "__annotations__", "__qualname__", "__doc__", "__module__")
-    state = vars(function), {name: getattr(function, name) for name in names}
     made = function.__code__, module, function.__name__, function.__closure__
-    return _make_function, made, state, None, None, _fill_function
+    return _make_function, made, _function_state(function), None, None, _fill_function
+
+
+def _function_state(function: types.FunctionType) -> tuple[dict[str, Any], dict[str, Any]]:
+    names = ("__defaults__", "__kwdefaults__", "__qualname__", "__doc__", "__module__")
+    return vars(function), {name: getattr(function, name) for name in names} | {
+        "__annotations__": annotations_of(function)
+    }
+
+
+def _with_evaluated_annotations(function: types.FunctionType) -> types.FunctionType:
+    """Returns a copy of a function whose ``__annotations__`` can be read without an error."""
+    copy = types.FunctionType(function.__code__, function.__globals__, function.__name__, None, function.__closure__)
+    _fill_function(copy, _function_state(function))
+    return copy
+
+
+def _fill_annotated_class(kind: type, state: tuple[Callable[[type, Any], None], Any, dict[str, Any]]) -> None:
+    fill, inside, annotations = state
+    fill(kind, inside)
+    kind.__annotations__ = annotations
+
+
+def _itself(value: object) -> object:
+    return value
 
 
 def _make_function(code: types.CodeType, module: str, name: str, cells: Any) -> types.FunctionType:
@@ -211,7 +255,8 @@ def _fill_dispatch(function: Any, kinds: dict[type, Callable[..., Any]]) -> None
 
 
 def _attributes(wrapper: Any) -> dict[str, Any]:
-    return {name: value for name, value in vars(wrapper).items() if name not in ("__wrapped__", "cache_parameters")}
+    made_anew = ("__annotate__", "__wrapped__", "cache_parameters")
+    return {name: value for name, value in vars(wrapper).items() if name not in made_anew}
 
 
 def _slotted(kind: type) -> tuple[Any, ...]:

@@ -27,11 +27,13 @@ import os
 import sys
 import threading
 import types
+import typing
 import weakref
 from typing import Any, NamedTuple
 
 from xxhash import xxh3_128_hexdigest
 
+from mrcore.engine.annotations import annotations_of
 from mrcore.engine.canonical import CanonicalHasher, SetTooLargeError
 from mrcore.engine.installed import LibraryModules
 from mrcore.engine.module_files import checks_of_modules
@@ -51,9 +53,9 @@ _MODULE_NAMES = {  # where a module is and what it is called
     "__spec__",
 }  # fmt: skip
 _CLASS_NAMES = {  # line numbers, names of modules, and what classes keep of earlier calls
-    "__annotations_cache__", "__dict__", "__doc__", "__firstlineno__", "__module__", "__msgspec_cache__",
-    "__slotnames__", "__static_attributes__", "__weakref__", "_hashable_values_", "_unhashable_values_",
-    "_unhashable_values_map_", "_value2member_map_",
+    "__annotate__", "__annotate_func__", "__annotations__", "__annotations_cache__", "__classdictcell__", "__dict__",
+    "__doc__", "__firstlineno__", "__module__", "__msgspec_cache__", "__slotnames__", "__static_attributes__",
+    "__weakref__", "_hashable_values_", "_unhashable_values_", "_unhashable_values_map_", "_value2member_map_",
 }  # fmt: skip
 _CACHES = {"cache_token", "dispatch_cache"}  # the variables in which functools.singledispatch keeps earlier calls
 _BY_ADDRESS = ("_weakrefset", "weakref")  # modules of containers whose order and content depend on the process
@@ -125,6 +127,8 @@ class _ObjectWalk(CanonicalHasher):
             self._array(value)
         elif issubclass(kind, property | staticmethod | classmethod):
             self._descriptor(value)
+        elif sys.version_info >= (3, 14) and kind is typing.ForwardRef:  # it may hold all globals of its module
+            self.head("forward reference", value.__forward_arg__)
         elif not self.is_met(value):
             self._object(value)
 
@@ -166,6 +170,8 @@ class _ObjectWalk(CanonicalHasher):
         return name in sys.modules and self._installed.version(name) is None
 
     def _used(self, value: Any, names: tuple[str, ...]) -> Any:
+        if type(value) is getattr(types, "LazyImportType", None):  # Python 3.15
+            value = _imported(value)
         is_own = type(value) is types.ModuleType and self._installed.version(vars(value).get("__name__")) is None
         return _ModuleUse(value, names) if is_own else value
 
@@ -214,11 +220,10 @@ class _ObjectWalk(CanonicalHasher):
     def _class(self, kind: Any) -> None:
         if self._is_library(kind) or self.is_apart(kind) or self.is_met(kind):
             return
-        inside = {
-            name: value
-            for name, value in _by_name(vars(kind)).items()
-            if name not in _CLASS_NAMES and (name != "__annotations__" or value)  # asking for them makes an empty one
-        }
+        inside = {name: value for name, value in vars(kind).items() if name not in _CLASS_NAMES}
+        if annotations := annotations_of(kind):
+            inside["__annotations__"] = annotations
+        inside = _by_name(inside)
         self.head("class", kind.__qualname__, len(inside))
         self.push([type(kind), kind.__bases__, *_flattened(inside)])
 
@@ -318,6 +323,14 @@ def _flattened(parts: dict[str, Any]) -> list[Any]:
 
 def _by_name(parts: Mapping[str, Any]) -> dict[str, Any]:
     return {name: parts[name] for name in sorted(name for name in parts if type(name) is str)}
+
+
+def _imported(lazy: Any) -> Any:
+    """Returns what a ``lazy import`` stands for, so that it does not matter whether the program has used it yet."""
+    try:
+        return lazy.resolve()
+    except Exception:  # the import is the user's code; pickling reports it
+        return None
 
 
 def _content(cell: types.CellType) -> Any:

@@ -9,6 +9,7 @@ and loading does not change the class.
 
 from __future__ import annotations
 
+import builtins
 import secrets
 import sys
 import types
@@ -102,6 +103,16 @@ def fill_function(function: Any, state: tuple[str, Callable[[Any, Any], None] | 
     elif inside:
         vars(function).update(inside)
     _put(name, function)
+
+
+def define_sentinel(name: str) -> object:
+    """Returns the ``sentinel(name)`` of ``__main__`` (Python 3.15), and makes it in a worker that has none yet."""
+    known = found("__main__", name)
+    if known is None:
+        known = vars(builtins)["sentinel"](name)
+        known.__module__ = "__main__"
+        _put(name, known)
+    return known
 
 
 def _put(name: str, value: object) -> None:
