@@ -69,7 +69,7 @@ def facts(line: bytes) -> Iterator[str]:
     plain = Plain()
     yield repr([
         Point(x), Named(x), Typed(x=x), plain.cached(x), plain.static(x), plain.one, dispatch(x), wrapped(x, x),
-        typing.get_type_hints(Later), Box.__name__, Pair.__value__,
+        typing.get_type_hints(Later), Box.__name__, Pair.__value__.__origin__,
         [field.name for field in dataclasses.fields(Point)],
         list(annotationlib.get_annotations(Plain, format=annotationlib.Format.STRING)),
     ])
