@@ -64,6 +64,9 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
     much.add_argument("--memory", metavar="SIZE", help="for all of them (default: half of what is available)")
     much.add_argument("--queued", type=int, default=10_000, metavar="N", help="jobs that may wait (default: 10000)")
     much.add_argument("--streams", type=int, default=8, metavar="N", help="streams at a time (default: 8)")
+    much.add_argument(
+        "--max-restarts", type=int, default=5, metavar="N", help="of a stream that crashes, in a row (default: 5)"
+    )
     much.add_argument("--rate", type=float, default=500, metavar="N", help="changes a second and token (default: 500)")
     much.add_argument("--keep-jobs", type=int, default=100_000, metavar="N", help="in the history (default: 100000)")
     much.add_argument("--keep-for", default="90d", metavar="TIME", help="after their end (default: 90d)")
@@ -139,8 +142,9 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
     for name in ("running", "queued", "rate", "keep_jobs"):
         if not 0 < getattr(arguments, name) < 1e9:
             raise UsageError(f"--{name.replace('_', '-')} {getattr(arguments, name)}: write a number above 0")
-    if arguments.streams < 0:
-        raise UsageError(f"--streams {arguments.streams}: write a number above 0, or 0 for none")
+    for flag, number in (("--streams", arguments.streams), ("--max-restarts", arguments.max_restarts)):
+        if number < 0:
+            raise UsageError(f"{flag} {number}: write a number above 0, or 0 for none")
     for name in (*arguments.host, *arguments.behind_proxy):
         if "/" in name or "*" in name or not name:
             raise UsageError(f"no name of a host: {shown(name)}: write one such as jobs.example.org")
@@ -152,6 +156,7 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
         jobs_dir="" if arguments.jobs_dir is None else _folder(arguments.jobs_dir, "--jobs-dir"),
         takes_bundles=not arguments.no_bundles, cluster=_cluster(arguments), running_max=arguments.running,
         queued_max=arguments.queued, streams_max=arguments.streams, keep_jobs=arguments.keep_jobs,
+        restarts_max=arguments.max_restarts,
         keep_s=parse_duration(arguments.keep_for, "--keep-for") / 1e6, hosts=tuple([one.lower() for one in hosts]),
         proxies=tuple([one.lower().removesuffix(":443") for one in arguments.behind_proxy]),
         is_secure=arguments.tls_cert is not None or bool(arguments.behind_proxy), rate=arguments.rate,

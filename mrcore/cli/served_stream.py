@@ -86,10 +86,22 @@ class ServedStream:
 
         error, record = self._error, record_by_id(self._folder.id)
         if not status or (is_asked and not isinstance(error, Exception)):
-            return StreamEnd("drained" if record is not None and record.outcome == "drained" else "stopped")
+            is_drained = record is not None and record.outcome == "drained"
+            return StreamEnd("drained") if is_drained else StreamEnd("stopped", is_signalled=is_asked)
         text = str(error) if isinstance(error, MrcoreError) else f"it ended with status {status}: see its log"
         trace = getattr(error, "user_traceback", "")
-        return StreamEnd("failed", plain_text(text[:TEXT_MAX]), plain_text(trace[-TEXT_MAX:]))
+        has_run = self._order.restarts > 0 or (record is not None and record.pid == os.getpid())
+        is_permanent = not has_run or _is_permanent(error)  # who has just started it is there to see the error
+        return StreamEnd("failed", plain_text(text[:TEXT_MAX]), plain_text(trace[-TEXT_MAX:]), is_permanent)
+
+
+def _is_permanent(error: BaseException | None) -> bool:
+    """Whether the program, the input or the state is at fault, so that a restart would only fail again."""
+    from mrcore.errors import CorruptionError, InputError, UsageError
+
+    if isinstance(error, InputError):  # by its text, because the error of a worker arrives without its cause
+        return not str(error).startswith("cannot read")
+    return isinstance(error, UsageError | CorruptionError)
 
 
 def _enter() -> None:

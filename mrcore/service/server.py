@@ -132,10 +132,11 @@ class HttpService:
     async def _serve(self, listening: socket.socket, ready: _Ready) -> None:
         service = self._service
         await service.watch.recover()
+        await service.streams.restarts.recover()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._server.serve([listening]))
             chores = [group.create_task(service.watch.run()), group.create_task(service.upkeep.run())]
-            chores.append(group.create_task(service.cluster.run()))
+            chores += [group.create_task(service.cluster.run()), group.create_task(service.streams.restarts.run())]
             ready.put(asyncio.get_running_loop())
             await self._stop.wait()
             service.changes.close()

@@ -54,6 +54,7 @@ class Settings(NamedTuple):
         cluster: the options with which a command reaches the cluster; empty: jobs run on this machine.
         running_max, queued_max: jobs.
         streams_max: how many streams it runs at a time.
+        restarts_max: how often in a row it restarts a stream whose submission does not say.
         memory: bytes for all jobs that run on this machine.
         keep_jobs, keep_s: how many jobs that have ended stay in the history, and for how long.
         hosts: names by which the service may be asked, beside those of loopback.
@@ -79,3 +80,4 @@ class Settings(NamedTuple):
     is_secure: bool = False
     rate: float = 500.0
     views: tuple[str, ...] = ()
+    restarts_max: int = 5

@@ -18,12 +18,14 @@ import msgspec
 from mrcore.service.access import audit
 from mrcore.service.commands import start_apart, start_with_files
 from mrcore.service.refusal import Refusal
+from mrcore.service.state_folder import ON_MACHINE
 from mrcore.service.stream_folder import StreamEnd, StreamFolder, StreamOrder, served_ids, write_pid
 from mrcore.service.stream_lines import StreamLines
 from mrcore.service.stream_messages import ALIVE, NewStream, Stream, StreamDetail
 from mrcore.service.stream_reading import all_streams, brief, find_stream, mark_of
+from mrcore.service.stream_restarts import StreamRestarts
 from mrcore.service.times import time_text
-from mrcore.storage.stream_records import forget_record, record_by_id, stream_id
+from mrcore.storage.stream_records import find_record, forget_record, record_by_id, stream_id
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -47,6 +49,7 @@ class StreamDesk:
         self._settings, self._database, self._note = settings, database, note
         self._lines, self._changing = StreamLines(settings, bundles), asyncio.Lock()
         self._asked: set[tuple[str, str]] = set()  # ID and action of each command that waits for a stream's end
+        self.restarts = StreamRestarts(database, self._changing, settings.restarts_max, self._restart, note)
 
     async def all(self) -> list[Stream]:
         """Returns all streams."""
@@ -64,6 +67,8 @@ class StreamDesk:
             stream.state, stream.can_start = "stopping", False
         elif (stream.id, "drain") in self._asked:
             stream.state, stream.can_start = "draining", False
+        elif stream.state == "restarting":
+            stream.restart_at = self.restarts.due(stream.id)
         return stream
 
     # ---- starting ---------------------------------------------------------------------------------
@@ -89,23 +94,51 @@ class StreamDesk:
                 return brief(await self.detail(row[1]))
             folder, order = await asyncio.to_thread(self._prepare, who, new, again)
             await self._database.write(lambda db: audit(db, who, "started stream", folder.id))
-            lock, log = await asyncio.to_thread(folder.begin, order)
-            try:
-                process = start_with_files(["-m", RUNNER, folder.id], lock, log, order.roots[0], lambda _: None)
-                write_pid(lock, process.pid)
-            finally:
-                os.close(lock)
-                os.close(log)
+            await self._launch(folder, order)
             if key is not None:  # last, because a key without a process would keep a retry from starting one
                 kept = who.name, key, digest, folder.id, order.started
                 await self._database.write(lambda db: db.execute("INSERT OR IGNORE INTO keys VALUES (?,?,?,?,?)", kept))
             return brief(await self.detail(folder.id))
 
-    def _prepare(self, who: Caller, new: NewStream, again: str | None) -> tuple[StreamFolder, StreamOrder]:
+    async def _restart(self, folder: StreamFolder, last: StreamOrder) -> None:
+        """Starts a stream that has crashed. Its paths and options are judged anew. The caller holds ``_changing``."""
+
+        def renew() -> StreamOrder:
+            words = self._lines.of_stream(last.submission, self._state_of(last.submission, folder.id))
+            fields = {"started": time_text(), "roots": self._settings.roots, "previous": _mark(last.state)}
+            self._check_room(folder.id, counts_waiting=False)
+            return msgspec.structs.replace(last, words=words, **fields)
+
+        order = await asyncio.to_thread(renew)
+        await self._launch(folder, order)
+        self._database.write_later(lambda db: audit(db, ON_MACHINE, "restarted stream", folder.id))
+
+    async def _launch(self, folder: StreamFolder, order: StreamOrder) -> None:
+        ended = self.restarts.watch(folder.id)
+        lock, log = await asyncio.to_thread(folder.begin, order)
+        try:
+            if order.restarts:
+                with contextlib.suppress(OSError):
+                    os.write(log, f"mrcore: {order.started}: restart {order.restarts_total}\n".encode())
+            process = start_with_files(["-m", RUNNER, folder.id], lock, log, order.roots[0], ended)
+            write_pid(lock, process.pid)
+        except OSError:
+            if not order.restarts:  # its caller hears that it was not started
+                folder.keep_down()
+            raise
+        finally:
+            os.close(lock)
+            os.close(log)
+
+    def _state_of(self, new: NewStream, again: str | None) -> str:
         state = self._lines.allowed.resolve_output(new.state)
-        folder, owner = StreamFolder(stream_id(os.fsencode(state))), who.name
-        if again not in (None, folder.id):
+        if again not in (None, stream_id(os.fsencode(state))):
             raise Refusal(409, "state_moved", f"{new.state} is another folder now: start a new stream with it")
+        return state
+
+    def _prepare(self, who: Caller, new: NewStream, again: str | None) -> tuple[StreamFolder, StreamOrder]:
+        state = self._state_of(new, again)
+        folder, owner = StreamFolder(stream_id(os.fsencode(state))), who.name
         if (old := find_stream(folder.id, is_whole=False)) is not None:
             owner = _check_owner(who, old).owner or owner
             if self._now(old).state in ALIVE:
@@ -113,12 +146,16 @@ class StreamDesk:
             if old.state == "drained" and os.path.isdir(state):
                 raise Refusal(409, "drained", f"stream {old.id} has ended for good: name another state and output")
         self._check_room(folder.id)
-        words, previous = self._lines.of_stream(new, state), mark_of(record_by_id(folder.id))
-        return folder, StreamOrder(owner, time_text(), new, state, words, self._settings.roots, previous)
+        words, settings = self._lines.of_stream(new, state), self._settings
+        most = settings.restarts_max if new.max_restarts is None else new.max_restarts
+        order = StreamOrder(owner, time_text(), new, state, words, settings.roots, _mark(state), who.may("admin"), most)
+        return folder, order
 
-    def _check_room(self, identity: str) -> None:
+    def _check_room(self, identity: str, *, counts_waiting: bool = True) -> None:
+        """A stream that waits for its restart keeps its place against new ones."""
         known, most = served_ids(), self._settings.streams_max
-        if sum([StreamFolder(one).is_alive for one in known]) >= most:
+        others = [one for one in map(StreamFolder, known) if one.id != identity]
+        if sum([one.is_alive or (counts_waiting and _is_restarting(one)) for one in others]) >= most:
             remedy = "stop one, or ask for a higher limit"
             raise Refusal(409, "too_many", f"as many streams run as --streams allows ({most}): {remedy}")
         if len(known) >= KEPT_MAX and identity not in known:
@@ -130,12 +167,16 @@ class StreamDesk:
         """Asks a stream to end, and does not wait for that."""
         async with self._changing:
             stream, folder = _check_owner(who, await self.detail(identity)), StreamFolder(identity)
-            if stream.state not in ALIVE or (action == "drain" and stream.state not in ("running", "draining")):
+            if stream.state not in (("running", "draining") if action == "drain" else (*ALIVE, "restarting")):
                 remedy = "drain it when it runs" if action == "drain" else "there is nothing to stop"
                 raise Refusal(409, "not_running", f"not running: stream {identity}: it is {stream.state}: {remedy}")
-            if action == "kill" and not folder.is_alive:  # its process may be somebody's notebook
+            if action == "kill" and stream.state in ALIVE and not folder.is_alive:  # it may be somebody's notebook
                 raise _not_served(identity, "stop it without kill")
-            if action == "kill":
+            await asyncio.to_thread(folder.keep_down)
+            if stream.state == "restarting":
+                with contextlib.suppress(OSError):  # then it stays crashed or failed
+                    await asyncio.to_thread(folder.write_end, StreamEnd("stopped"))
+            elif action == "kill":
                 folder.send(signal.SIGKILL)
             elif stream.state == "starting":  # it has no state yet at which the command could ask it
                 folder.send(signal.SIGTERM)
@@ -164,6 +205,15 @@ class StreamDesk:
                 raise Refusal(409, "not_ended", f"stream {identity} has not ended: stop it first")
             await self._database.write(lambda db: audit(db, who, "deleted stream", identity))
             await asyncio.to_thread(_forget, identity)
+
+
+def _mark(state: str) -> str:
+    return mark_of(find_record(os.fsencode(state)))
+
+
+def _is_restarting(folder: StreamFolder) -> bool:
+    stream = find_stream(folder.id, is_whole=False) if folder.is_wanted else None
+    return stream is not None and stream.state == "restarting"
 
 
 def _forget(identity: str) -> None:

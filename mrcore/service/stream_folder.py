@@ -22,7 +22,7 @@ from mrcore.storage.history_files import LOCK, is_locked, make_folders, service_
 T = TypeVar("T")
 ID = re.compile(r"[0-9a-f]{16}")
 LOG_BYTES_MAX, LOG_KEPT_BYTES = 16 << 20, 1 << 20
-_ORDER, _END, _LOG = "order.json", "end.json", "log"
+_ORDER, _END, _LOG, _WANTED = "order.json", "end.json", "log", "wanted"
 
 
 class StreamOrder(msgspec.Struct, frozen=True):
@@ -33,6 +33,10 @@ class StreamOrder(msgspec.Struct, frozen=True):
         words: the command line, without ``mrcore``.
         roots: where it may read.
         previous: process and start of the record that the state had before.
+        is_admin: whether an admin has started it.
+        max_restarts: in a row; None: release 0.9.0 has written this.
+        restarts, restarts_total: how many led to this start: in a row, and since somebody has started it.
+        last_error: why the run before has ended, if this is a restart.
     """
 
     owner: str
@@ -42,14 +46,26 @@ class StreamOrder(msgspec.Struct, frozen=True):
     words: list[str]
     roots: tuple[str, ...]
     previous: str = ""
+    is_admin: bool = False
+    max_restarts: int | None = None
+    restarts: int = 0
+    restarts_total: int = 0
+    last_error: str = ""
 
 
 class StreamEnd(msgspec.Struct, frozen=True):
-    """How the process of a stream has ended. Unlike its record, this also says why it could not begin."""
+    """How the process of a stream has ended. Unlike its record, this also says why it could not begin.
+
+    Attributes:
+        is_permanent: a restart would fail in the same way.
+        is_signalled: a signal has stopped it, as when the machine shuts down.
+    """
 
     outcome: str
     error: str = ""
     traceback: str = ""
+    is_permanent: bool = False
+    is_signalled: bool = False
 
 
 def served_ids() -> list[str]:
@@ -76,6 +92,11 @@ class StreamFolder:
         """The number of that process; None: it is not written yet."""
         return self._read(LOCK, int)
 
+    @property
+    def is_wanted(self) -> bool:
+        """Whether the stream is to be restarted if it crashes."""
+        return os.path.exists(self._in(_WANTED))
+
     def order(self) -> StreamOrder | None:
         """Returns the last start; None if there is none, or it is damaged."""
         return self._read(_ORDER, StreamOrder)
@@ -92,11 +113,27 @@ class StreamFolder:
             undo.callback(os.close, lock := self._open(f"{LOCK}.new", os.O_TRUNC))
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)  # nobody tests the lock of a file with this name
             os.rename(self._in(f"{LOCK}.new"), self._in(LOCK))
-            self._replace(_ORDER, order)
+            self.shorten_log()  # a process that dies at once never does
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(self._in(_END))
+            self.write_order(order)
             undo.pop_all()
         return lock, log
+
+    def write_order(self, order: StreamOrder) -> None:
+        """Replaces the order, and marks the stream as wanted if the order allows restarts."""
+        self._replace(_ORDER, order)
+        if order.max_restarts:
+            os.close(self._open(_WANTED, 0))
+            self._sync()
+        else:
+            self.keep_down()
+
+    def keep_down(self) -> None:
+        """Prevents restarts. It needs no space on the disk."""
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(self._in(_WANTED))
+            self._sync()
 
     def write_end(self, end: StreamEnd) -> None:
         """Notes how the process ends."""
@@ -127,6 +164,12 @@ class StreamFolder:
         """Removes the folder."""
         with contextlib.suppress(FileNotFoundError):
             shutil.rmtree(self._path)
+
+    def _sync(self) -> None:
+        fd = os.open(self._path, os.O_RDONLY | os.O_CLOEXEC)
+        with contextlib.suppress(OSError):  # some file systems cannot sync a folder
+            os.fsync(fd)
+        os.close(fd)
 
     def _in(self, name: str) -> str:
         return os.path.join(self._path, name)

@@ -14,8 +14,9 @@ from msgspec import Meta, Struct
 from mrcore.service.messages import Path, Resources, Text, Value
 
 StreamState = Literal[
-    "starting", "running", "stopping", "draining", "stopped", "drained", "failed", "interrupted", "crashed"
-]
+    "starting", "running", "stopping", "draining", "stopped", "drained", "failed", "interrupted", "crashed",
+    "restarting",
+]  # fmt: skip
 ALIVE = ("starting", "running", "stopping", "draining")
 
 
@@ -33,6 +34,8 @@ class NewStream(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
         arguments: for the function, behind the inputs.
         resources: by default one worker and 256 MiB. A stream never waits for them.
         name: for people; by default the file or the verb.
+        max_restarts: how often in a row the service restarts it after a crash or a failure; 0: never. By default as
+            the service's ``--max-restarts`` says.
     """
 
     state: Path
@@ -45,6 +48,7 @@ class NewStream(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
     arguments: Annotated[list[Text], Meta(max_length=1000)] = []
     resources: Resources = Resources()
     name: Annotated[str, Meta(max_length=200)] = ""
+    max_restarts: Annotated[int, Meta(ge=0, le=1_000_000)] | None = None
 
 
 class Checkpoint(Struct, frozen=True):
@@ -74,6 +78,9 @@ class Stream(Struct, kw_only=True):
         checkpoint: the last one.
         busy: the share of time in which its busiest process worked, from 0 to 1.
         bottleneck: the operator that takes the most time, if a process is busy for more than 80 % of it.
+        restarts: by the service, since somebody has started it.
+        restart_at: when the service will restart it, if it is ``restarting``.
+        last_error: what caused the last restart.
     """
 
     id: str
@@ -98,6 +105,9 @@ class Stream(Struct, kw_only=True):
     checkpoint: Checkpoint | None = None
     busy: float = 0.0
     bottleneck: str | None = None
+    restarts: int = 0
+    restart_at: str | None = None
+    last_error: str | None = None
 
 
 class StreamSample(Struct, frozen=True):

@@ -87,8 +87,9 @@ def find_stream(identity: str, *, is_whole: bool = True) -> StreamDetail | None:
         return None
     folder = StreamFolder(identity)
     while True:  # the files of one run belong together, so no start and no end may lie between them
-        is_alive, order, record, end = folder.is_alive, folder.order(), record_by_id(identity), folder.end()
-        if (stream := _stream_of(folder, order, record, end, is_alive=is_alive)) is None:
+        is_wanted, is_alive = folder.is_wanted, folder.is_alive
+        order, record, end = folder.order(), record_by_id(identity), folder.end()
+        if (stream := _stream_of(folder, order, record, end, is_alive=is_alive, is_wanted=is_wanted)) is None:
             return None
         if (folder.is_alive, folder.order(), record_by_id(identity)) == (is_alive, order, record):
             break
@@ -135,7 +136,7 @@ def metrics_of(streams: list[Stream]) -> list[Metric]:
 
 def _stream_of(
     folder: StreamFolder, order: StreamOrder | None, record: StreamRecord | None, end: StreamEnd | None, *,
-    is_alive: bool,
+    is_alive: bool, is_wanted: bool,
 ) -> StreamDetail | None:  # fmt: skip
     if order is None:
         return None if record is None else _of_record(folder.id, record)
@@ -150,7 +151,9 @@ def _stream_of(
             id=folder.id, state="crashed", name="", state_path=order.state, output=output, started=order.started
         )
         outcome = record.outcome if record is not None and has_begun else ""
-        if is_alive:
+        if is_alive and pid is None:  # the other files may still be those of the last run
+            stream.state = "starting"
+        elif is_alive:
             stream.state, stream.pid = "stopping" if outcome or end else "running" if has_begun else "starting", pid
         elif end is not None:
             stream.state, stream.error = _STATES.get(end.outcome, "failed"), end.error or None
@@ -158,7 +161,10 @@ def _stream_of(
         elif record is not None and outcome:
             stream.state, stream.error = _STATES.get(outcome, "failed"), plain_text(record.error) or None
         else:
-            stream.error = "its process was killed, or has died: see its log, and start it again"
+            stream.error = "its process was killed, or has died: see its log"
+        if is_wanted and stream.state in ("crashed", "failed") and not (end and end.is_permanent):
+            stream.state = "restarting"
+        stream.restarts, stream.last_error = order.restarts_total, order.last_error or None
     stream.name, stream.owner, stream.submission = new.name or new.file or new.verb, owner, new
     stream.command, stream.can_start = ["mrcore", *order.words], stream.state not in (*ALIVE, "drained")
     return stream

@@ -172,7 +172,12 @@ def _content(path: bytes) -> bytes:
 
 def _read(path: bytes) -> StreamRecord | None:
     try:
-        return msgspec.convert(json.loads(_content(path)), StreamRecord)
+        record = msgspec.convert(json.loads(_content(path)), StreamRecord)
+        try:
+            os.fsencode(record.state)
+        except UnicodeEncodeError:  # it was written in a locale that has UTF-8
+            return msgspec.structs.replace(record, state=os.fsdecode(record.state.encode(errors="surrogateescape")))
+        return record
     except (OSError, ValueError, RecursionError, msgspec.MsgspecError):  # it is damaged, or not ours
         return None
 

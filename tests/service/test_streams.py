@@ -184,7 +184,7 @@ def test_a_log_that_has_grown_keeps_its_end(tmp_path, monkeypatch):
     monkeypatch.setattr(stream_folder, "LOG_BYTES_MAX", 8)
     monkeypatch.setattr(stream_folder, "LOG_KEPT_BYTES", 4)
     folder = stream_folder.StreamFolder("0" * 16)
-    lock, log = folder.begin({})
+    lock, log = folder.begin(stream_folder.StreamOrder("", "", None, "", [], ()))
     os.write(log, b"0123456789")
     folder.shorten_log()
     os.write(log, b"!")

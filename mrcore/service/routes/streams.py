@@ -31,7 +31,7 @@ class LogEnd(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 async def start_stream(call: Call, body: NewStream) -> Stream:
-    """Starts a stream, which runs until somebody ends it, even if the service ends.
+    """Starts a stream, which runs until somebody ends it, even if the service ends. If it crashes, it is restarted.
 
     The answer comes when its process is there. If the stream cannot begin, it is ``failed`` soon, and says why.
     """
@@ -62,7 +62,7 @@ async def restart_stream(call: Call) -> Stream:
 
 
 async def stop_stream(call: Call, query: Stopping) -> Stream:
-    """Asks a stream to end, so that it can go on later.
+    """Asks a stream to end, so that it can go on later. The service does not restart it.
 
     A submitter may do this with its own streams, and an admin with all.
     """

@@ -1,6 +1,8 @@
 """The pages of streams, of the cluster and of views, in a real Chromium."""
 
 import contextlib
+import os
+import signal
 
 import pytest
 
@@ -9,7 +11,7 @@ from tests.runtime.cluster.small_cluster import SmallCluster
 from tests.service.browser.checks import check_looks, has_state, press, see
 from tests.service.browser.chromium import go, sign_in
 from tests.service.running_service import wait_for
-from tests.service.test_streams import clicks, post
+from tests.service.test_streams import clicks, post, seen
 
 pytestmark = pytest.mark.outside
 
@@ -34,6 +36,19 @@ def test_a_stream_is_watched_stopped_started_drained_and_deleted(page, service):
     press(page, "Delete")
     press(page, "Delete the stream")
     see(page, "No streams yet.")
+
+
+def test_a_stream_that_crashes_shows_its_restart_and_can_be_stopped(window, start):
+    service = start(code="from mrcore.service import stream_restarts\nstream_restarts.DELAY_S = 300")
+    identity = post(service, "streams", clicks(service, "in"))["id"]
+    os.kill(seen(service, identity, state="running")["pid"], signal.SIGKILL)
+    sign_in(window, service)
+    go(window, f"/streams/{identity}")
+    has_state(window, "restarting")
+    see(window, "The service restarts it at")
+    check_looks(window)
+    press(window, "Stop")
+    has_state(window, "stopped")
 
 
 def test_a_cluster_shows_who_waits_and_then_its_host(window, start, tmp_path):

@@ -7,7 +7,7 @@ import { NONE, capital, count, moment, percent } from "./words.js";
 const TONES = {
   busy: ["running", "starting"],
   good: ["succeeded", "committed", "drained"],
-  warn: ["interrupted", "detached", "lost", "stopping", "draining"],
+  warn: ["interrupted", "detached", "lost", "stopping", "draining", "restarting"],
   bad: ["failed", "crashed"],
 };
 

@@ -34,6 +34,8 @@ export function StreamPage({ id, me }) {
   return html`<${Answered} answer=${answer}>${(stream) => html`
     <${Heading} stream=${stream} path=${path} me=${me} changed=${answer.again} />
     ${stream.error && html`<${Notice} tone="bad">${stream.error}<//>`}
+    ${stream.restart_at && html`<${Notice} tone="warn">
+      The service restarts it at ${new Date(stream.restart_at).toLocaleTimeString()}.<//>`}
     <${Traceback} of=${stream} />
     <${Summary} stream=${stream} />
     ${stream.series.length > 1 && html`<div class="halves thirds">
@@ -57,7 +59,7 @@ function Heading({ stream, path, me, changed }) {
   return html`<div class="row"><h1>${stream.name}</h1><span role="status"><${Badge} state=${stream.state} /></span>
       <span class="soft mono">${stream.id}</span>
       ${mayChange(me, stream.owner) && html`<div class="row end">
-        ${alive && stream.state !== "stopping" && html`<button onClick=${() => post("stop")}
+        ${(alive ? stream.state !== "stopping" : stream.state === "restarting") && html`<button onClick=${() => post("stop")}
           title="Ends the stream so that it can go on later">Stop</button>`}
         ${stream.can_start && html`<button class="primary"
           onClick=${() => post("start", { key: newKey() })}>Start again</button>`}
@@ -88,6 +90,8 @@ function Summary({ stream }) {
     "Since its start": `${count(stream.rows_in)} rows in, ${count(stream.rows_out)} out`,
     Owner: stream.owner || "local",
     Started: html`<${When} at=${stream.started} />`,
+    Restarts: stream.restarts > 0 && count(stream.restarts),
+    "Last restart after": stream.last_error,
     "Figures of": html`<${When} at=${stream.updated} />`,
     State: stream.state_path,
     Output: stream.output,

@@ -1,0 +1,192 @@
+"""Restarts the streams of the service that have crashed or failed, with exponential back-off.
+
+A stream is to run while its folder has the marker ``wanted``. Each start creates it, and a request to stop, drain or
+kill removes it first. So a later service knows what to restart, whenever this one dies.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import datetime
+import os
+import signal
+import time
+
+from msgspec.structs import replace
+
+from mrcore.service.refusal import Refusal
+from mrcore.service.stream_folder import StreamEnd, StreamFolder, StreamOrder, served_ids
+from mrcore.service.stream_reading import find_stream
+from mrcore.service.times import time_text
+from mrcore.storage.stream_records import end_record, find_record, record_by_id
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from mrcore.service.database import Database
+    from mrcore.service.stream_messages import StreamDetail
+
+LOOK_S = 0.25
+DELAY_S, DELAY_S_MAX = 1.0, 300.0
+HEALTHY_S, PROGRESS_S = 60.0, 10.0
+"""A run of the first length resets the count. So does one of the second that wrote a snapshot and then was killed."""
+_LAST_REQUESTS = """
+SELECT subject, what, max(number) FROM audit
+WHERE what IN ('started stream', 'stopped stream', 'drained stream', 'killed stream') GROUP BY subject
+"""
+
+
+@dataclasses.dataclass(slots=True)
+class _Pending:
+    """The end of a run. ``restarts`` in a row came before it, and the next one is due at ``due_s``, monotonic."""
+
+    order: StreamOrder
+    end: StreamEnd
+    restarts: int
+    due_s: float
+
+
+def delay_s(restarts: int) -> float:
+    """Returns the back-off after so many restarts in a row."""
+    return min(DELAY_S_MAX, DELAY_S * 2.0 ** min(restarts, 30))
+
+
+def was_healthy(stream: StreamDetail, end: StreamEnd) -> bool:
+    """Whether a run that has ended lasted long enough to reset the count, judging by its last status."""
+    if stream.started is None or stream.updated is None:
+        return False
+    lasted = datetime.datetime.fromisoformat(stream.updated) - datetime.datetime.fromisoformat(stream.started)
+    has_progressed = end.outcome == "crashed" and stream.checkpoint is not None
+    return lasted.total_seconds() >= (PROGRESS_S if has_progressed else HEALTHY_S)
+
+
+class StreamRestarts:
+    """See the module. All calls are made on the event loop.
+
+    Args:
+        changing: is held by whoever starts or ends a stream.
+        restart: starts a stream again, given its folder and its last order with the new counts.
+        default_max: restarts in a row, for streams that were started by a release without restarts.
+    """
+
+    def __init__(
+        self, database: Database, changing: asyncio.Lock, default_max: int,
+        restart: Callable[[StreamFolder, StreamOrder], Awaitable[None]], note: Callable[[str], None],
+    ) -> None:  # fmt: skip
+        self._database, self._changing, self._default_max = database, changing, default_max
+        self._restart, self._note = restart, note
+        self._watched: dict[str, int] = {}  # by ID: the exit status of its last run, or 0
+        self._pending: dict[str, _Pending] = {}
+        self._found_dead: set[str] = set()  # when the service began
+
+    def watch(self, identity: str) -> Callable[[int], None]:
+        """Notes that a stream starts. Returns the callback for the exit status of its process."""
+        self._watched[identity] = 0
+        self._pending.pop(identity, None)
+        self._found_dead.discard(identity)
+
+        def ended(status: int) -> None:
+            if identity in self._watched:
+                self._watched[identity] = status
+
+        return ended
+
+    def due(self, identity: str) -> str | None:
+        """Returns when a stream will be restarted; None if that is not decided."""
+        pending = self._pending.get(identity)
+        return None if pending is None else time_text(time.time() + max(0.0, pending.due_s - time.monotonic()))
+
+    async def recover(self) -> None:
+        """Finds the streams that an earlier service has left."""
+        folders = [StreamFolder(identity) for identity in served_ids()]
+        old = [(one, order) for one in folders if (order := one.order()) is not None and order.max_restarts is None]
+        if old:  # of 0.9.0, where only the audit log tells a crash from a kill on request
+            last = await self._database.read(lambda db: {row[0]: row[1] for row in db.execute(_LAST_REQUESTS)})
+            for folder, order in old:
+                is_wanted = last.get(folder.id) == "started stream" and folder.end() is None
+                with contextlib.suppress(OSError):  # the next service tries again
+                    folder.write_order(replace(order, max_restarts=self._default_max if is_wanted else 0))
+        for folder in folders:
+            if folder.is_wanted:
+                self._watched[folder.id] = 0
+                if not folder.is_alive:
+                    self._found_dead.add(folder.id)
+
+    async def run(self) -> None:
+        """Works until it is cancelled."""
+        while True:
+            for identity in list(self._watched):
+                with contextlib.suppress(OSError):  # the next round tries again
+                    if not (folder := StreamFolder(identity)).is_alive:
+                        async with self._changing:
+                            await self._handle_end(folder)
+            await asyncio.sleep(LOOK_S)
+
+    async def _handle_end(self, folder: StreamFolder) -> None:
+        if folder.is_alive:  # somebody has started it meanwhile
+            return
+        stream, order = await asyncio.to_thread(find_stream, folder.id, is_whole=False), folder.order()
+        end = folder.end() or StreamEnd("crashed", _cause(self._watched[folder.id], stream))
+        if stream is None or order is None:  # it was deleted, or cannot be read just now
+            if not folder.is_wanted:
+                self._forget(folder)
+        elif not folder.is_wanted or stream.state != ("stopped" if end.is_signalled else "restarting"):
+            self._forget(folder)
+        elif (pending := self._pending.get(folder.id)) is None or pending.order != order:
+            restarts = 0 if end.is_signalled or was_healthy(stream, end) else order.restarts
+            await self._schedule(folder, _Pending(order, end, restarts, 0.0))
+        elif time.monotonic() >= pending.due_s:
+            await self._try(folder, pending)
+
+    async def _schedule(self, folder: StreamFolder, pending: _Pending) -> None:
+        end, count = pending.end, pending.restarts
+        if count < (pending.order.max_restarts or 0):
+            pending.due_s, self._pending[folder.id] = time.monotonic() + delay_s(count), pending
+            if not end.is_signalled:
+                self._note(f"stream {folder.id} has {end.outcome}, and restarts in {delay_s(count):g} s: {end.error}")
+            return
+        error = f"not restarted after {count + 1} failures in a row: {end.error}"
+        self._note(f"stream {folder.id} was {error}")
+        with contextlib.suppress(OSError):
+            await asyncio.to_thread(_give_up, folder, replace(end, error=error))
+        self._forget(folder)
+
+    async def _try(self, folder: StreamFolder, pending: _Pending) -> None:
+        order, end = pending.order, pending.end
+        if end.is_signalled and folder.id not in self._found_dead:  # a shutdown would have ended the service by now
+            self._forget(folder)
+            return
+        pending.restarts += 1
+        try:
+            if find_record(os.fsencode(order.state)) is not None and not os.path.isdir(order.state):
+                raise Refusal(409, "state_gone", f"its state is gone: {order.state}: start it by hand to begin anew")
+            counts = {"restarts": pending.restarts, "restarts_total": order.restarts_total + 1}
+            await self._restart(folder, replace(order, **counts, last_error=end.error))
+        except (Refusal, OSError) as error:
+            pending.end = StreamEnd("failed", f"it cannot be started: {error}")
+            await self._schedule(folder, pending)
+
+    def _forget(self, folder: StreamFolder) -> None:
+        folder.keep_down()
+        del self._watched[folder.id]
+        self._pending.pop(folder.id, None)
+
+
+def _cause(status: int, stream: StreamDetail | None) -> str:
+    """Says why a process has ended without a word."""
+    if status < 0:
+        hint = ", perhaps for lack of memory" if -status == signal.SIGKILL else ""
+        return f"its process was killed by signal {-status}{hint}: see its log"
+    if status > 0:
+        return f"its process has ended with status {status}: see its log"
+    return (stream.error if stream else None) or ""
+
+
+def _give_up(folder: StreamFolder, end: StreamEnd) -> None:
+    """Notes the reason for the API, and in the record for ``mrcore stream show``."""
+    if (record := record_by_id(folder.id)) is not None:
+        end_record(record, end.outcome, end.error)
+    folder.write_end(end)
