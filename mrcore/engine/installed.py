@@ -69,7 +69,10 @@ def _version(module: str) -> str | None:
     is_library = is_installed(file) if isinstance(file, str) else top in sys.stdlib_module_names
     if not is_library:
         return None
-    version = getattr(sys.modules.get(top), "__version__", "")
+    if top in sys.stdlib_module_names:  # Python 3.15 warns of those that its modules still give when asked
+        version = getattr(sys.modules.get(top), "__dict__", {}).get("__version__")
+    else:
+        version = getattr(sys.modules.get(top), "__version__", "")
     return version if isinstance(version, str) else ""
 
 

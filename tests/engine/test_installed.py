@@ -26,9 +26,11 @@ class Mine:
 def poses_as_dumps(value):
     return value
 
+JSON = vars(json).get("__version__", "")  # it has none from Python 3.15 on
+
 
 @pytest.mark.parametrize(("module", "version"), [
-    ("json", json.__version__), ("json.decoder", json.__version__), ("builtins", ""), ("sys", ""), ("os.path", ""),
+    ("json", JSON), ("json.decoder", JSON), ("builtins", ""), ("sys", ""), ("os.path", ""),
     ("numpy", numpy.__version__), ("numpy.linalg", numpy.__version__), ("msgspec.json", msgspec.__version__),
     ("mrcore.engine.installed", "0.9.0"), (__name__, None), ("__main__", None), ("not.there", None),
     (None, None), (5, None),
