@@ -41,11 +41,15 @@ class RowProgram:
     Args:
         columns: of the rows that are read.
         numbered: the last of the new columns is the number of each row in its batch, before the steps.
+
+    Attributes:
+        may_fail: whether :meth:`run` raises for some values.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
         made = _Compiler(columns, steps, numbered=numbered)
         self._faults = [step.expression for step in made.steps]
+        self.may_fail = any(_may_fail(*step.operation.split()) for step in made.steps)
         program = [step[:-1] for step in made.steps]
         watched = [at for at, one in enumerate(made.steps) if may_fail_on(one.operation.split()[0], made.types[one.a])]
         self._computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
@@ -66,6 +70,11 @@ class RowProgram:
             for kind, (_, count, first) in found.items():
                 report_failures(kind, count, first)
         return made
+
+
+def _may_fail(operation: str, kind: str = "") -> bool:
+    is_arithmetic = operation in ("add", "subtract", "multiply", "floor", "absolute") and kind != "float"
+    return is_arithmetic or operation in ("days_after", "parse_int", "parse_float")
 
 
 class _Step(NamedTuple):

@@ -7,7 +7,11 @@ counts its own, and :func:`numbered` adds them up.
 
 from __future__ import annotations
 
+from typing import Any
+
 import msgspec
+
+from mrcore.storage.mapped import shown_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -42,6 +46,22 @@ class SkippedRow(msgspec.Struct, frozen=True, array_like=True):
     def size(self) -> int:
         """Bytes that count against the limit."""
         return ROW_BYTES + len(self.path) + len(self.column) + len(self.reason) + len(self.text)
+
+    def as_dict(self) -> dict[str, Any]:
+        """Returns the row as users see it; ``docs/formats/output.md`` describes the keys."""
+        made: dict[str, Any] = {"file": _text(shown_name(self.path))} if self.path else {}
+        if self.before >= 0:
+            made[self.unit] = self.before + 1
+        if self.byte >= 0:
+            made["byte"] = self.byte
+        if self.column:
+            made["column"] = self.column
+        made["reason"] = self.reason
+        return made | ({"text": _text(self.text)} if self.text else {})
+
+
+def _text(data: bytes) -> str:
+    return data.decode("utf-8", "backslashreplace")
 
 
 class SkipReport(msgspec.Struct, frozen=True, array_like=True):

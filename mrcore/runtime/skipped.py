@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from mrcore.engine.skipped_rows import first_rows, numbered
 from mrcore.formats.inputs import OUTPUT_SKIPPED
-from mrcore.storage.mapped import sample, shown_name
+from mrcore.storage.mapped import sample
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def skipped_of(reports: Iterable[SkipReport], count: int) -> Skipped:
     for row in numbered(reports):
         count -= (row.path, row.at) in found
         found.setdefault((row.path, row.at), row)
-    return Skipped(count, tuple(map(_shown, first_rows(found.values()))))
+    return Skipped(count, tuple([row.as_dict() for row in first_rows(found.values())]))
 
 
 def read_skipped(folder: bytes) -> tuple[dict[str, Any], ...]:
@@ -55,19 +55,3 @@ def read_skipped(folder: bytes) -> tuple[dict[str, Any], ...]:
     if not os.path.isfile(path):
         return ()
     return tuple(map(json.loads, sample(path, 0, os.path.getsize(path)).splitlines()))
-
-
-def _shown(row: SkippedRow) -> dict[str, Any]:
-    made: dict[str, Any] = {"file": _text(shown_name(row.path))}
-    if row.before >= 0:
-        made[row.unit] = row.before + 1
-    if row.byte >= 0:
-        made["byte"] = row.byte
-    if row.column:
-        made["column"] = row.column
-    made["reason"] = row.reason
-    return made | ({"text": _text(row.text)} if row.text else {})
-
-
-def _text(data: bytes) -> str:
-    return data.decode("utf-8", "backslashreplace")

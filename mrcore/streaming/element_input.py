@@ -1,23 +1,38 @@
-"""Runs what partitions have through Python functions, one element after the other, as map tasks of batch jobs do."""
+"""Runs what partitions have through Python functions, one element after the other, as map tasks of batch jobs do.
+
+A careful worker (:mod:`mrcore.streaming.bad_rows`) runs a row or line at a time, and holds back what the functions make
+of it until all have returned. A function of batches gets halves of a batch on which it has failed, down to single rows.
+"""
 
 from __future__ import annotations
 
+import itertools
 import os
+import re
 from typing import Any, NamedTuple
+
+import msgspec
 
 from mrcore.engine.context import Context
 from mrcore.engine.keys import KeyFeed, is_plain
 from mrcore.engine.program import BatchFunction
 from mrcore.engine.python_map import RecordSink, record_feed, record_steps
 from mrcore.engine.user_code import UserCode
-from mrcore.kernels.chain import Chain
+from mrcore.errors import UserCodeError
+from mrcore.kernels.chain import Chain, Sink
+from mrcore.kernels.columns import Columns
 from mrcore.kernels.pairs import ElementFeed
+from mrcore.streaming import bad_rows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
     from mrcore.engine.program import Program
     from mrcore.engine.spec import KeyExtraction, RowSource
-    from mrcore.kernels.chain import Sink
+
+WORDS_MAX = 100
+"""If functions fail on more words of a line, all of it is skipped."""
 
 
 class Reading(NamedTuple):
@@ -53,16 +68,23 @@ class ElementInput:
     """
 
     def __init__(self, reading: Reading, sink: Sink, memory: int) -> None:
-        program, keys, source = reading
         self.ctx, self._memory = Context(0, "map", lambda kind, text: None), memory
-        chain = Chain(record_steps(program, self.ctx), sink, self.ctx)
+        self._reading, self._sink = reading, sink
+        self._name, self._passing = "", -1  # the number of the element whose results go on, if they were held back
+        self._names = () if reading.source is None else tuple([column.name for column in reading.source.columns])
+        self._made: list[Any] = []
+        self._rest: Chain | None = None  # takes what was held back; None: nothing is
         self._feed: Any
         self._keys: KeyFeed | None = None
-        self._name, self._first = "", 0
-        self._names = () if source is None else tuple([column.name for column in source.columns])
+        self._connect(Chain(record_steps(reading.program, self.ctx), sink, self.ctx))
+
+    def _connect(self, chain: Chain) -> None:
+        """Makes what feeds a chain."""
+        self._chain, (program, keys, source) = chain, self._reading
         if keys is not None:
             self._feed = record_feed(program, keys, chain)
-            self._keys = KeyFeed(keys, RecordSink(self._feed, memory, not is_plain(keys)))
+            self._records = RecordSink(self._feed, self._memory, not is_plain(keys))
+            self._keys = KeyFeed(keys, self._records)
         elif isinstance(program.batches, BatchFunction):
             from mrcore.engine.row_batches import RowBatches
 
@@ -73,7 +95,7 @@ class ElementInput:
     @property
     def number(self) -> int:
         """Of the element at work in its partition: its first byte, or the number of rows before it."""
-        found: int = self._feed.offset
+        found: int = self._feed.offset if self._passing < 0 else self._passing
         return found
 
     def where(self) -> str:
@@ -81,7 +103,7 @@ class ElementInput:
         return f"{self._name}, byte {self.number:,}" if self._keys else f"{self._name}, row {self.number + 1:,}"
 
     def take(self, batch: Any, name: str, first: int) -> None:
-        """Runs a batch of a partition.
+        """Runs a batch of a partition. A careful worker skips the rows on which functions fail, or stops before one.
 
         Args:
             name: of the partition.
@@ -90,16 +112,125 @@ class ElementInput:
         Raises:
             UserCodeError: a function failed.
         """
-        feed = self._feed
         if name != self._name:
             self._name = name
             self.ctx.open(os.fsencode(name), lambda: self.number)
+        if (bad := bad_rows.current()).is_careful or self._rest is not None:
+            self._take_carefully(batch, first, bad)
+            return
         with UserCode(self.where, self._memory):
-            if self._keys is not None:
-                self._keys.locate(first)
-                self._keys.feed(batch, 0, len(batch), True)
-            elif isinstance(feed, ElementFeed):
-                feed.feed(batch.dicts(self._names), list(range(first, first + batch.rows)))
-            else:
-                feed.take(_Batch(first), batch)
-                feed.finish()
+            self._run(batch, first)
+
+    def _run(self, batch: Any, first: int) -> None:
+        feed = self._feed
+        if self._keys is not None:
+            self._keys.locate(first)
+            self._keys.feed(batch, 0, len(batch), True)
+        elif isinstance(feed, ElementFeed):
+            feed.feed(batch.dicts(self._names), list(range(first, first + batch.rows)))
+        else:
+            feed.take(_Batch(first), batch)
+            feed.finish()
+
+    # ---- with care ----------------------------------------------------------------------------------
+
+    def _hold_back(self) -> Chain:
+        """Ends the chain with a list, and returns what takes the elements in it."""
+        steps = record_steps(self._reading.program, self.ctx)
+        count = len(steps) - (type(self._sink) is Sink)  # such a sink takes nothing, so the last step is the real one
+        yields = self._reading.program.batches or any(kind in ("flat_map", "map_record") for kind, _ in steps)
+        hold = (lambda made: self._made.append(_copied(made))) if yields else self._made.append
+        self._connect(Chain((*steps[:count], ("filter", hold)), Sink(), self.ctx))
+        return Chain(steps[count:], self._sink, self.ctx)
+
+    def _take_carefully(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
+        rest = self._rest = self._rest or self._hold_back()
+        # A piece is a range of rows or lines, of which these are the places in the batch.
+        places: Sequence[int] = range(batch.rows + 1) if self._keys is None else _places_of_lines(batch)
+        left, again = self._pieces(places, first, bad.history.known), list[tuple[int, int]]()
+        rows, feed, made = self._rows_of(batch), self._feed, self._made
+        while True:
+            try:
+                with UserCode(self.where, self._memory):
+                    while piece := again.pop() if again else next(left, None):
+                        start, stop = places[piece[0]], places[piece[1]]
+                        self._passing = -1
+                        made.clear()
+                        if rows is None:
+                            self._run_piece(batch, start, stop, first)
+                        else:
+                            feed.feed([rows[start]], [first + start])
+                        self._passing = first + start
+                        rest.push_all(made, "flat_map")
+                return
+            except UserCodeError as error:
+                assert piece is not None
+                if not self._recover(error, piece, again, first + start - bad.first, bad):
+                    return
+
+    def _pieces(self, places: Sequence[int], first: int, known: frozenset[int]) -> Iterator[tuple[int, int]]:
+        """Yields what to run at a time, without the rows that are known to fail."""
+        count = len(places) - 1
+        if self._reading.program.batches is None:
+            return ((at, at + 1) for at in range(count) if not known or first + places[at] not in known)
+        gaps = [-1, *[at for at in range(count if known else 0) if first + places[at] in known], count]
+        return ((before + 1, stop) for before, stop in itertools.pairwise(gaps) if before + 1 < stop)
+
+    def _rows_of(self, batch: Any) -> list[dict[str, Any]] | None:
+        """Returns the rows as functions take them one by one; None if they do not, or if a value is no JSON."""
+        try:
+            return batch.dicts(self._names) if isinstance(self._feed, ElementFeed) else None
+        except msgspec.DecodeError:
+            return None
+
+    def _run_piece(self, batch: Any, start: int, stop: int, first: int) -> None:
+        if self._keys is not None:
+            self._records.open(b"%d" % (first + start))  # so that the offsets of words depend on their line alone
+            self._run(batch[start:stop], first + start)
+            self._feed.skip = None
+        elif isinstance(self._feed, ElementFeed):
+            self._passing = first + start
+            self._feed.feed(batch.dicts(self._names, start, stop), [first + start])
+        else:
+            part = Columns(batch.types)
+            part.copy_rows(batch, start, stop)
+            self._run(part, first + start)
+
+    def _recover(
+        self, error: UserCodeError, piece: tuple[int, int], again: list[tuple[int, int]], index: int,
+        bad: bad_rows.BadRows,
+    ) -> bool:  # fmt: skip
+        """Skips the row that has failed, or adds to the pieces to run again. Returns False to stop before the piece."""
+        (start, stop), keys = piece, self._reading.keys
+        is_passed = self._passing >= 0 and len(self._made) > 1  # the sink has refused one of several elements
+        if not bad_rows.is_of_row(error) or (is_passed and stop - start > 1):
+            raise error
+        reason, words = bad_rows.reason_of(error, self.where()), self._feed.skip or set()
+        has_words = keys is not None and (keys.tokenizer != "lines" or not is_plain(keys))
+        retries = has_words and self._passing < 0 and self._reading.program.batches is None
+        failed = {*words, self._feed.offset}
+        if keys is not None:
+            self._connect(self._chain)  # the expanders may hold a part of the line
+        if stop - start > 1:
+            again += [((start + stop) // 2, stop), (start, (start + stop) // 2)]
+            return True
+        if not words and not bad.skip_failed(index, error, reason, is_partial=retries or is_passed):
+            if is_passed:
+                raise error
+            return False
+        if retries and len(failed) <= WORDS_MAX and failed != words:  # as in a batch job, the other words count
+            self._feed.skip = failed
+            again.append(piece)
+        return True
+
+
+def _places_of_lines(text: memoryview) -> list[int]:
+    """Returns where each line begins, and the end of the last one."""
+    return [0, *[line.end() for line in re.finditer(rb"[^\n]*\n|[^\n]+", text)]]
+
+
+def _copied(element: Any) -> Any:
+    """Returns a shallow copy, because a generator may change an element after it has yielded it."""
+    if type(element) is tuple:
+        return tuple([one.copy() if type(one) in (dict, list) else one for one in element])
+    return element.copy() if type(element) in (dict, list) else element

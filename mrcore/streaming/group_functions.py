@@ -6,6 +6,8 @@ from typing import Any, NamedTuple, Protocol
 
 from mrcore.engine.row_spec import BOUNDS
 from mrcore.engine.user_code import UserCode
+from mrcore.errors import UserCodeError
+from mrcore.streaming import bad_rows
 from mrcore.streaming.program import PANES, SessionProgram
 from mrcore.streaming.row_text import RowText
 
@@ -45,24 +47,42 @@ class TextOfFunctions:
         self._functions, self._names = functions, tuple([column.name for column in program.results])
         self._panes = [column.name for column in program.panes] if isinstance(program, SessionProgram) else []
         self._pane = {PANES[0].name: pane} if pane else {}
-        self._row: dict[str, Any] = {}  # at work
 
     def write(self, rows: Iterable[Columns]) -> Iterator[tuple[int, Buffer]]:
         """As of :class:`mrcore.streaming.row_text.RowText`."""
         for columns in rows:
-            with UserCode(self._where):
-                lines = [line for row in columns.dicts(self._names) for line in self._lines(row)]
-            if lines:
+            if lines := self._lines_of(columns):
                 yield len(lines), b"".join(lines)
 
+    def _lines_of(self, columns: Columns) -> list[bytes]:
+        """Returns the lines of a batch, without those of rows that fail and may be skipped."""
+        bad, lines, at = bad_rows.current(), list[bytes](), 0
+        rows, before = enumerate(columns.dicts(self._names)), bad.results
+
+        def failed() -> dict[str, Any]:
+            return columns.dicts(self._names, at, at + 1)[0]  # as it was before the functions
+
+        while True:
+            try:
+                with UserCode(lambda: _where(failed())):
+                    for at, row in rows:  # noqa: B007 - failed() reads it
+                        lines += self._lines(row)
+            except UserCodeError as error:
+                bad.results = before + at + 1
+                bad.skip_result(failed(), error, bad_rows.reason_of(error, _where(failed())))
+            else:
+                bad.results = before + columns.rows
+                return lines
+
     def _lines(self, row: dict[str, Any]) -> list[bytes]:
-        self._row, (after, line) = row, self._functions
+        after, line = self._functions
         special = self._pane or {name: row.pop(name) for name in self._panes}
         return [line({**made, **special} if special else made) for made in after(row)]
 
-    def _where(self) -> str:
-        start, end = [self._row[name].isoformat() for name in BOUNDS]
-        return f"the row of a window from {start} to {end}"
+
+def _where(row: dict[str, Any]) -> str:
+    bounds = [row[name].isoformat() for name in BOUNDS if name in row]
+    return "the row of a window from {} to {}".format(*bounds) if bounds else "the row of a group"
 
 
 def text_of(program: NativeProgram | SessionProgram, functions: FunctionsBehind | None, pane: str = "") -> Text:
