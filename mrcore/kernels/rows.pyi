@@ -1,9 +1,10 @@
-from collections.abc import Iterable, Sequence
-from typing import Protocol
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Protocol
 
 from typing_extensions import Buffer
 
 from mrcore.kernels.best import BestBounds
+from mrcore.kernels.chain import Sink
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.known_keys import KnownKeys
 from mrcore.kernels.pairs import PairWriter
@@ -43,3 +44,11 @@ class RowGroups:
         best: int = 0,
     ) -> None: ...
     def read(self) -> int: ...
+
+class RowSink(Sink):
+    rows: int
+    def __init__(
+        self, names: Sequence[str], types: Sequence[str], convert: Callable[[int, Any], Any],
+        flush: Callable[[Columns], None],
+    ) -> None: ...
+    def finish(self) -> None: ...

@@ -86,8 +86,9 @@ def _groups_of_new(end: Write) -> StreamCode:
         raise UsageError(f"distinct(within=...) of a stream cannot pass column {objects[0]!r} to functions: {remedy}")
     output = output_of(end)
     made = GroupFunctions(
-        functools.partial(run_steps, before), KeyOfRow(groups.by), _Kept(groups), _Result(groups, after),
-        line_for(output),
+        functools.partial(run_steps, before), KeyOfRow(groups.by), _Kept(groups),
+        RowOfGroup(groups.by, groups.aggregates, groups.shown, wide_names(groups.columns)),
+        functools.partial(run_steps, after), line_for(output),
     )  # fmt: skip
     digest = fingerprint_of(tuple(functions)) if functions else ""
     found = PythonProgram(read, output, digest, source.raw)
@@ -133,14 +134,3 @@ class _Kept:
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
         return {name: value_of_column(row, name) for name in self._names}
-
-
-class _Result:
-    """Makes the rows that come out of those of a group."""
-
-    def __init__(self, groups: GroupBy, after: list[Any]) -> None:
-        self._groups = RowOfGroup(groups.by, groups.aggregates, groups.shown, wide_names(groups.columns))
-        self._after = after
-
-    def __call__(self, rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
-        return run_steps(self._after, self._groups.result(self._groups.fold(rows)))

@@ -36,6 +36,11 @@ class Changes(RunsInMemory):
         self._memory, self._path, self._states = memory, spill_path(folder), states
         self._kind = kind or ("sum" if states is None else "states")
 
+    def add(self, block: bytes) -> None:
+        """Takes a block of sorted records as a run."""
+        self.runs.append(run_in_memory([block]))
+        self.fit()
+
     def fit(self) -> None:
         """Makes room for what follows."""
         held, stored = [run for run in self.runs if run.held], [run for run in self.runs if not run.held]

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec.structs import replace
+
 from mrcore.engine.row_pipeline import IDS_SHARE
 from mrcore.engine.row_spec import Clock
+from mrcore.streaming.fed_rows import FedFunctions, FedRows
 from mrcore.streaming.group_functions import FunctionsBehind
 from mrcore.streaming.native_sessions import NativeSessions
 from mrcore.streaming.native_windows import NativeWindows
@@ -28,7 +31,7 @@ from mrcore.streaming.running_groups import RunningGroups
 from mrcore.streaming.running_pairs import PairFunctions, RunningPairs
 from mrcore.streaming.window_changes import WindowChanges
 
-Functions = FunctionsBehind | RowFunctions | GroupFunctions | PairFunctions | PassedFunctions
+Functions = FunctionsBehind | FedFunctions | RowFunctions | GroupFunctions | PairFunctions | PassedFunctions
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,6 +49,8 @@ def operator_of(
         memory: bytes that it may hold.
         folder: takes what does not fit.
     """
+    if isinstance(functions, FedFunctions) and isinstance(program, PythonProgram) and program.native is None:
+        functions = functions.python
     if isinstance(functions, RowFunctions | PairFunctions | PassedFunctions) and not isinstance(program, CountProgram):
         # The functions were planned at this start, but rows have the columns with which the stream began.
         functions = functions._replace(reading=functions.reading._replace(source=program.source))
@@ -87,9 +92,15 @@ def _operator_of(
     if isinstance(program, PairProgram):
         assert isinstance(functions, PairFunctions)
         return RunningPairs(functions, memory, folder)
+    if isinstance(functions, FedFunctions):
+        assert isinstance(program, PythonProgram) and program.native is not None
+        feeding = functions.feeding_of(program.native)
+        feeding = feeding._replace(reading=feeding.reading._replace(source=program.source))
+        native = replace(program.native, output=replace(program.output, beside=None))
+        return FedRows(operator_of(native, feeding.behind, memory, folder), feeding, native.source.columns, memory)
     if isinstance(functions, GroupFunctions):
         assert isinstance(program, PythonProgram) and program.source is not None
-        return PythonGroups(functions, program.source)
+        return PythonGroups(functions, program.source, memory, folder)
     assert isinstance(functions, RowFunctions) and isinstance(program, PythonProgram)
     return PythonWindows(functions, memory)
 

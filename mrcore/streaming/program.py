@@ -127,6 +127,10 @@ class SessionProgram(msgspec.Struct, frozen=True, tag="sessions"):
         return last.gap
 
 
+FedProgram = NativeProgram | SessionProgram
+"""Windows whose rows come from Python functions. Its source has their columns, and stands for no files."""
+
+
 class PythonProgram(msgspec.Struct, frozen=True, tag="python"):
     """The same by Python functions, which are not data.
 
@@ -134,12 +138,14 @@ class PythonProgram(msgspec.Struct, frozen=True, tag="python"):
         source: the form of the files, and the columns to read; None: they are text.
         functions: a digest of those that take what is read, and of those of the user.
         raw: as of :class:`NativeProgram`.
+        native: takes the rows that the functions make. None: there are no windows, or Python keeps them.
     """
 
     source: RowSource | None
     output: Output
     functions: str = ""
     raw: bool = False
+    native: FedProgram | None = None
 
 
 class PairProgram(msgspec.Struct, frozen=True, tag="pairs"):

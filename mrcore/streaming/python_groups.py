@@ -1,20 +1,24 @@
 """Groups without windows by Python functions; see :class:`mrcore.streaming.operators.Operator`.
 
 It does what native code does not: functions of the user, and aggregates that need all values of a group, such as a
-median. The rows of all groups are in memory, and a snapshot has all of them.
+median. A group keeps the states of its aggregates for each partition, because the order of values may matter.
 """
 
 from __future__ import annotations
 
+import itertools
 import pickle
 from typing import Any, NamedTuple
 
+from mrcore.engine.pickling import dumps, loads
 from mrcore.engine.row_pipeline import RowPipeline
 from mrcore.engine.row_spec import columns_after
-from mrcore.engine.user_code import UserCode
+from mrcore.engine.user_code import UserCode, UserErrors
+from mrcore.kernels.groups import read_groups
+from mrcore.streaming.changes import Changes
 from mrcore.streaming.event_clock import Timeless
-from mrcore.streaming.sorted_runs import runs_in
-from mrcore.streaming.state_file import read_state, write_state
+from mrcore.streaming.running_values import VALUES, RunningValues, record_of
+from mrcore.streaming.state_file import read_state
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,6 +26,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
+    from mrcore.engine.aggregates import Several
     from mrcore.engine.spec import RowSource
     from mrcore.epochs.records import StateRun
     from mrcore.kernels.columns import Columns
@@ -35,14 +40,16 @@ class GroupFunctions(NamedTuple):
         before: makes rows of what is read.
         key_of: returns the key of a row.
         kept: returns what a group keeps of a row.
-        result: makes the rows that come out of what a group has kept.
+        aggregate: makes a row of what a group has kept.
+        after: makes the rows that come out of that one.
         line: makes the text of one of them.
     """
 
     before: Callable[[Any], Iterable[Any]]
     key_of: Callable[[Any], bytes]
     kept: Callable[[Any], Any]
-    result: Callable[[list[Any]], Iterable[Any]]
+    aggregate: Several
+    after: Callable[[Any], Iterable[Any]]
     line: Callable[[Any], bytes]
 
 
@@ -51,14 +58,16 @@ class PythonGroups(Timeless):
 
     Args:
         source: has the columns that are read, and steps of native code before the functions.
+        memory: bytes that it may hold.
+        folder: takes what does not fit.
     """
 
-    def __init__(self, functions: GroupFunctions, source: RowSource) -> None:
+    def __init__(self, functions: GroupFunctions, source: RowSource, memory: int, folder: bytes) -> None:
         super().__init__()
         self._functions, self._pipeline = functions, RowPipeline(source.columns, source.steps)
         self._names = tuple([column.name for column in columns_after(source.columns, source.steps)])
-        self._groups: dict[bytes, list[tuple[tuple[int, int], Any]]] = {}  # rows with their places in the input
-        self._changed: set[bytes] = set()
+        self._changes, self._groups = Changes(memory // 4, folder, kind="values"), RunningValues(memory // 2, folder)
+        self._states: dict[int, list[Any]] = {}  # of the group at work, by partition
 
     @property
     def clock(self) -> Clock:
@@ -67,38 +76,57 @@ class PythonGroups(Timeless):
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
         """See :class:`mrcore.streaming.operators.Operator`, as for the other methods."""
-        functions = self._functions
+        functions, groups = self._functions, dict[bytes, list[Any]]()
         number = first
         with UserCode(lambda: f"{self.source}, row {number + 1:,}"):
-            for number, read in enumerate(self._rows_of(batch), first):
+            for number, read in enumerate(self._rows_of(batch), first):  # noqa: B007 - errors name the number
                 for row in functions.before(read):
-                    key = functions.key_of(row)
-                    self._groups.setdefault(key, []).append(((partition, number), functions.kept(row)))
-                    self._changed.add(key)
+                    groups.setdefault(functions.key_of(row), []).append(functions.kept(row))
+            records = [record_of(key, dumps({partition: self._fold(groups[key])})) for key in sorted(groups)]
+        self._changes.add(b"".join(records))
 
     def _rows_of(self, batch: Columns) -> Iterator[dict[str, Any]]:
         for made in self._pipeline.run(batch):
             yield from made.dicts(self._names)
 
-    def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[list[Any]]]:
-        return (self._close(),)
+    def _fold(self, rows: list[Any]) -> list[Any]:
+        return list(self._functions.aggregate.fold(rows))
 
-    def _close(self) -> Iterator[list[Any]]:
-        changed, self._changed = sorted(self._changed), set()
-        for key in changed:
-            self._groups[key].sort(key=lambda placed: placed[0])
-            yield [row for _, row in self._groups[key]]
+    def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
+        return (self._changes.take(),)
 
-    def rows(self, closed: Sequence[Sequence[Iterable[list[Any]]]]) -> Iterator[tuple[int, Buffer]]:
-        for group in closed[0][0]:
-            with UserCode(lambda: "the rows of a group"):
-                lines = [self._functions.line(row) for row in self._functions.result(group)]
+    def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        functions = self._functions
+        for _ in self._groups.update(read_groups(closed[0][0]), self._with):
+            with UserErrors(_of_a_group):
+                states = [state for partition in sorted(self._states) for state in self._states[partition]]
+                lines = [functions.line(row) for row in functions.after(functions.aggregate.result(states))]
             if lines:
                 yield len(lines), b"".join(lines)
 
-    def write(self, path: bytes) -> Sequence[StateRun]:
-        write_state(path, pickle.dumps(self._groups, pickle.HIGHEST_PROTOCOL))
-        return runs_in(path, 1)
+    def _with(self, key: bytes, before: Any, new: list[bytes]) -> bytes:
+        """Returns the states of a group that has got rows, and leaves them in ``_states``."""
+        states: dict[int, list[Any]] = {} if before is None else loads(before)
+        for part in new:
+            for partition, later in loads(part).items():
+                states.setdefault(partition, []).extend(later)
+        with UserErrors(_of_a_group):
+            self._states = {partition: self._functions.aggregate.merge(one, []) for partition, one in states.items()}
+        return dumps(self._states)
+
+    def write(self, path: bytes) -> Iterator[StateRun | None]:
+        return self._groups.write(path)
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
-        self._groups = pickle.loads(read_state(path))  # the file is ours
+        if path.endswith(VALUES):
+            self._groups.restore(path, segment)
+        else:  # up to version 3, a snapshot has all rows, each with its partition and its number there
+            self._groups.migrate(pickle.loads(read_state(path)), self._of_rows)  # the file is ours
+
+    def _of_rows(self, rows: list[tuple[tuple[int, int], Any]]) -> bytes:
+        by_partition = itertools.groupby(sorted(rows, key=lambda placed: placed[0]), lambda placed: placed[0][0])
+        return dumps({partition: self._fold([row for _, row in placed]) for partition, placed in by_partition})
+
+
+def _of_a_group() -> str:
+    return "the rows of a group"

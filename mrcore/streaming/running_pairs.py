@@ -1,12 +1,13 @@
 """Pairs of a stream that has no windows, by Python functions: each epoch gives the keys to which values have come.
 
 The pairs of an epoch are collected and folded as a map task of a batch job does it, and the results are made as by its
-reduce tasks. So both are the same, errors included. What aggregates store of all keys is in memory, and each snapshot
-has all of it.
+reduce tasks. So both are the same, errors included. What aggregates store of the keys is in a
+:class:`mrcore.streaming.running_values.RunningValues`.
 """
 
 from __future__ import annotations
 
+import itertools
 import pickle
 from typing import Any, NamedTuple, cast
 
@@ -20,13 +21,14 @@ from mrcore.engine.user_code import UserCode, shown_value
 from mrcore.engine.value_aggregates import Quantile
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import KeyCodec, ValueCodec
-from mrcore.kernels.groups import read_stored
+from mrcore.kernels.groups import read_groups, read_stored
 from mrcore.kernels.merge import encode_bytes_record, put_before
 from mrcore.kernels.output import Output
 from mrcore.kernels.reduce import Reducer
 from mrcore.streaming.changes import Changes
 from mrcore.streaming.element_input import ElementInput, Reading
 from mrcore.streaming.event_clock import Timeless
+from mrcore.streaming.running_values import VALUES, RunningValues, blocks_of, record_of
 from mrcore.streaming.sorted_runs import runs_in
 from mrcore.streaming.state_file import read_state, write_state
 
@@ -37,13 +39,11 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.epochs.records import StateRun
-
-    Stored = bytes | tuple[bytes, ...]
-    """What an aggregate has stored of a key, behind the number of its partition; or the same of several partitions.
-    Most keys have bytes alone, which Python's garbage collector need not look at."""
+    from mrcore.streaming.running_values import Stored
 
 PLACE_BYTES = 4
-"""A key begins with the number of its partition until its values are with those of before."""
+"""A key begins with the number of its partition until its values are with those of before. From then on, what an
+aggregate has stored of each partition does."""
 GROUPS_A_CALL = 1000
 
 
@@ -65,22 +65,23 @@ class RunningPairs(Timeless):
     """The operator of any such program; see :class:`mrcore.streaming.operators.Operator`.
 
     Args:
-        memory: bytes that the pairs of an epoch may take.
-        folder: takes those that do not fit.
+        memory: bytes that it may hold.
+        folder: takes what does not fit.
     """
 
     def __init__(self, functions: PairFunctions, memory: int, folder: bytes) -> None:
         super().__init__()
         self._functions, self._program, self._memory = functions, functions.reading.program, memory // 2
-        self._changes = Changes(memory // 4, folder, kind="values")
+        self._changes = Changes(memory // 8, folder, kind="values")
         self._store = PairStore(scheme_of(self._program, 1, self._memory))
-        self._values, self._stored = ValueCodec(dumps, loads), dict[bytes, "Stored"]()
+        self._values, self._stored = ValueCodec(dumps, loads), RunningValues(memory * 3 // 8, folder)
         assert self._program.shuffle is not None
         self._shuffle, self._aggregate = self._program.shuffle, cast("Any", self._program.shuffle.aggregate)
         self._folder = None if self._aggregate is None else folder_of(self._aggregate, self._values)
         # The order of values means nothing to sums. To others it may, so those of several files stay apart.
         self._has_order = self._aggregate is None or self._aggregate.native not in ("sum", "mean")
         self._place = b""
+        self._places: dict[bytes, None] = {}  # of the epoch
         self._begin("")
 
     def _begin(self, key_type: str) -> None:
@@ -98,7 +99,6 @@ class RunningPairs(Timeless):
             self._collect()
             self._place = place
         self._input.take(batch, self.source, first)
-        self._changes.fit()
 
     def _collect(self) -> None:
         with UserCode(self._input.where, self._memory):
@@ -106,7 +106,9 @@ class RunningPairs(Timeless):
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
         """Takes a sorted run of pairs; see :class:`mrcore.engine.combiner.Runs`."""
-        self._changes.segment(partition, [put_before(block, self._place) for block in blocks], count)
+        self._places[self._place] = None
+        self._changes.segment(partition, (put_before(block, self._place) for block in blocks), count)
+        self._changes.fit()
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
         self._collect()
@@ -121,7 +123,7 @@ class RunningPairs(Timeless):
             types=self._functions.types,
         )  # fmt: skip
         reducer = Reducer(
-            self._records(self._add(closed[0][0])), KeyCodec(self._collector.keys.type), self._values,
+            blocks_of(self._records(closed[0][0])), KeyCodec(self._collector.keys.type), self._values,
             Chain(program.after, output, self._input.ctx), output,
             fold=self._folder or (self._aggregate and self._aggregate.result), each=self._shuffle.each,
         )  # fmt: skip
@@ -136,27 +138,28 @@ class RunningPairs(Timeless):
                 told = output.records
                 made.clear()
 
-    def _add(self, changes: Iterable[Buffer]) -> list[bytes]:
-        """Adds new values to those of before. Returns the keys that have results, in their order."""
-        stored, changed, places = self._stored, dict[bytes, None](), set[bytes]()
-        for placed, values in read_stored(changes):
-            place, key = placed[:PLACE_BYTES], placed[PLACE_BYTES:]
-            places.add(place)
-            before = stored.get(key)
-            if before is None:
-                stored[key] = place + values
-            elif self._functions.is_once and key not in changed:
-                continue
-            else:
-                stored[key] = self._with(key, before, place, values)
-            changed[key] = None
-        return sorted(changed) if len(places) > 1 else list(changed)
+    def _by_key(self, changes: Iterable[Buffer]) -> Iterator[tuple[bytes, list[bytes]]]:
+        """Yields the keys that have got values, in their order, with those of each partition behind its number."""
+        places, self._places = self._places, {}
+        placed = ((key[PLACE_BYTES:], [key[:PLACE_BYTES] + values]) for key, values in read_stored(changes))
+        if len(places) < 2:
+            yield from placed
+            return
+        for _, of_place in itertools.groupby(placed, lambda one: one[1][0][:PLACE_BYTES]):
+            for block in blocks_of(record_of(key, parts[0]) for key, parts in of_place):
+                self._changes.add(block)
+        yield from read_groups(self._changes.take())
 
-    def _with(self, key: bytes, before: Stored, place: bytes, values: bytes) -> Stored:
-        """Returns what is stored of a key that has got values of a partition."""
-        parts = (before,) if isinstance(before, bytes) else before
-        held = {part[:PLACE_BYTES]: part[PLACE_BYTES:] for part in parts}
-        held[place] = self._merged(key, held[place] + values) if place in held else values
+    def _with(self, key: bytes, before: Stored | None, new: list[bytes]) -> Stored | None:
+        """Returns what is stored of a key that has got values; None: it has no result."""
+        if before is None:
+            return new[0] if len(new) == 1 else tuple(new)
+        if self._functions.is_once:
+            return None
+        held = {part[:PLACE_BYTES]: part[PLACE_BYTES:] for part in _parts_of(before)}
+        for part in new:
+            place, values = part[:PLACE_BYTES], part[PLACE_BYTES:]
+            held[place] = self._merged(key, held[place] + values) if place in held else values
         made = tuple([one + held[one] for one in sorted(held)])
         return made if len(made) > 1 else made[0]
 
@@ -171,22 +174,27 @@ class RunningPairs(Timeless):
             found: bytes = aggregate.encode(aggregate.decode(values))
         return found
 
-    def _records(self, keys: list[bytes]) -> Iterator[bytes]:
-        """Yields blocks with all that is stored of keys."""
-        for at in range(0, len(keys), GROUPS_A_CALL):
-            records = list[bytes]()
-            for key in keys[at : at + GROUPS_A_CALL]:
-                held = self._stored[key]
-                for part in (held,) if isinstance(held, bytes) else held:
-                    records.append(encode_bytes_record(key, part[PLACE_BYTES:]))
-            yield b"".join(records)
+    def _records(self, changes: Iterable[Buffer]) -> Iterator[bytes]:
+        """Adds new values to those of before. Yields records with all that is stored of the keys that have results."""
+        for key, held in self._stored.update(self._by_key(changes), self._with):
+            for part in _parts_of(held):
+                yield encode_bytes_record(key, part[PLACE_BYTES:])
 
     # ---- snapshots ----------------------------------------------------------------------------------
 
-    def write(self, path: bytes) -> Sequence[StateRun]:
-        write_state(path, pickle.dumps((self._collector.keys.type, self._stored), pickle.HIGHEST_PROTOCOL))
-        return runs_in(path, 1)
+    def write(self, path: bytes) -> Iterator[StateRun | None]:
+        write_state(path, pickle.dumps((self._collector.keys.type, {}), pickle.HIGHEST_PROTOCOL))
+        yield from runs_in(path, 1)
+        yield from self._stored.write(path)
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
-        key_type, self._stored = pickle.loads(read_state(path))  # the file is ours
+        if path.endswith(VALUES):
+            self._stored.restore(path, segment)
+            return
+        key_type, stored = pickle.loads(read_state(path))  # the file is ours; up to version 3, it has all keys
+        self._stored.migrate(stored, lambda held: held)
         self._begin(key_type)
+
+
+def _parts_of(stored: Stored) -> tuple[bytes, ...]:
+    return (stored,) if isinstance(stored, bytes) else stored

@@ -16,6 +16,8 @@ merges and writes that even later.
 from __future__ import annotations
 
 import os
+from abc import ABC, abstractmethod
+from typing import Generic, Protocol, TypeVar
 
 from mrcore.epochs.records import StateRun
 from mrcore.errors import BudgetError
@@ -27,7 +29,7 @@ from mrcore.streaming.stored_totals import StoredTotals
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from typing_extensions import Buffer
 
@@ -39,26 +41,129 @@ COPIED = 1 << 13
 """How many totals a snapshot copies and sorts in a slice."""
 
 
-class RunningTotals:
-    """The totals of all keys.
+class Table(Protocol):
+    """The part of the keys that is in memory, as :class:`mrcore.kernels.totals.Totals` has it."""
+
+    @property
+    def changed(self) -> int:
+        """How many keys have changed since :meth:`write` gave them."""
+
+    def put(self, block: Buffer) -> bool:
+        """Takes records that were written down, unless their keys are there. Returns False if there is no room."""
+
+    def write(self, block_size: int, most: int) -> Iterator[list[bytes]]:
+        """Yields the records that have changed, in sorted runs of at most so many."""
+
+    def clear(self) -> None:
+        """Forgets all keys."""
+
+
+T = TypeVar("T", bound=Table)
+
+
+class TableAndRuns(ABC, Generic[T]):
+    """A table in front of sorted runs: its spills and its snapshots.
 
     Args:
-        memory: bytes that they may take.
+        kind: of the records, as :mod:`mrcore.storage.runfile` names kinds.
         folder: takes what does not fit, in files that have no name once they are written.
-        states: what totals consist of; None: they are sums, and come as lines.
-        least: smaller sums are kept, but not given.
     """
 
-    def __init__(self, memory: int, folder: bytes, *, states: States | None = None, least: int = 0) -> None:
-        self._spill_path, self._states = spill_path(folder), states
-        self._kind = "sum" if states is None else "states"
-        self._table = Totals(memory, self._kind, states=states, lines=states is None, least=least)
+    def __init__(self, table: T, kind: str, folder: bytes) -> None:
+        self._table, self._kind, self._spill_path = table, kind, spill_path(folder)
         self._runs: list[StoredTotals] = []  # the newest first
         self._spills = 0  # how many of the first ones have no name
         self._is_whole = True  # whether the table has all totals
         self._slices: Iterator[None] | None = None  # of the snapshot that is being written
         self._is_copying = False  # whether it needs the table as it is
         self._named: list[StateRun] = []  # by the last snapshot
+
+    @abstractmethod
+    def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes | memoryview], Callable[[], int]]:
+        """Returns blocks with the record of each key from the first run that has it, and what counts them at last."""
+
+    def write(self, path: bytes) -> Iterator[StateRun | None]:
+        """Writes what has changed into a new run file, in slices, and yields None behind each. Then it yields all runs
+        that have the totals, the newest first."""
+        self._go_on()
+        if self._table.changed or self._spills:
+            self._slices, self._is_copying = self._write(path, COPIED), True
+            slices = self._slices
+            while slices is self._slices:
+                yield None
+                self._take_slice()
+        yield from self._named
+
+    def _take_slice(self) -> None:
+        if self._slices is not None and next(self._slices, "end") == "end":
+            self._slices = None
+
+    def _go_on(self, *, until_copied: bool = False) -> None:
+        """Writes the rest of a snapshot, or copies the rest of the table for it."""
+        while self._slices is not None and (self._is_copying or not until_copied):
+            self._take_slice()
+
+    def restore(self, path: bytes, segment: int) -> None:
+        """Takes back a run; they come in the order in which :meth:`write` returned them."""
+        run = StoredTotals(path, segment)
+        self._runs.append(run)
+        self._named.append(StateRun(run.name, run.number))
+        if self._is_whole and not all(map(self._table.put, run.blocks())):
+            self._table.clear()
+            self._is_whole = False
+
+    def _spill(self) -> None:
+        """Empties the table."""
+        self._go_on()
+        if self._table.changed:
+            for _ in self._write(self._spill_path, SORTED, spills=True):
+                pass
+            os.unlink(self._spill_path)  # it is open; after a crash, snapshots and the input have all of it
+            self._spills += 1
+        self._table.clear()
+        self._is_whole = False
+
+    def _write(self, path: bytes, most: int, *, spills: bool = False) -> Iterator[None]:
+        """Writes what has changed as a run, together with those runs that are to be merged with it; in slices."""
+        new = list[list[bytes]]()
+        for copied in self._table.write(BLOCK_SIZE, most):
+            new.append(copied)
+            yield
+        self._is_copying = False
+        size, count = sum(len(block) for run in new for block in run), 0
+        for run in self._runs:
+            if run.size > GROWTH * size and (spills or count >= self._spills):
+                break
+            size, count = size + run.size, count + 1
+        old = self._runs[:count]
+        merge, records = self._newest([*new, *[run.blocks() for run in old]])
+        with RunWriter(path, 1, kind=self._kind, sync=False) as writer:
+            writer.begin()
+            for block in merge:
+                writer.block(block)
+                yield
+            writer.end(0, records())
+        self._runs[:count] = [StoredTotals(path, 0)]
+        self._spills = max(0, self._spills - count)
+        for run in old:
+            run.close()
+        if not spills:
+            self._named = [StateRun(run.name, run.number) for run in self._runs]
+
+
+class RunningTotals(TableAndRuns[Totals]):
+    """The totals of all keys.
+
+    Args:
+        memory: bytes that they may take.
+        folder: takes what does not fit.
+        states: what totals consist of; None: they are sums, and come as lines.
+        least: smaller sums are kept, but not given.
+    """
+
+    def __init__(self, memory: int, folder: bytes, *, states: States | None = None, least: int = 0) -> None:
+        kind, self._states = "sum" if states is None else "states", states
+        super().__init__(Totals(memory, kind, states=states, lines=states is None, least=least), kind, folder)
 
     def add(self, changes: Buffer) -> Iterator[tuple[int, memoryview]]:
         """Adds a block of sorted records to the totals of their keys. Yields the new totals, and how many they are.
@@ -94,36 +199,6 @@ class RunningTotals:
             wanted = leave_out(wanted, match(wanted, known, self._kind), self._kind)
         return wanted
 
-    def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Writes what has changed into a new run file, in slices, and yields None behind each. Then it yields all runs
-        that have the totals, the newest first."""
-        self._go_on()
-        if self._table.changed or self._spills:
-            self._slices, self._is_copying = self._write(path, COPIED), True
-            slices = self._slices
-            while slices is self._slices:
-                yield None
-                self._take_slice()
-        yield from self._named
-
-    def _take_slice(self) -> None:
-        if self._slices is not None and next(self._slices, "end") == "end":
-            self._slices = None
-
-    def _go_on(self, *, until_copied: bool = False) -> None:
-        """Writes the rest of a snapshot, or copies the rest of the table for it."""
-        while self._slices is not None and (self._is_copying or not until_copied):
-            self._take_slice()
-
-    def restore(self, path: bytes, segment: int) -> None:
-        """Takes back a run; they come in the order in which :meth:`write` returned them."""
-        run = StoredTotals(path, segment)
-        self._runs.append(run)
-        self._named.append(StateRun(run.name, run.number))
-        if self._is_whole and not all(map(self._table.put, run.blocks())):
-            self._table.clear()
-            self._is_whole = False
-
     def _load(self, changes: memoryview) -> bool:
         """Fetches the totals of keys that are about to change. Returns False if there is no room for them."""
         wanted = self._table.missing(changes)
@@ -135,43 +210,6 @@ class RunningTotals:
             wanted = self._table.missing(wanted)
         return True
 
-    def _spill(self) -> None:
-        """Empties the table."""
-        self._go_on()
-        if self._table.changed:
-            for _ in self._write(self._spill_path, SORTED, spills=True):
-                pass
-            os.unlink(self._spill_path)  # it is open; after a crash, snapshots and the input have all of it
-            self._spills += 1
-        self._table.clear()
-        self._is_whole = False
-
-    def _write(self, path: bytes, most: int, *, spills: bool = False) -> Iterator[None]:
-        """Writes what has changed as a run, together with those runs that are to be merged with it; in slices."""
-        new = list[list[bytes]]()
-        for copied in self._table.write(BLOCK_SIZE, most):
-            new.append(copied)
-            yield
-        self._is_copying = False
-        size, count = sum(len(block) for run in new for block in run), 0
-        for run in self._runs:
-            if run.size > GROWTH * size and (spills or count >= self._spills):
-                break
-            size, count = size + run.size, count + 1
-        old = self._runs[:count]
-        merge = Merge(
-            [*new, *[run.blocks() for run in old]], "records", room=BLOCK_SIZE, kind=self._kind, states=self._states,
-            keeps_first=True,
-        )  # fmt: skip
-        with RunWriter(path, 1, kind=self._kind, sync=False) as writer:
-            writer.begin()
-            for block in merge:
-                writer.block(block)
-                yield
-            writer.end(0, merge.records_out)
-        self._runs[:count] = [StoredTotals(path, 0)]
-        self._spills = max(0, self._spills - count)
-        for run in old:
-            run.close()
-        if not spills:
-            self._named = [StateRun(run.name, run.number) for run in self._runs]
+    def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Merge, Callable[[], int]]:
+        merge = Merge(runs, "records", room=BLOCK_SIZE, kind=self._kind, states=self._states, keeps_first=True)
+        return merge, lambda: merge.records_out
