@@ -73,9 +73,10 @@ int mr_places_near(const mr_near *near, mr_clock *clock, const mr_column *time, 
     mr_clock after = *clock;
     after.greatest = most > after.greatest ? most : after.greatest;
     if (least < near->begin || most >= near->end || (clock->future >= 0 && most > clock->greatest + clock->future) ||
-        mr_clock_watermark(&after) >= near->late[!is_apart])
+        most > clock->horizon || mr_clock_watermark(&after) >= near->late[!is_apart])
         return 0;
     *clock = after;
+    clock->rows += (int64_t)rows;
     /* Where a unit is cut by the border, its time is that of its beginning, which is in the older pane. */
     *border = is_apart ? near->border / unit + (near->border % unit > 0) : MR_PLACES_ALL;
     return 1;

@@ -32,6 +32,15 @@ static int time_of(const mr_clock *clock, mr_type type, uint64_t value, int64_t 
 /* Moves time on, if a row is ahead. */
 static void take_time(mr_clock *clock, int64_t time)
 {
+    if (time > clock->horizon) {
+        clock->future_rows++;
+        clock->future_least = time < clock->future_least ? time : clock->future_least;
+        if (clock->horizons && clock->future_rows == clock->horizons[0]) {
+            clock->horizon = clock->horizons[1];
+            clock->horizons += 2;
+        }
+        return;
+    }
     if (clock->future >= 0) {
         if (clock->ahead != MR_TIME_NONE && time >= clock->ahead - clock->future)
             clock->greatest = clock->ahead;
@@ -50,7 +59,9 @@ static void take_time(mr_clock *clock, int64_t time)
 static size_t take_plain(mr_clock *clock, const uint64_t *values, size_t row, size_t rows, uint32_t *taken,
                          uint64_t *times, uint64_t *watermarks, size_t *found)
 {
-    int64_t least = MR_TIME_FIRST / clock->multiply, most = MR_TIME_LAST / clock->multiply, greatest = clock->greatest;
+    int64_t least = MR_TIME_FIRST / clock->multiply, greatest = clock->greatest;
+    int64_t last = clock->horizon < MR_TIME_LAST ? clock->horizon : MR_TIME_LAST;
+    int64_t most = last / clock->multiply - (last % clock->multiply < 0);
     int64_t limit = clock->future < 0 ? MR_TIME_LAST : greatest + clock->future, watermark = mr_clock_watermark(clock);
     for (; row < rows; row++, ++*found) {
         int64_t value = (int64_t)values[row], time;
@@ -74,6 +85,7 @@ size_t mr_clock_run(mr_clock *clock, const mr_column *time, size_t rows, uint32_
     int is_plain = time->type != MR_TYPE_FLOAT && !time->nulls && clock->divide == 1;
     int64_t at;
     size_t found = 0;
+    clock->rows += (int64_t)rows;
     for (size_t row = 0; row < rows; row++) {
         if (is_plain && clock->greatest != MR_TIME_NONE && clock->ahead == MR_TIME_NONE) {
             row = take_plain(clock, time->numbers, row, rows, taken, times, watermarks, &found);

@@ -22,6 +22,11 @@ typedef struct {
     int64_t greatest;         /* time so far, or MR_TIME_NONE                                                   */
     int64_t ahead;            /* time of the last row, if the next one decides about it, or MR_TIME_NONE        */
     int64_t floor;            /* no watermark is less: that of all partitions when this one appeared            */
+    int64_t horizon;          /* a row with a later time is future-dated: it does not move time                 */
+    const int64_t *horizons;  /* NULL, or pairs: after so many future-dated rows, this is the horizon; 0 ends   */
+    int64_t rows;             /* that it has met, with a time or without                                        */
+    int64_t future_rows;      /* of these, the future-dated ones                                                */
+    int64_t future_least;     /* their least time                                                               */
 } mr_clock;
 
 /* Returns the time up to which no row is expected any more. */

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 PLACES_SHOWN = 3
 """How many partitions a line of the table of epochs names."""
+_WARNINGS = {"rows_late": "late", "rows_untimed": "untimed", "rows_future": "future", "records_skipped": "skipped"}
 
 
 def counted(count: int, noun: str) -> str:
@@ -27,9 +28,8 @@ def counted(count: int, noun: str) -> str:
 
 def progress_text(status: StreamStatus) -> str:
     """Returns one line that says how far a stream is."""
-    late = status.counters.get("rows_late", 0)
     parts = [f"epoch {status.epoch:,}", counted(status.rows, "row")]
-    parts += [f"{late:,} late"] if late else []
+    parts += [f"{status.counters[name]:,} {word}" for name, word in _WARNINGS.items() if status.counters.get(name)]
     parts += [f"{status.lag_bytes / 1e6:,.1f} MB to read"] if status.lag_bytes else []
     parts += [f"up to {status.watermark}"] if status.watermark not in ("", "end") else []
     return ", ".join(parts)
@@ -107,7 +107,7 @@ def _cut(record: Epoch | Snapshot) -> dict[str, Any]:
         "watermark": show_time(record.watermark),
         "counters": dict(record.counters),
         "partitions": [
-            {"name": cut.name, "path": path, "offset": offset, "rows": cut.rows, "state": cut.state}
+            {"name": cut.name, "path": path, "offset": offset, "rows": cut.rows_read, "state": cut.state}
             for cut, path, offset in places
         ],
     }

@@ -38,7 +38,8 @@ class StreamOptions(TypedDict, total=False):
     Attributes:
         sync: what survives a power failure: with ``epoch`` all that readers have seen; with ``interval`` all but about
             the last second. Whatever process dies, nothing is lost or comes twice.
-        epoch: while there is input to read at once, rows come out at most so often.
+        epoch: the least time between two epochs; only a stop, a drain and a cut do not wait for it. By default, the
+            rows of a window come out as soon as it has closed, and all other rows at most ten times a second.
         snapshot: how often the state of open windows is written down. After a crash, input since then is read again.
         compact: merge the files of old epochs, so that they get up to this size, such as ``"256MiB"``. By default each
             epoch keeps its own. Only mrcore's readers see each row once at any moment.
@@ -111,6 +112,7 @@ def stream_of(
         epoch_us=100_000 if settings.epoch is None else settings.epoch,
         snapshot_us=settings.snapshot,
         idle_us=code.idle_us,
+        is_paced=settings.epoch is not None,
     )
     steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
     return StreamHandle(

@@ -46,6 +46,7 @@ class TimeMethods(BatchMethods[T_co]):
         self, column: str, *, unit: str | None = None, disorder: str | Timedelta | None = "auto",
         future: str | Timedelta | None = "1h", idle: str | Timedelta | None = None,
         format: str | None = None,  # noqa: A002 - the name that Polars and pandas have
+        max_ahead: str | Timedelta | None = "15h",
     ) -> Dataset[T_co]:  # fmt: skip
         """Says which column has the time at which each row happened, so that :meth:`window` may follow.
 
@@ -68,6 +69,10 @@ class TimeMethods(BatchMethods[T_co]):
                 then depend on the rows alone.
             format: of the text, as ``strptime`` takes it, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for
                 the order of day and month. None: the first values of CSV and JSON files show that order.
+            max_ahead: in a stream, rows that are dated further ahead of the wall clock move no watermark, however many
+                they are. They count in their own windows, and as ``rows_future``. The default lets local times of any
+                zone pass as UTC. None: any row may move it. :meth:`upto` repeats what the stream has decided; other
+                batch jobs read no clock, so there it has no effect.
 
         Raises:
             UsageError: there is no such column, it has no time, or an argument is no duration; or the values leave
@@ -95,7 +100,8 @@ class TimeMethods(BatchMethods[T_co]):
         most = -1 if disorder is None else parse_duration(disorder, "disorder")
         ahead = -1 if disorder is None or future is None else parse_duration(future, "future")
         rest = -1 if idle is None else parse_duration(idle, "idle", least=1)
-        clock = Clock(column, multiply, divide, most, ahead, rest)
+        skew = -1 if max_ahead is None else parse_duration(max_ahead, "max_ahead")
+        clock = _as_at_cut(Clock(column, multiply, divide, most, ahead, rest, max_ahead=skew), self._plan)
         return self._step(EventTime, clock, unit == "iso" or kind == "string", form, counts)
 
     def window(
@@ -226,6 +232,17 @@ def _is_of_stream(plan: Node) -> bool:
     return not plan.is_bounded or any(
         isinstance(node, Table | Scan) and (node.cut or node.paths == (PLAYED,)) for node in walk(plan)
     )
+
+
+def _as_at_cut(clock: Clock, plan: Node) -> Clock:
+    """Returns a clock with the decisions of the stream up to whose cut a plan reads, if it does."""
+    data = next((node.cut for node in walk(plan) if isinstance(node, Table | Scan) and node.cut), None)
+    if data is None:
+        return clock
+    from mrcore.plan.up_to_cut import with_horizons
+    from mrcore.streaming.sources.cut import Cut
+
+    return with_horizons(clock, Cut.decode(data))
 
 
 def _check_zone(name: str) -> None:

@@ -66,7 +66,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 now_reading(None if span.document == NO_DOCUMENT else span.path)
                 if span.document == NO_DOCUMENT:
                     span = msgspec.structs.replace(span, path=env.file(span.path))
-                pipeline.begin()
+                pipeline.begin(span.path)
                 with plain(span, source, env) as text:
                     bytes_in += text.stop - text.start
                     for columns in reader.batches(text):

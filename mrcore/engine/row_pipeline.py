@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import itertools
+import os
 
 import msgspec
 
@@ -55,6 +57,7 @@ class RowPipeline:
     ) -> None:  # fmt: skip
         self._stages: list[RowProgram | _Stage] = []
         self._times: dict[int, tuple[str, int]] = {}  # name and index of the column of each clock, by its stage
+        self._clocks: dict[int, Clock] = {}  # and its step
         for is_plain, group in itertools.groupby(steps, lambda step: isinstance(step, Where | Select)):
             taken = tuple(group)
             if is_plain:
@@ -64,6 +67,7 @@ class RowPipeline:
             for step in taken:
                 if isinstance(step, Clock):
                     self._times[len(self._stages)] = step.time, [one.name for one in columns].index(step.time)
+                    self._clocks[len(self._stages)] = step
                 self._stages.append(_stage(columns, step, tables, together=together, closed=closed))
                 columns = columns_after(columns, (step,))
 
@@ -74,11 +78,11 @@ class RowPipeline:
             if isinstance(stage, sessions.Pieces):
                 stage.begin(task)
 
-    def begin(self) -> None:
+    def begin(self, path: bytes | None = None) -> None:
         """Begins a file, or a part of one."""
-        for stage in self._stages:
+        for at, stage in enumerate(self._stages):
             if isinstance(stage, windows.Clock):
-                stage.begin()
+                stage.begin(*horizons_of(self._clocks[at], path))
 
     @property
     def clock(self) -> windows.Clock:
@@ -134,6 +138,14 @@ class RowPipeline:
                 stage = self._stages[at]
                 made = run_clock(stage, batch, *self._times[at]) if type(stage) is windows.Clock else stage.run(batch)
                 left.append(iter((made,) if isinstance(made, Columns) else made))
+
+
+def horizons_of(step: Clock, path: bytes | str | None) -> tuple[int, tuple[tuple[int, int], ...]]:
+    """Returns ``horizon`` and ``later`` of a file; see :class:`mrcore.windowing.watermarks.PartitionClock`."""
+    with contextlib.suppress(OSError):  # whoever reads the file reports that
+        if step.horizons and path and (found := dict(step.horizons).get(os.stat(path).st_ino)):
+            return found[0][1], found[1:]
+    return step.horizon, ()
 
 
 def memory_of_ids(steps: Sequence[RowStep], memory: int) -> int:

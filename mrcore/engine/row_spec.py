@@ -13,6 +13,7 @@ from mrcore.engine.expression_types import type_of
 from mrcore.engine.expressions import Col, Expression, columns_in, is_native, show
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
+from mrcore.windowing.times import TIME_MAX, UNITS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -167,6 +168,10 @@ class Lookup(msgspec.Struct, frozen=True, array_like=True, tag="lookup"):
     taken: tuple[tuple[str, str], ...] = ()
 
 
+MAX_AHEAD = 15 * UNITS["h"]
+"""Local times that are read as UTC are up to 14 hours ahead, and must still move the watermark."""
+
+
 class Clock(msgspec.Struct, frozen=True, array_like=True, tag="clock"):
     """Adds the event time of each row, and how far time had come in its file before it; leaves out rows without a time.
 
@@ -177,6 +182,10 @@ class Clock(msgspec.Struct, frozen=True, array_like=True, tag="clock"):
         idle: microseconds after which a followed file that does not grow holds the others up no more; -1: never.
         ids: columns by which an event is known that comes again, and is left out; empty: each row counts.
         within: for so many microseconds; see :mod:`mrcore.windowing.seen_ids`.
+        max_ahead: in a stream, a row that is further ahead of the wall clock does not move time; -1: each row may.
+        horizon: in a batch job up to a cut, a row with a later time does not move time.
+        horizons: of files for which the stream had earlier horizons: the inode, and pairs of a number of future-dated
+            rows and the horizon behind them.
     """
 
     time: str
@@ -187,6 +196,9 @@ class Clock(msgspec.Struct, frozen=True, array_like=True, tag="clock"):
     idle: int = -1
     ids: tuple[str, ...] = ()
     within: int = 0
+    max_ahead: int = MAX_AHEAD
+    horizon: int = TIME_MAX
+    horizons: tuple[tuple[int, tuple[tuple[int, int], ...]], ...] = ()
 
     @property
     def is_ordered(self) -> bool:

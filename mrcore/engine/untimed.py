@@ -15,18 +15,18 @@ if TYPE_CHECKING:
 PARSED = "\0parsed"
 """Begins the name of the hidden column with the times of a text column. Of bounded input, its name follows."""
 _TIMED, _UNTIMED = "timed", "untimed"
-_LEFT_OUT = (
-    Kind(
-        "rows_late", "rows that came too late for their windows",
-        "with_time(..., disorder=) says how late they may be, and None takes all",
-    ),
-    Kind("rows_untimed", "rows that no window has, because the column of with_time() is empty there or has no time"),
+LATE = Kind(
+    "rows_late", "rows that came too late for their windows",
+    "with_time(..., disorder=) says how late they may be, and None takes all",
 )  # fmt: skip
+UNTIMED = Kind(
+    "rows_untimed", "rows that no window has, because the column of with_time() is empty there or has no time"
+)
 
 
 def left_out_of_windows(counters: Mapping[str, int]) -> list[Finding]:
     """Returns what the user is told about the rows that the counters say are in no window."""
-    return [Finding(kind, counters[kind.counter]) for kind in _LEFT_OUT if counters.get(kind.counter)]
+    return [Finding(kind, counters[kind.counter]) for kind in (LATE, UNTIMED) if counters.get(kind.counter)]
 
 
 def report_timed(column: str) -> None:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from mrcore.epochs.records import Epoch, Layout, Output, PartitionCut, Snapshot, StateRun
 from mrcore.findings import Finding
+from mrcore.windowing.times import TIME_MIN
 
 # ---- events ------------------------------------------------------------------------------------
 
@@ -26,12 +27,13 @@ class Progress(NamedTuple):
 
     Attributes:
         watermark: no row up to this time is expected in it any more.
-        state: see :class:`mrcore.epochs.records.PartitionCut`.
+        state, filtered: see :class:`mrcore.epochs.records.PartitionCut`.
     """
 
     partition: str
     watermark: int
     state: str
+    filtered: int = TIME_MIN
 
 
 class Reported(NamedTuple):
@@ -43,6 +45,7 @@ class Reported(NamedTuple):
         silence_us: for how long it has found nothing to read, in whatever partitions it has. 0: there may be something.
         has_rows: whether it has read rows since the last cut.
         is_at_end: whether it has just read all that was there, so that no input waits.
+        filtered_us: for how long it has kept up with its partitions, and no row of them could move event time.
     """
 
     worker: int
@@ -51,6 +54,7 @@ class Reported(NamedTuple):
     silence_us: int
     has_rows: bool
     is_at_end: bool = False
+    filtered_us: int = 0
 
 
 class CutDone(NamedTuple):
@@ -58,7 +62,7 @@ class CutDone(NamedTuple):
 
     Attributes:
         cuts: how far it has read the partitions that are new or have changed since the last cut.
-        silence_us: as of :class:`Reported`.
+        silence_us, filtered_us: as of :class:`Reported`.
         counters: what it has counted since the last cut.
         findings: what the user is to be told of the data since then; the counters include it.
     """
@@ -69,6 +73,7 @@ class CutDone(NamedTuple):
     silence_us: int
     counters: tuple[tuple[str, int], ...] = ()
     findings: tuple[Finding, ...] = ()
+    filtered_us: int = 0
 
 
 class Staged(NamedTuple):

@@ -72,9 +72,10 @@ from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
     from mrcore.epochs.options import Options
+    from mrcore.epochs.records import FutureRows
 
 LOSSES_MAX, LOSSES_US = 5, 600_000_000
 """If so many workers die within ten minutes, and no new epoch lies in between, it is no accident: most likely they die
@@ -131,6 +132,11 @@ class Ledger:
         return self._partitions.cuts
 
     @property
+    def future(self) -> tuple[FutureRows, ...]:
+        """The future-dated rows up to the last cut."""
+        return tuple(self._partitions.future)
+
+    @property
     def watermark(self) -> int:
         """The watermark of all partitions, at the last cut."""
         return self._partitions.watermark
@@ -178,6 +184,8 @@ class Ledger:
 
     def wait_us(self, now_us: int) -> int | None:
         """Returns after how many microseconds an event :class:`Ticked` may change something; None: never."""
+        if self._state == READING and (rest_us := self._rest_us(now_us)):
+            return rest_us
         until = []
         if self._has_news and not self._sealing.is_busy:
             until.append(self._snapshot_us + self._options.snapshot_us)
@@ -226,11 +234,25 @@ class Ledger:
         # What a worker has said before it could know of the wish may be out of date. So an epoch has to lie in between.
         is_last = self._drains and self.epoch > self._stop_epoch and self._silence_us > 0
         ends = is_last or self._pauses or self._wants_cut or (self._drains and self.epoch == self._stop_epoch)
-        is_due = is_early or ends or self._is_snapshot_due(now_us) or self._can_close(now_us)
-        if not is_due and not self._partitions.has_found:
+        is_forced = ends or self._moves_keys or (self._stop is not None and self._partitions.has_found)
+        is_due = is_early or self._partitions.has_found or self._is_snapshot_due(now_us) or self._can_close(now_us)
+        if not is_forced and (not is_due or self._rest_us(now_us)):
             return [*assigned]
         self._is_early, self._is_last, self._is_wanted = is_early, is_last, self._wants_cut
         return [*assigned, *self._cut(None)]
+
+    def _rest_us(self, now_us: int) -> int:
+        """Returns for how long the epoch must still go on.
+
+        Rows that are due without a later watermark, such as single rows and corrections, would else make one each.
+        """
+        rest_us = self._cut_us + self._options.epoch_us - now_us
+        return rest_us if rest_us > 0 and (self._options.is_paced or self._due <= self.watermark) else 0
+
+    @property
+    def _due(self) -> int:
+        """The least watermark at which rows come out."""
+        return min([one.due for one in self._reports.values()], default=TIME_MAX)
 
     @property
     def _silence_us(self) -> int:
@@ -255,15 +277,17 @@ class Ledger:
 
     def _can_close(self, now_us: int) -> bool:
         """Whether windows would close if the epoch were cut now."""
-        due = min([one.due for one in self._reports.values()], default=TIME_MAX)
+        due, reports = self._due, self._reports.values()
         if due == TIME_MAX or (self._input_waits and now_us - self._cut_us < self._options.epoch_us):
             return False
-        return self._partitions.ahead(self._clock_us(self._silence_us)) >= due
+        return self._partitions.ahead(self._clock_us(reports) if len(reports) == self._workers else 0) >= due
 
-    def _clock_us(self, silence_us: int) -> int:
+    def _clock_us(self, answers: Iterable[Reported | CutDone]) -> int:
         """Returns by how much time goes on without rows, if all partitions are idle or have finished."""
-        idle_us = self._options.idle_us
-        return silence_us if idle_us is not None and silence_us >= idle_us else 0
+        if (idle_us := self._options.idle_us) is None:
+            return 0
+        silence_us = min([max(one.silence_us, one.filtered_us) for one in answers])
+        return silence_us if silence_us >= idle_us else 0
 
     # ---- the end of an epoch ------------------------------------------------------------------------
 
@@ -305,7 +329,7 @@ class Ledger:
         """Returns what the journal gets of a new epoch, but for its rows."""
         cuts = tuple([cut for answer in answers for cut in answer.cuts])
         silence_us = min([answer.silence_us for answer in answers])
-        self._partitions.advance(cuts, self._clock_us(silence_us))
+        self._partitions.advance(cuts, self._clock_us(answers), holds_found=self._options.is_paced)
         is_last = self._is_last and self._drains and silence_us > 0
         if is_last:
             self._partitions.close()
@@ -368,7 +392,7 @@ class Ledger:
         """Has workers write down the state of this moment."""
         self._sealing.begin(Snapshot(
             self.epoch, self._partitions.forget_finished(), self._partitions.next_number, self.watermark, (),
-            tuple(sorted(self.counters.items())), layout=self._layout,
+            tuple(sorted(self.counters.items())), layout=self._layout, future=self.future,
         ))  # fmt: skip
         is_urgent = self._pauses or self._moves_keys
         if is_urgent:

@@ -8,12 +8,14 @@ class Options(NamedTuple):
 
     Attributes:
         early_us: how often open windows that have changed give rows; None: never.
-        epoch_us: while input waits to be read, epochs are at least so long.
+        epoch_us: epochs are at least so long, unless no input waits to be read and a window has ended.
         snapshot_us: how long after a snapshot the next one begins.
         idle_us: if no row has come for so long, time goes on with the clock; None: never.
+        is_paced: all epochs are that long, except for those that a stop or a cut ends.
     """
 
     early_us: int | None = None
     epoch_us: int = 100_000
     snapshot_us: int = 10_000_000
     idle_us: int | None = None
+    is_paced: bool = False

@@ -11,10 +11,13 @@ from mrcore.windowing.watermarks import Watermarks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from mrcore.epochs.events import Progress
     from mrcore.epochs.records import Epoch, Snapshot
+
+FUTURE_MAX = 1000
+"""How many runs of future-dated rows are remembered. A file has one, until the wall clock reaches its rows."""
 
 
 class Partitions:
@@ -27,6 +30,7 @@ class Partitions:
     Attributes:
         cuts: how far each was read at the last cut.
         next_number: of the next partition that is found.
+        future: the future-dated rows up to the last cut, oldest first.
     """
 
     def __init__(self, snapshot: Snapshot, workers: int) -> None:
@@ -34,6 +38,7 @@ class Partitions:
         self._marks = Watermarks(is_open=True)
         self.cuts = dict[str, PartitionCut]()
         self._found = dict[str, None]()  # those that nobody reads yet
+        self.future = list(snapshot.future)
         self._take(snapshot.partitions)
         self._marks.resume(snapshot.watermark)
 
@@ -59,7 +64,7 @@ class Partitions:
     def note(self, progress: Iterable[Progress]) -> None:
         """Takes note of how far workers have come since the last cut."""
         for one in progress:
-            self._marks.put(one.partition, one.state, one.watermark)
+            self._marks.put(one.partition, one.state, one.watermark, one.filtered)
 
     def find(self, names: Iterable[str]) -> None:
         """Takes note of partitions that have something to read. Those that are being read need nobody else."""
@@ -100,19 +105,38 @@ class Partitions:
 
     # ---- at a cut -----------------------------------------------------------------------------------
 
-    def advance(self, cuts: Iterable[PartitionCut], silence_us: int) -> None:
+    def advance(self, cuts: Sequence[PartitionCut], silence_us: int, *, holds_found: bool = False) -> None:
         """Takes how far workers have read, and moves the watermark of all on.
 
         Args:
             silence_us: for how long by the clock no row has come; time goes on with it if all partitions are idle.
+            holds_found: partitions that were found again hold windows, although nobody reads them yet.
         """
         self._take(cuts)
+        self._note_future(cuts)
+        for name in self._found if holds_found else ():
+            if name in self.cuts:
+                self._marks.put(name, "waiting", self.cuts[name].watermark)
         self._marks.combine(silence_us)
 
     def repeat(self, record: Epoch) -> None:
         """Takes how far workers have read an epoch of the journal again."""
         self._take(record.partitions)
+        self._note_future(record.partitions)
         self._marks.resume(record.watermark)
+
+    def _note_future(self, cuts: Iterable[PartitionCut]) -> None:
+        """Adds future-dated rows to the last run of their file, if one horizon tells all of them from the others."""
+        for new in [one for cut in cuts for one in cut.future]:
+            at = next((at for at in reversed(range(len(self.future))) if self.future[at].file == new.file), None)
+            if at is not None:
+                last = self.future[at]
+                least, horizon = min(last.least, new.least), max(last.horizon, new.horizon)
+                if horizon < least:
+                    del self.future[at]
+                    new = msgspec.structs.replace(new, rows=last.rows + new.rows, least=least, horizon=horizon)
+            self.future.append(new)
+            del self.future[:-FUTURE_MAX]
 
     def close(self) -> None:
         """Moves the watermark of all to the end of time."""
@@ -142,4 +166,4 @@ class Partitions:
     def _take(self, cuts: Iterable[PartitionCut]) -> None:
         for cut in cuts:
             self.cuts[cut.name] = cut
-            self._marks.put(cut.name, cut.state, cut.watermark)
+            self._marks.put(cut.name, cut.state, cut.watermark, cut.filtered)

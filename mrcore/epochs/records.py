@@ -8,8 +8,26 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.windowing.times import TIME_MIN
+
 Times = tuple[int, int, int]
-"""How far event time has come in a partition: what :attr:`mrcore.kernels.windows.Clock.state` has."""
+"""How far event time has come in a partition: how :attr:`mrcore.kernels.windows.Clock.state` begins."""
+
+
+class FutureRows(msgspec.Struct, frozen=True, array_like=True):
+    """Rows of a file that were dated too far ahead of the wall clock to move its watermark.
+
+    Attributes:
+        file: its inode, and the time of its birth.
+        rows: how many.
+        least: the least of their times.
+        horizon: no other row that was read with them has a later time.
+    """
+
+    file: tuple[int, int]
+    rows: int
+    least: int
+    horizon: int
 
 
 class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
@@ -20,9 +38,12 @@ class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
         number: in the order in which partitions were found.
         position: behind the last row that was read; only its source can interpret it.
         times: how far event time had come.
-        rows: how many rows were read in all.
+        rows: how many rows were read in all; of text, how many bytes.
         state: ``waiting``, ``active``, ``idle`` or ``finished``; see :mod:`mrcore.windowing.watermarks`.
         watermark: no row up to this time is expected any more.
+        lines: how many lines of text were read in all; None: its rows are no text.
+        filtered: the watermark of the rows that a filter has dropped before they met the clock.
+        future: the future-dated rows since the cut before, in their order.
     """
 
     name: str
@@ -32,6 +53,14 @@ class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
     rows: int
     state: str
     watermark: int
+    lines: int | None = None
+    filtered: int = TIME_MIN
+    future: tuple[FutureRows, ...] = ()
+
+    @property
+    def rows_read(self) -> int:
+        """How many rows or lines were read in all."""
+        return self.rows if self.lines is None else self.lines
 
 
 class Output(msgspec.Struct, frozen=True, array_like=True):
@@ -99,6 +128,7 @@ class Snapshot(msgspec.Struct, frozen=True, array_like=True, tag="snapshot"):
         found: what the sources know of files that they have finished; only they can interpret it.
         kept: files that the ends of the stream go on with.
         layout: of the workers that have written the runs.
+        future: the future-dated rows of all epochs, for batch jobs up to a cut.
     """
 
     epoch: int
@@ -110,6 +140,7 @@ class Snapshot(msgspec.Struct, frozen=True, array_like=True, tag="snapshot"):
     found: bytes = b""
     kept: tuple[str, ...] = ()
     layout: Layout = Layout()
+    future: tuple[FutureRows, ...] = ()
 
 
 Record = Epoch | Snapshot

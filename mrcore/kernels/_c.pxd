@@ -439,7 +439,8 @@ cdef extern from "mr_value.h" nogil:
 cdef extern from "mr_windows.h" nogil:
     const int64_t MR_TIME_NONE
     ctypedef struct mr_clock:
-        int64_t multiply, divide, disorder, future, greatest, ahead, floor
+        int64_t multiply, divide, disorder, future, greatest, ahead, floor, horizon, rows, future_rows, future_least
+        const int64_t *horizons
     ctypedef struct mr_windows:
         int64_t size, every, offset, grace
         int together

@@ -1,5 +1,5 @@
 from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint32_t
+from mrcore.kernels._c cimport int64_t, uint32_t
 from mrcore.kernels.columns cimport Columns
 from mrcore.kernels.memory cimport Pages
 from mrcore.kernels.seen cimport SeenIds
@@ -12,5 +12,6 @@ cdef class Clock:
     cdef uint32_t time
     cdef _c.mr_clock clock
     cdef Pages taken
+    cdef const int64_t[::1] horizons
     cdef readonly SeenIds seen
     cdef public size_t left_out

@@ -14,14 +14,14 @@ class Days(Protocol):
 class Clock:
     left_out: int
     seen: SeenIds | None
-    state: tuple[int, int, int]
+    state: tuple[int, ...]
     @property
     def watermark(self) -> int: ...
     def __init__(
         self, types: Sequence[str], time: int, multiply: int = 1, divide: int = 1, disorder: int = -1, future: int = -1,
         seen: SeenIds | None = None,
     ) -> None: ...
-    def begin(self) -> None: ...
+    def begin(self, horizon: int = ..., later: Sequence[tuple[int, int]] = ()) -> None: ...
     def run(self, columns: Columns) -> Columns: ...
 
 class Numbers:

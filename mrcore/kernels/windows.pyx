@@ -1,4 +1,6 @@
 """Event time in batches of rows (``csrc/mr_windows.h``): the clock of a partition, and the windows that rows are in."""
+from array import array
+
 from libc.string cimport memset
 
 from mrcore.kernels cimport _c
@@ -45,21 +47,25 @@ cdef class Clock:
         self.taken, self.seen = Pages(_c.MR_BATCH * sizeof(uint32_t)), seen
         self.begin()
 
-    def begin(self):
-        """Begins a partition."""
+    def begin(self, horizon=TIME_MAX, later=()):
+        """Begins a partition; the arguments are those of :class:`mrcore.windowing.watermarks.PartitionClock`."""
         self.state = BEGINNING
+        self.horizons = array("q", [number for pair in later for number in pair] + [0])
+        self.clock.horizon, self.clock.horizons = horizon, &self.horizons[0]
         if self.seen is not None:
             self.seen.clear()
 
     @property
     def state(self):
-        """How far time has come in the partition: the greatest time; that of the last row, if the next one decides about
-        it; and the least watermark. Each is -2**63 if there is none."""
-        return self.clock.greatest, self.clock.ahead, self.clock.floor
+        """See :attr:`mrcore.windowing.watermarks.PartitionClock.state`."""
+        cdef _c.mr_clock *own = &self.clock
+        return own.greatest, own.ahead, own.floor, own.horizon, own.rows, own.future_rows, own.future_least
 
     @state.setter
     def state(self, times):
-        self.clock.greatest, self.clock.ahead, self.clock.floor = times
+        cdef _c.mr_clock *own = &self.clock
+        own.greatest, own.ahead, own.floor = times[:3]
+        own.horizon, own.rows, own.future_rows, own.future_least = times[3:] or (TIME_MAX, 0, 0, TIME_MAX)
 
     @property
     def watermark(self):

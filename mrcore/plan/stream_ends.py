@@ -13,6 +13,7 @@ from mrcore.plan.nodes import Node, Write, walk
 from mrcore.plan.passing_programs import beside, is_passing, passing_code
 from mrcore.plan.rewrite import keep_types
 from mrcore.plan.rewrite.json_columns import key_json_values
+from mrcore.plan.stream_clock import clock_of
 from mrcore.plan.stream_programs import StreamCode, stream_code
 from mrcore.plan.time_nodes import Changes, InSessions, InWindows, LateForSessions
 from mrcore.streaming.program import Output
@@ -33,8 +34,10 @@ def code_of_ends(ends: Sequence[Node]) -> StreamCode:
     """
     count = sum(map(is_passing, ends))
     if count in (0, len(ends)):
-        return _code_with_text(ends)
-    return beside(_code_with_text(ends[:-count]), (ends[0], ends[-1]), _code_with_text(ends[-count:]))
+        code = _code_with_text(ends)
+    else:
+        code = beside(_code_with_text(ends[:-count]), (ends[0], ends[-1]), _code_with_text(ends[-count:]))
+    return code._replace(clock=clock_of(ends[0]))
 
 
 def _code_with_text(ends: Sequence[Node]) -> StreamCode:

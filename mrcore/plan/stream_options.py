@@ -73,7 +73,9 @@ OPTIONS = {
     "sync": Option(
         "what a power failure may take: nothing, a second (default), or more", choices=("epoch", "interval", "none")
     ),
-    "epoch": Option("rows come out so often at most (100ms)", "TIME", _duration("epoch")),
+    "epoch": Option(
+        "the least time between epochs (default: windows at once, other rows after 100ms)", "TIME", _duration("epoch")
+    ),
     "snapshot": Option("the state is written down so often (10s)", "TIME", _duration("snapshot", least=1)),
     "compact": Option("merge files of old epochs, up to this size", "SIZE", _compact),
     "on_gap": Option("if input was deleted before it was read (default: fail)", choices=("fail", "skip")),

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.streaming.element_input import Reading
     from mrcore.streaming.operator_choice import Functions
+    from mrcore.streaming.partition_time import StreamClock
     from mrcore.streaming.program import StreamProgram
     from mrcore.streaming.row_windows import Due
     from mrcore.streaming.sources.listener import Listener
@@ -54,6 +55,7 @@ class StreamCode(NamedTuple):
         early: how often there are rows although no window has ended, in microseconds; 0: never.
         functions: of the user, and those that do what native code cannot; None: it does all.
         listener: where the rows come from, if others send them.
+        clock: None: no step needs the times of its rows.
     """
 
     paths: tuple[str | bytes, ...]
@@ -62,6 +64,7 @@ class StreamCode(NamedTuple):
     early: int
     functions: Functions | None
     listener: Listener | None = None
+    clock: StreamClock | None = None
 
     @property
     def is_shared(self) -> bool:

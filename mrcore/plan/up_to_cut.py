@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import itertools
+
+from msgspec.structs import replace
+
 from mrcore.plan.nodes import Node, Scan, Table, rebuild
-from mrcore.plan.time_nodes import Changes, FollowedScan, FollowedTable
+from mrcore.plan.time_nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.engine.row_spec import Clock
+    from mrcore.epochs.records import FutureRows
     from mrcore.streaming.sources.cut import Cut
 
 
@@ -22,6 +28,27 @@ def up_to_cut(plan: Node, cut: Cut) -> Node:
             return Table(paths, node.form, node.columns, node.raw, node.inner, node.steps, cut=data)
         if isinstance(node, FollowedScan):
             return Scan(paths, node.encoding, node.raw, cut=data)
+        if isinstance(node, EventTime):
+            return replace(node, clock=with_horizons(node.clock, cut))
+        if isinstance(node, Clocked):
+            return replace(node, step=with_horizons(node.step, cut))
         return node.input if isinstance(node, Changes) else node
 
     return rebuild(plan, change)
+
+
+def with_horizons(clock: Clock, cut: Cut) -> Clock:
+    """Returns a clock for which the same rows are future-dated as for the stream, whenever the job runs.
+
+    The horizon at the cut tells them from the others, except in files with rows that it has reached since.
+    """
+    if cut.time is None or clock.max_ahead < 0:
+        return clock
+    horizon, runs, horizons = cut.time + clock.max_ahead, dict[int, list["FutureRows"]](), []
+    for one in cut.future:
+        runs.setdefault(one.file[0], []).append(one)
+    for inode, found in runs.items():
+        if any(one.least <= horizon for one in found):
+            counts = itertools.accumulate([one.rows for one in found], initial=0)
+            horizons.append((inode, tuple(zip(counts, [*[one.horizon for one in found], horizon], strict=True))))
+    return replace(clock, horizon=horizon, horizons=tuple(horizons))

@@ -12,6 +12,7 @@ from typing import Any
 
 from mrcore.engine.conversions import failures_of, report_failures
 from mrcore.engine.expressions import OPERATIONS, Col, show
+from mrcore.engine.row_pipeline import horizons_of
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES, Clock, Windows
 from mrcore.engine.time_zones import days_of
 from mrcore.engine.untimed import report_timed, report_untimed
@@ -22,7 +23,7 @@ from mrcore.windowing.lattice import Lattice, Layout
 from mrcore.windowing.panes import place_of
 from mrcore.windowing.seen_ids import SeenIds
 from mrcore.windowing.sessions import Sessions
-from mrcore.windowing.times import DAY, EVENT_MAX, EVENT_MIN, TIME_MAX
+from mrcore.windowing.times import DAY, EVENT_MAX, EVENT_MIN, TIME_MAX, TIME_MIN
 from mrcore.windowing.watermarks import PartitionClock
 from mrcore.windowing.windows import Window
 
@@ -54,7 +55,7 @@ class ClockOfRows:
         if self._input is not ctx.input:
             self._input = ctx.input
             disorder, future = [None if one < 0 else one for one in (self.step.disorder, self.step.future)]
-            self._clock = PartitionClock(disorder, future)
+            self._clock = PartitionClock(disorder, future, TIME_MIN, *horizons_of(self.step, ctx.input.file))
             self._seen, self._has_time = SeenIds(self.step.within, forgets=disorder is not None), False
         value = value_of_column(row, self.step.time)
         time, watermark = time_of(value, self.step), self._clock.watermark

@@ -8,14 +8,13 @@ from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.epochs.records import Times
     from mrcore.streaming.passed_rows import PassedText
 
 
 class Clock(Protocol):
     """The clock of a partition: a :class:`mrcore.windowing.watermarks.PartitionClock`, or one in native code."""
 
-    state: Times
+    state: tuple[int, ...]
 
     @property
     def watermark(self) -> int:
@@ -42,12 +41,12 @@ class ByEventTime(_Usual):
         self.clock = clock
 
     @property
-    def times(self) -> Times:
+    def times(self) -> tuple[int, ...]:
         """See :class:`mrcore.streaming.operators.Operator`, as for the other one."""
         return self.clock.state
 
     @times.setter
-    def times(self, times: Times) -> None:
+    def times(self, times: tuple[int, ...]) -> None:
         self.clock.state = times
 
     @property
@@ -59,7 +58,7 @@ class Timeless(_Usual):
     """The same part of an operator whose rows need no time, so that nothing closes before the stream ends."""
 
     def __init__(self) -> None:
-        self.times: Times = (TIME_MIN, TIME_MIN, TIME_MIN)
+        self.times: tuple[int, ...] = (TIME_MIN, TIME_MIN, TIME_MIN)
 
     @property
     def watermark(self) -> int:

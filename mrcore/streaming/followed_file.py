@@ -44,6 +44,7 @@ class FollowedFile(Generic[B]):
 
     Attributes:
         records: number of records so far.
+        lines: number of lines so far, if records are bytes of text; else None.
         is_finished: whether nothing will come any more.
         is_at_end: whether the last read is known to have taken all that was there.
         complete: returns a batch with what the file itself does not have.
@@ -56,11 +57,17 @@ class FollowedFile(Generic[B]):
         self.is_finished = self.is_at_end = False
         self.complete: Callable[[B], B] = lambda batch: batch
         self._taken = 0
+        self.lines: int | None = None
 
     def take_size(self) -> int:
         """Returns how many bytes were read since the last call; of a compressed file, those that it unpacks to."""
         taken, self._taken = self._taken, 0
         return taken
+
+    @property
+    def rows(self) -> int:
+        """How many rows or lines were read so far."""
+        return self.records if self.lines is None else self.lines
 
     @property
     def is_costly_to_leave(self) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from mrcore.engine.csv_rows import WINDOW
 from mrcore.engine.row_reader import ROW_SHARE
 from mrcore.errors import BudgetError, shown
+from mrcore.kernels.tokenize import count
 from mrcore.streaming.followed_file import FollowedFile
 
 TYPE_CHECKING = False
@@ -41,14 +42,17 @@ class FollowedText(FollowedFile[memoryview]):
     def __init__(self, lineage: Growing, text: TextBuffer, position: Position | None, records: int = 0) -> None:
         super().__init__(lineage, position, records)
         self._text = text
+        self.lines: int = 0
 
     def _take(self, stop: int) -> Iterator[memoryview]:
         held = self._lineage.read_into(self._text.buffer, self._offset)
         last = held if stop < 0 else min(held, stop - self._offset)
         end = self._text.buffer.rfind(b"\n", 0, last) + 1
+        self.is_at_end = stop < 0 and held < len(self._text.buffer) and not self._lineage.packing
         if end:
             self._offset += end
             self.records += end
+            self.lines += count(memoryview(self._text.buffer)[:end], "lines")
             yield memoryview(self._text.buffer)[:end]
         elif held < len(self._text.buffer):
             self._tail = bytes(self._text.buffer[:held])
@@ -58,4 +62,5 @@ class FollowedText(FollowedFile[memoryview]):
 
     def _take_tail(self, file: Opened) -> Iterator[memoryview]:
         self.records += len(self._tail)
+        self.lines += 1
         yield memoryview(self._tail)

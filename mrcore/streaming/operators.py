@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.epochs.records import StateRun, Times
+    from mrcore.epochs.records import StateRun
     from mrcore.streaming.passed_rows import PassedText
 
 
@@ -37,8 +37,9 @@ class Operator(Protocol):
 
     is_passing: bool
     """Whether there are no other rows."""
-    times: Times
-    """How far event time has come in the partition whose rows :meth:`take` gets; the worker sets it for each one."""
+    times: tuple[int, ...]
+    """The :attr:`mrcore.windowing.watermarks.PartitionClock.state` of the partition whose rows :meth:`take` gets. The
+    worker sets it for each read."""
     source: str
     """The name of this partition, which is the same when it is found again; the worker sets it, too."""
 

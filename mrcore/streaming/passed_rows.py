@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.epochs.records import StateRun, Times
+    from mrcore.epochs.records import StateRun
     from mrcore.kernels.columns import Columns
     from mrcore.streaming.operators import Operator
     from mrcore.streaming.program import Output as Files
@@ -135,12 +135,12 @@ class RowsBeside:
         self.keeps_keys, self.key_columns, self.record_kind = shape.keeps_keys, shape.key_columns, shape.record_kind
 
     @property
-    def times(self) -> Times:
+    def times(self) -> tuple[int, ...]:
         """See :class:`mrcore.streaming.operators.Operator`, as for the other methods."""
         return self._clock.times
 
     @times.setter
-    def times(self, times: Times) -> None:
+    def times(self, times: tuple[int, ...]) -> None:
         self._clock.times = self._passed.clock.times = times
 
     @property

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.epochs.records import Times
     from mrcore.kernels.windows import Clock
     from mrcore.streaming.operators import Operator
 
@@ -66,12 +65,12 @@ class WithoutRepeats:
         self._source = ""
 
     @property
-    def times(self) -> Times:
+    def times(self) -> tuple[int, ...]:
         """See :class:`mrcore.streaming.operators.Operator`, as for the other methods."""
         return self._clocks[0].state
 
     @times.setter
-    def times(self, times: Times) -> None:
+    def times(self, times: tuple[int, ...]) -> None:
         for clock in self._clocks:
             clock.state = times
 

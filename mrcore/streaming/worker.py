@@ -24,6 +24,8 @@ from mrcore.findings import Findings
 from mrcore.streaming.exchange import Laid, Merge
 from mrcore.streaming.moved_keys import move_keys
 from mrcore.streaming.operator_choice import operator_of
+from mrcore.streaming.partition_time import PartitionTime, StreamClock, Timekeeper
+from mrcore.streaming.program import CountProgram
 from mrcore.streaming.reading import reading_of
 from mrcore.streaming.sources.identity import Position
 from mrcore.streaming.staged_rows import StageAhead, stage_rows
@@ -35,7 +37,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from mrcore.epochs.records import StateRun, Times
+    from mrcore.epochs.records import StateRun
     from mrcore.findings import Finding
     from mrcore.streaming.exchange import Exchange
     from mrcore.streaming.followed_file import FollowedFile
@@ -49,6 +51,8 @@ if TYPE_CHECKING:
 
 SLICES_S = 0.0005
 """How long slices of a snapshot are written before rows are read again: the last slice may take a millisecond more."""
+COUNT_S = 1.0
+"""An epoch of that age ends if it has late, untimed or future-dated rows, so that these get reported."""
 
 
 class Settings(msgspec.Struct, frozen=True):
@@ -62,6 +66,7 @@ class Settings(msgspec.Struct, frozen=True):
         idle_us: a partition at its end for so long is idle; None: none ever is.
         workers: how many there are.
         begun: the folder of the runs with which the worker begins; empty: it is the same.
+        clock: None: no step needs the times of rows, or they are only read again.
     """
 
     number: int
@@ -71,35 +76,38 @@ class Settings(msgspec.Struct, frozen=True):
     idle_us: int | None = None
     workers: int = 1
     begun: bytes = b""
+    clock: StreamClock | None = None
 
 
 class _Partition:
     """A partition that the worker reads.
 
     Attributes:
-        times, watermark: how far event time has come.
+        time: how far event time has come.
         empty_s: when a read first found nothing behind the last row; 0: the last read has found rows.
         silence_us: how long after that another read still found nothing.
     """
 
-    def __init__(self, cut: PartitionCut, file: FollowedFile[Any]) -> None:
+    def __init__(self, cut: PartitionCut, file: FollowedFile[Any], keeper: Timekeeper) -> None:
         self.cut, self.file = cut, file
-        self.times: Times = cut.times
-        self.watermark, self.state = cut.watermark, cut.state
+        self.time, self.state = PartitionTime(keeper, cut, file), cut.state
+        if file.lines is not None:
+            file.lines = cut.lines or 0
         self.empty_s, self.silence_us = 0.0, 0
         self.is_new = True
 
-    def note_empty(self, now_s: float, idle_us: int | None) -> None:
+    def note_empty(self, now_s: float) -> None:
         """Notes that a read has found nothing."""
         self.empty_s = self.empty_s or now_s
         self.silence_us = 1 + int(1e6 * (now_s - self.empty_s))
         if self.file.is_finished:
             self.state = "finished"
-        elif idle_us is not None and self.silence_us >= idle_us:
+        elif self.time.is_idle_at_rest(self.silence_us):
             self.state = "idle"
 
     def take_cut(self) -> PartitionCut | None:
         """Returns how far it has been read; None: as far as at the last cut."""
+        future = self.time.take_future()
         if not self.is_new and (self.file.records, self.state) == (self.cut.rows, self.cut.state):
             return None
         place = self.file.position
@@ -107,8 +115,9 @@ class _Partition:
             place = msgspec.structs.replace(place, began=self.file.beginning)
         position = b"" if place is None else msgspec.msgpack.encode(place)
         self.is_new, self.cut = False, PartitionCut(
-            self.cut.name, self.cut.number, position, self.times, self.file.records, self.state, self.watermark
-        )
+            self.cut.name, self.cut.number, position, self.time.times, self.file.records, self.state,
+            self.time.watermark, lines=self.file.lines, filtered=self.time.filtered, future=future,
+        )  # fmt: skip
         return self.cut
 
 
@@ -164,6 +173,10 @@ class StreamWorker:
         self._empty_s, self._silence_us = 0.0, 0  # since when no partition has had rows
         self._writing: _Writing | None = None
         self._findings = Findings()
+        source = None if isinstance(program, CountProgram) else program.source
+        self._keeper = Timekeeper(settings.clock, () if source is None else source.columns, settings.idle_us)
+        self._counters, self._counted_s = collections.Counter[str](), time.monotonic()  # of the epoch, so far
+        self._filtered_us = 0
 
     def read(self) -> Reported:
         """Reads what is there, at most a piece of one partition: the one that is most behind in time.
@@ -174,7 +187,7 @@ class StreamWorker:
         found, is_at_end = list[_Partition](), False
         waiting = [one for one in self._partitions.values() if not one.file.is_finished]
         if len(waiting) > 1:
-            waiting.sort(key=lambda one: (one.state != "idle", not one.file.is_costly_to_leave, one.watermark))
+            waiting.sort(key=lambda one: (one.state != "idle", not one.file.is_costly_to_leave, one.time.watermark))
         for partition in waiting:
             if found and partition.state != "idle":
                 break
@@ -186,10 +199,23 @@ class StreamWorker:
         now_s = time.monotonic()
         self._empty_s = 0.0 if has_found else self._empty_s or now_s
         silence = self._silence_us = 0 if has_found else 1 + int(1e6 * (now_s - self._empty_s))
-        progress = tuple([Progress(name, one.watermark, one.state) for name, one in self._changed.items()])
+        progress = tuple([
+            Progress(name, one.time.watermark, one.state, one.time.filtered) for name, one in self._changed.items()
+        ])  # fmt: skip
         self._changed = {}
         self._has_rows |= has_found
-        return Reported(self._settings.number, progress, self._operator.due, silence, self._has_rows, is_at_end)
+        if self._settings.idle_us is not None:
+            quiet = [max(one.silence_us, one.time.dropping_us(now_s)) for one in waiting]
+            self._filtered_us = min(quiet, default=0)
+        due = TIME_MIN if self._has_counted(now_s) else self._operator.due
+        return Reported(self._settings.number, progress, due, silence, self._has_rows, is_at_end, self._filtered_us)
+
+    def _has_counted(self, now_s: float) -> bool:
+        """Whether the epoch is to end because of its counters; see :data:`COUNT_S`."""
+        if not (self._has_rows and self._keeper.has_time and now_s - self._counted_s >= COUNT_S):
+            return False
+        self._counters.update(self._operator.counters())
+        return any(name != "rows_repeated" for name in self._counters)
 
     def prepare(self) -> None:
         """Does now what the next epoch would have to wait for. It must be the only worker."""
@@ -214,8 +240,8 @@ class StreamWorker:
                 if reached:  # somebody may have renamed the file since
                     position = msgspec.msgpack.decode(reached, type=Position).began
                 file = self._reading.open(self._lineage_of(cut.name), position, cut.rows)
-                self._partitions[cut.name] = _Partition(cut, file)
-                self._empty_s, self._silence_us = 0.0, 0
+                self._partitions[cut.name] = _Partition(cut, file, self._keeper)
+                self._empty_s, self._silence_us, self._filtered_us = 0.0, 0, 0
             case Restore():
                 self._restore(action)
             case Cut(_, epoch, until):
@@ -263,6 +289,7 @@ class StreamWorker:
 
     def _restore(self, action: Restore) -> None:
         """Takes over the part of the state that this worker has from now on."""
+        self._keeper.closed = action.watermark
         own = range(self._settings.number, action.now.parts, self._settings.workers)
         if self._operator.keeps_keys and len(own) > 1:  # more workers have made the epochs that are read again
             self._operators = {part: self._make_operator(self._settings.memory // 2 // len(own)) for part in own}
@@ -288,26 +315,30 @@ class StreamWorker:
         """Reads a piece of a partition. Returns whether there were rows."""
         operator, file, watch = self._operator, partition.file, self._watch
         watch.turn(SOURCE)
-        operator.times, operator.source = partition.times, partition.cut.name
+        partition.time.begin_read(operator, None if now_s == math.inf else now_s)
+        operator.source, rows = partition.cut.name, file.rows
         before = first = file.records
         with self._findings:
             self._findings.file = partition.cut.name
             for batch in file.read(now_s, until):
                 watch.turn(OPERATOR)
                 operator.take(batch, partition.cut.number, first)
+                partition.time.note_batch(operator, batch)
                 watch.turn(SOURCE)
                 first = file.records
             self._findings.file = ""
-        watch.rows += file.records - before
+        watch.rows += file.rows - rows
         watch.size += file.take_size()
         if file.records == before:
             was = partition.state
-            partition.note_empty(time.monotonic(), self._settings.idle_us)
+            partition.note_empty(time.monotonic())
             if self._believe_last(partition) or partition.state != was:
                 self._changed[partition.cut.name] = partition
             return False
-        partition.times, partition.watermark = operator.times, operator.watermark
-        partition.empty_s, partition.silence_us, partition.state = 0.0, 0, "active"
+        future_rows, is_idle = partition.time.end_read(operator, time.monotonic(), was_idle=partition.state == "idle")
+        if future_rows:
+            self._counters["rows_future"] += future_rows
+        partition.empty_s, partition.silence_us, partition.state = 0.0, 0, "idle" if is_idle else "active"
         self._changed[partition.cut.name] = partition
         return True
 
@@ -316,26 +347,27 @@ class StreamWorker:
 
         No other row decides about it, and its window would stay open. A row that is ahead of the clock has to wait.
         """
-        greatest, ahead, floor = partition.times
+        greatest, ahead, floor = partition.time.times
         is_silent = self._settings.idle_us is not None and partition.state in ("idle", "finished")
         if not is_silent or not TIME_MIN < ahead <= 1e6 * time.time():
             return False
-        self._operator.times = partition.times = max(greatest, ahead), TIME_MIN, floor
-        partition.watermark, partition.is_new = self._operator.watermark, True  # the journal gets this decision
+        self._operator.times = partition.time.times = max(greatest, ahead), TIME_MIN, floor
+        partition.time.watermark, partition.is_new = self._operator.watermark, True  # the journal gets this decision
         return True
 
     def _read_again(self, partition: _Partition, cut: PartitionCut) -> None:
         """Reads a partition up to where it was cut before."""
         until = msgspec.msgpack.decode(cut.position, type=Position) if cut.position else None
+        partition.time.replay(cut)
         while partition.file.records < cut.rows:
             if not self._read(partition, math.inf, until):
                 raise MrcoreError(
-                    f"the input has fewer rows than it had: {cut.name}: {partition.file.records:,} of {cut.rows:,}: "
-                    "begin anew with another state and another output"
+                    f"the input has fewer rows than it had: {cut.name}: {partition.file.rows:,} of "
+                    f"{cut.rows_read:,}: begin anew with another state and another output"
                 )
         partition.state = cut.state
         if cut.state in ("idle", "finished"):
-            partition.times, partition.watermark = cut.times, cut.watermark
+            partition.time.times, partition.time.watermark = cut.times, cut.watermark
         if cut.state == "finished":
             partition.file.finish(until)
 
@@ -344,11 +376,13 @@ class StreamWorker:
     def _cut(self, epoch: int) -> CutDone:
         cuts = [cut for one in self._partitions.values() if (cut := one.take_cut()) is not None]
         self._partitions = {name: one for name, one in self._partitions.items() if one.state != "finished"}
-        counters = self._operator.counters()
+        counters, self._counters, self._counted_s = self._counters, collections.Counter(), time.monotonic()
+        counters.update(self._operator.counters())
         if skipped := self._reading.take_skipped():
             counters["records_skipped"] = skipped
         self._changed, self._has_rows = {}, False
-        return CutDone(self._settings.number, epoch, tuple(cuts), self._silence_us, *self._counted(counters.items()))
+        counted = self._counted(counters.items())
+        return CutDone(self._settings.number, epoch, tuple(cuts), self._silence_us, *counted, self._filtered_us)
 
     def _counted(self, counters: Iterable[tuple[str, int]]) -> tuple[tuple[tuple[str, int], ...], tuple[Finding, ...]]:
         """Returns counters, with those of the findings since the last call, and these findings."""
@@ -356,10 +390,7 @@ class StreamWorker:
         return (*counters, *[(one.kind.counter, one.count) for one in found if one.count]), found
 
     def _close(self, action: Close) -> Laid | Staged:
-        for name in action.floors:
-            partition = self._partitions[name]
-            greatest, ahead, floor = partition.times
-            partition.times = greatest, ahead, max(floor, action.watermark)
+        self._keeper.closed = action.watermark  # the floor of all partitions, of which only some are behind it
         closed = [one.close(action.watermark, is_early=action.is_early) for one in self._operators.values()]
         self._watch.turn(SINK)
         if self._operator.passed is not None:

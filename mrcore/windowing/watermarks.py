@@ -13,6 +13,10 @@ from __future__ import annotations
 from mrcore.states import Machine, Row, Table
 from mrcore.windowing.times import TIME_MAX, TIME_MIN, add
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
 TABLE = Table(
     "partition",
     "waiting",
@@ -42,15 +46,22 @@ class PartitionClock:
             as far behind it, or if none comes. So a single wrong clock does not make late what follows, and a quiet
             night does no harm. The same holds for the first event. None: each event moves time.
         floor: the watermark of all when the partition appeared or came back; its own is never less.
+        horizon: an event with a later time is *future-dated*. It does not move time, however many follow it.
+        later: pairs of a number and a time: behind so many future-dated events, that time is the horizon.
 
     Attributes:
         greatest: the greatest time so far, to which events have moved time; None before the first.
     """
 
-    def __init__(self, disorder: int | None, future: int | None = None, floor: int = TIME_MIN) -> None:
+    def __init__(
+        self, disorder: int | None, future: int | None = None, floor: int = TIME_MIN, horizon: int = TIME_MAX,
+        later: Iterable[tuple[int, int]] = (),
+    ) -> None:  # fmt: skip
         self.greatest: int | None = None
         self._ahead: int | None = None  # the time of the last event, if the next one decides about it
         self._disorder, self._future, self._floor = disorder, future, floor
+        self._horizon, self._later = horizon, dict(later)
+        self._events, self._future_events, self._future_least = 0, 0, TIME_MAX
 
     @property
     def watermark(self) -> int:
@@ -60,21 +71,29 @@ class PartitionClock:
         return max(self._floor, add(self.greatest, -self._disorder - 1))
 
     @property
-    def state(self) -> tuple[int, int, int]:
-        """The greatest time, that of the last event if the next one decides about it, and the floor.
+    def state(self) -> tuple[int, ...]:
+        """All that changes, in seven numbers.
 
-        What there is none of is ``TIME_MIN``.
+        Three say how far time has come: the greatest time, that of the last event if the next one decides about it,
+        and the floor; each is ``TIME_MIN`` if there is none. Then follow the horizon, the number of events, and the
+        number and the least time of the future-dated ones. To set the first three alone means no horizon.
         """
         greatest, ahead = [TIME_MIN if time is None else time for time in (self.greatest, self._ahead)]
-        return greatest, ahead, self._floor
+        return greatest, ahead, self._floor, self._horizon, self._events, self._future_events, self._future_least
 
     @state.setter
-    def state(self, times: tuple[int, int, int]) -> None:
+    def state(self, times: tuple[int, ...]) -> None:
         self.greatest, self._ahead = [None if time == TIME_MIN else time for time in times[:2]]
         self._floor = times[2]
+        self._horizon, self._events, self._future_events, self._future_least = times[3:] or (TIME_MAX, 0, 0, TIME_MAX)
 
     def take(self, time: int) -> None:
         """Moves time on, if the event is ahead."""
+        self._events += 1
+        if time > self._horizon:
+            self._future_events, self._future_least = self._future_events + 1, min(self._future_least, time)
+            self._horizon = self._later.get(self._future_events, self._horizon)
+            return
         if self._future is not None:
             if self._ahead is not None and time >= self._ahead - self._future:
                 self.greatest = self._ahead
@@ -131,9 +150,14 @@ class Watermarks:
         """Goes on where the watermark of all was in an earlier run: from there on with the clock, if all are idle."""
         self.combined, self._latest = max(self.combined, combined), max(self._latest, combined)
 
-    def put(self, partition: str, state: str, watermark: int) -> None:
-        """Adds a partition that is in a state already, or sets one to that state."""
-        self._states[partition], self._times[partition] = TABLE.state(state), watermark
+    def put(self, partition: str, state: str, watermark: int, filtered: int = TIME_MIN) -> None:
+        """Adds a partition that is in a state already, or sets one to that state.
+
+        Args:
+            filtered: the watermark of events that a filter has dropped. Up to it, the partition holds the others up no
+                more. It does not move time beyond the watermarks of the events that were kept.
+        """
+        self._states[partition], self._times[partition] = TABLE.state(state), max(watermark, filtered)
         self._latest = max(self._latest, watermark)
 
     def forget(self, partition: str) -> None:
@@ -185,7 +209,8 @@ class Watermarks:
     def _least(self, silence: int) -> tuple[int, str]:
         awake = [(self._times[name], name) for name, state in self._states.items() if state not in (IDLE, FINISHED)]
         if awake:
-            return min(awake)
+            least = min(awake)
+            return least if least[0] <= self._latest else (self._latest, "")
         if not self._is_open and all(state == FINISHED for state in self._states.values()):
             return TIME_MAX, ""
         return TIME_MIN if self._latest == TIME_MIN else add(self._latest, silence), ""

@@ -285,5 +285,5 @@ def test_a_stream_and_the_rows_up_to_its_cut_keep_five_seconds(tmp_path, capsys)
     while not (cut := stream.cut()).files or not stream.stream.counters:
         pass
     assert stream.drain().counters["rows_late"] == 1
-    assert capsys.readouterr().err.count("too late for their windows: 1 so far") == 1
+    assert capsys.readouterr().err.count("too late for their windows: 1 in all") == 1
     assert column(days.upto(cut), "n") == [*by_day(rows.upto(cut)).values()] == [1, 2]

@@ -3,11 +3,24 @@
 import msgspec
 import pytest
 
-from mrcore.epochs.events import Cut, CutDone, Found, Lost, Progress, Reported, Restart, Sealed, Staged
+from mrcore.epochs.events import (
+    Cut,
+    CutDone,
+    CutWanted,
+    Found,
+    Lost,
+    Progress,
+    Reported,
+    Restart,
+    Sealed,
+    Staged,
+    StopWanted,
+    Ticked,
+)
 from mrcore.epochs.ledger import Ledger
 from mrcore.epochs.options import Options
 from mrcore.epochs.partitions import Partitions
-from mrcore.epochs.records import Epoch, Output, Snapshot
+from mrcore.epochs.records import Epoch, FutureRows, Output, PartitionCut, Snapshot
 from mrcore.errors import CorruptionError, WorkerLostError
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
@@ -65,6 +78,54 @@ def test_windows_close_at_once_unless_input_waits():
         ledger.handle(Found(("a",)), 0)
         read = Reported(0, (Progress("a", 5, "active"),), 5, 0, has_rows=True, is_at_end=is_at_end)
         assert ledger.handle(read, after_us) == ([Cut(0, 1, None)] if closes else []), (is_at_end, after_us)
+
+
+def with_rows(due, **options):
+    """A ledger whose worker has read all that is there. Its rows come out at a watermark, which it has reached."""
+    ledger = Ledger(Options(**{"snapshot_us": MINUTE_US, **options}))
+    ledger.begin(0)
+    ledger.handle(Found(("a",)), 0)
+    assert ledger.handle(Reported(0, (Progress("a", 5, "finished"),), due, 1, has_rows=True), 1) == []
+    return ledger
+
+
+@pytest.mark.parametrize(
+    ("due", "options"),
+    [(TIME_MIN, {}), (5, {"is_paced": True}), (TIME_MAX, {"is_paced": True, "early_us": 2, "snapshot_us": 2})],
+    ids=["single rows", "a window", "early rows and a snapshot"],
+)
+def test_an_epoch_lasts_its_least_time(due, options):
+    ledger = with_rows(due, **options)
+    assert ledger.handle(Found(("a",)), 10) == [], "although the file has grown again"
+    assert ledger.wait_us(10) == 99_990
+    assert ledger.handle(Ticked(), 99_999) == []
+    assert ledger.handle(Ticked(), 100_000) == [Cut(0, 1, None)]
+
+
+@pytest.mark.parametrize("event", [StopWanted(), StopWanted(drains=True), CutWanted()])
+def test_a_stop_a_drain_and_a_cut_do_not_wait_for_the_least_time_of_an_epoch(event):
+    ledger = with_rows(5, is_paced=True)
+    ledger.handle(Found(()), 1)
+    assert ledger.handle(event, 2) == [Cut(0, 1, None)]
+
+
+def test_a_file_that_has_grown_again_holds_windows_while_it_waits_for_the_end_of_a_long_epoch():
+    partitions = Partitions(Snapshot(0, (), 0, TIME_MIN, ()), 1)
+    partitions.find(("a", "b"))
+    a, b = [one.cut for one in partitions.assign_found()]
+    cuts = [msgspec.structs.replace(a, state="finished", watermark=4), msgspec.structs.replace(b, watermark=500)]
+    partitions.note([Progress("a", 4, "finished")])
+    partitions.find(("a",))
+    partitions.advance(cuts, 0, holds_found=True)
+    assert partitions.watermark == 4
+
+
+def test_future_rows_of_a_file_are_one_run_until_the_horizon_reaches_them():
+    partitions = Partitions(Snapshot(0, (), 0, TIME_MIN, ()), 1)
+    for horizon in range(150):
+        future = (FutureRows((1, 1), 2, horizon + 100, horizon),)
+        partitions.advance([PartitionCut("a", 0, b"", (0, 0, 0), 0, "active", 0, future=future)], 0)
+    assert partitions.future == [FutureRows((1, 1), 200, 100, 99), FutureRows((1, 1), 100, 200, 149)]
 
 
 def test_a_file_that_grows_again_still_knows_its_time():

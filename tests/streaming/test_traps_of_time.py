@@ -160,7 +160,7 @@ def test_times_before_1970_and_one_from_the_future_do_no_harm(tmp_path):
     first, last = -62_135_596_800, 253_402_300_799  # of the years 1 to 9999
     never = (-(2**63), 2**63 - 1, 1 - 2**63)
     write(tmp_path, *[(at, "a") for at in (first, -11, -1, 0, *never, 5, 4_070_908_800, 6, 14, last)])
-    assert stream(tmp_path).drain().counters == {"rows_untimed": len(never)}
+    assert stream(tmp_path).drain().counters == {"rows_untimed": len(never), "rows_future": 2}
     counts(tmp_path).write_csv(tmp_path / "batch", executor=mr.Inline())
     assert lines_of(tmp_path / "out") == lines_of(tmp_path / "batch")
     assert [line.split(",")[0] for line in lines_of(tmp_path / "out")] == [

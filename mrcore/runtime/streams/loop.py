@@ -17,7 +17,6 @@ from typing import NamedTuple, Protocol
 
 import msgspec
 
-from mrcore.engine.untimed import left_out_of_windows
 from mrcore.epochs.events import (
     Close,
     Compact,
@@ -40,7 +39,6 @@ from mrcore.epochs.events import (
 )
 from mrcore.epochs.ledger import Ledger
 from mrcore.errors import UsageError
-from mrcore.notes import note
 from mrcore.runtime.streams.catching_up import CatchingUp
 from mrcore.streaming.sources.cut import Cut, cut_of
 from mrcore.streaming.sources.followed import Followed
@@ -53,15 +51,18 @@ if TYPE_CHECKING:
     from mrcore.epochs.events import Action, Event
     from mrcore.epochs.options import Options
     from mrcore.epochs.records import PartitionCut
-    from mrcore.findings import Kind
     from mrcore.runtime.streams.epoch_sinks import EpochSinks
     from mrcore.runtime.streams.meter import Meter
+    from mrcore.runtime.streams.reports import Reports
     from mrcore.runtime.streams.state_folder import StateFolder
     from mrcore.streaming.sources.base import Growing, Source
     from mrcore.streaming.worker import Action as WorkerAction
 
 LOOK_S = 1.0
 """How often new files are looked for."""
+REPORT_S = 0.25
+"""How often counters are looked at, to report those that have grown."""
+_LOST = "files_lost"
 _STAGES = {Retract: SINK, Publish: SINK, Mark: SNAPSHOT, Compact: SNAPSHOT}
 """For which stage the time of an action counts. All else that the loop does counts for the journal."""
 
@@ -107,12 +108,13 @@ class StreamLoop:
             a new one.
         start_workers: starts workers for a source. The function returns the lineage of a partition, by its name.
         meter: counts where the time goes.
+        reports: tells the operator about the input.
     """
 
     def __init__(
         self, options: Options, workers: int, open_source: Callable[[bytes], Source],
         start_workers: Callable[[Source, Callable[[str], Growing]], Workers], state: StateFolder, output: EpochSinks,
-        meter: Meter,
+        meter: Meter, reports: Reports,
     ) -> None:  # fmt: skip
         self.meter, self._turn = meter, meter.watch.turn
         self._open_source, self._start_workers = open_source, start_workers
@@ -125,10 +127,10 @@ class StreamLoop:
         self._catching_up = CatchingUp(workers) if output.is_behind else None
         self._wanted = collections.deque[StopWanted | CutWanted]()  # by other threads
         self._cuts = collections.deque[Future[Cut]]()  # who waits for one
-        self._drains, self._looked_s = False, -math.inf
+        self._drains, self._looked_s, self._reported_s = False, -math.inf, -math.inf
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._lock = threading.Lock()
-        self._told: dict[Kind, None] = {}
+        self._reports, self._lost_before = reports, self.ledger.counters.get(_LOST, 0)  # as of the snapshot
         self.rows_out = self.epochs = self.losses = self._published = 0
 
     def stop(self, *, drains: bool) -> None:
@@ -164,7 +166,18 @@ class StreamLoop:
         """How far the stream was at its last epoch."""
         ledger = self.ledger
         epoch = ledger.epoch if ledger.has_ended else ledger.epoch - 1
-        return StreamProgress(epoch, ledger.watermark, tuple(ledger.cuts.values()), dict(ledger.counters))
+        return StreamProgress(epoch, ledger.watermark, tuple(ledger.cuts.values()), self.counters)
+
+    @property
+    def counters(self) -> dict[str, int]:
+        """The totals of the journal, and what the source has counted in this run."""
+        found = self.source.counters() | self.ledger.counters
+        return found | {_LOST: lost} if (lost := self._files_lost) else found
+
+    @property
+    def _files_lost(self) -> int:
+        """Since the state began. A source begins at the snapshot, so it may meet losses that the journal has."""
+        return max(self._lost_before + self.source.counters().get(_LOST, 0), self.ledger.counters.get(_LOST, 0))
 
     def run(self) -> bool:
         """Runs the stream to its end. Returns whether it was drained."""
@@ -176,6 +189,7 @@ class StreamLoop:
                     self._go_on()
             finally:
                 self._workers.close()
+                self._reports.tell_totals(self.counters)
         finally:
             with self._lock:
                 os.close(self._wake)
@@ -206,15 +220,11 @@ class StreamLoop:
         if self._catching_up is not None:
             self._catching_up.note(event)
         if isinstance(event, CutDone | Staged) and not self.ledger.is_replaying:
-            self._tell(event)
+            self._reports.tell_findings(event.findings)
+            if isinstance(event, CutDone) and not event.worker:
+                lost = self._files_lost - self.ledger.counters.get(_LOST, 0)
+                event = event._replace(counters=(*event.counters, (_LOST, lost))) if lost else event
         return self.ledger.handle(event, _now_us())
-
-    def _tell(self, answer: CutDone | Staged) -> None:
-        """Prints a note the first time that a kind of thing is found in the data."""
-        for found in (*answer.findings, *left_out_of_windows(dict(answer.counters))):
-            if found.kind.is_told and found.kind not in self._told:
-                self._told[found.kind] = None
-                note(found.text(is_final=False))
 
     def _look(self) -> None:
         """Looks for new files, and whether somebody wants the end of the stream."""
@@ -222,6 +232,9 @@ class StreamLoop:
         if self.source.clear() or now_s - self._looked_s >= LOOK_S:
             self._look_for_files()
             self._looked_s = now_s
+        if now_s - self._reported_s >= REPORT_S:
+            self._reported_s = now_s
+            self._reports.tell_new(self.counters, now_s)
         while self._wanted:
             wanted = self._wanted.popleft()
             if isinstance(wanted, StopWanted) and wanted.drains:  # of all files that are there now
@@ -309,7 +322,8 @@ class StreamLoop:
             return
         assert isinstance(self.source, Followed)
         positions = [cut.position for cut in partitions if cut.state != "finished"]
-        cut = msgspec.structs.replace(cut_of(epoch, self.source.complete(), positions), watermark=self.ledger.watermark)
+        cut = cut_of(epoch, self.source.complete(), positions, self.ledger.future)
+        cut = msgspec.structs.replace(cut, watermark=self.ledger.watermark, time=int(1e6 * time.time()))
         if views := self._output.views.values():
             self._state.sync(self._output.sync)  # else a later run might cut this epoch elsewhere
             folders = [view.cut(epoch, cut.watermark) for view in views]
@@ -324,7 +338,7 @@ class StreamLoop:
         self._output.clear()
         self._state.go_back()
         self._lineages, self._looked_s = {}, -math.inf
-        self.source = self._open_source(self._found)
+        self.source, self._lost_before = self._open_source(self._found), self.ledger.counters.get(_LOST, 0)
         if self._drains:
             self.source.finish()
         self._workers = self._start_workers(self.source, self._lineage)

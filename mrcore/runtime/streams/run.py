@@ -19,6 +19,7 @@ from mrcore.runtime.streams.epoch_sinks import EpochSinks
 from mrcore.runtime.streams.loop import StreamLoop
 from mrcore.runtime.streams.meter import Meter
 from mrcore.runtime.streams.own_worker import OwnWorker
+from mrcore.runtime.streams.reports import Reports
 from mrcore.runtime.streams.state_folder import VERSION, Identity, StateFolder
 from mrcore.runtime.streams.stored import check_place
 from mrcore.runtime.streams.worker_processes import WorkerProcesses
@@ -73,10 +74,11 @@ class StreamResult(NamedTuple):
 
     Attributes:
         outputs: the directories of its output.
-        counters: totals since its state began: ``rows_late``, ``rows_untimed``, ``rows_repeated``, ``records_skipped``.
+        counters: totals since its state began: ``rows_late``, ``rows_untimed``, ``rows_future``, ``rows_repeated``,
+            ``records_skipped``, and how often input was gone before it was read: ``files_lost``.
             Of what was sent to it since it was started: ``lines_refused``, ``lines_cut_off``, ``connections_refused``.
-            And since then, how many worker processes have died: ``workers_lost``; how often somebody has emptied or
-            replaced a file: ``files_emptied``; and how often input was gone before it was read: ``files_lost``.
+            And since then, how many worker processes have died: ``workers_lost``; and how often somebody has emptied
+            or replaced a file: ``files_emptied``.
         epochs, rows: how many it has published this time.
         is_drained: whether it has ended for good.
     """
@@ -122,13 +124,13 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
             open_source = functools.partial(_open_source, plan, inputs, state)
             meter = Meter(plan.workers)
             start_workers = functools.partial(_start_workers, template, plan, state, output, meter)
-            loop = StreamLoop(plan.options, plan.workers, open_source, start_workers, state, output, meter)
+            reports = Reports(dict(state.records[-1].counters if state.records else ()), is_command=plan.is_command)
+            loop = StreamLoop(plan.options, plan.workers, open_source, start_workers, state, output, meter, reports)
             opened.callback(lambda: loop.source.close())  # the last one
             is_drained = _run(loop, control, output, began)
-    counters = dict(loop.ledger.counters)
+    counters = loop.counters
     if loop.losses:
         counters["workers_lost"] = loop.losses
-    counters |= loop.source.counters()
     outputs = tuple([path for end in plan.ends for path in end.paths])
     return StreamResult(outputs, counters, loop.epochs, loop.rows_out, is_drained)
 
@@ -169,7 +171,8 @@ def _start_workers(
     """Starts the workers of a source."""
     memory, count = plan.memory // plan.workers, plan.workers
     settings = [
-        Settings(number, state.runs, output.staged, memory, plan.code.idle_us, count) for number in range(count)
+        Settings(number, state.runs, output.staged, memory, plan.code.idle_us, count, clock=plan.code.clock)
+        for number in range(count)
     ]
     if template is not None and isinstance(source, Followed):
         return WorkerProcesses(template, state.program, settings, source, lineage_of, meter.hear, plan.code.functions)

@@ -31,7 +31,8 @@ class PartitionStatus(msgspec.Struct, frozen=True):
     """How far a partition was read.
 
     Attributes:
-        name, state, rows: see :class:`mrcore.epochs.records.PartitionCut`.
+        name, state: see :class:`mrcore.epochs.records.PartitionCut`.
+        rows: how many rows or lines were read.
         watermark: as text; see :func:`show_time`.
         path: of the file at work, which has another name than the partition if it was rotated.
         offset: bytes of that file that were read.
@@ -153,8 +154,9 @@ def show_time(us: int) -> str:
 def _status_of_partition(cut: PartitionCut) -> PartitionStatus:
     path, offset = place_of(cut)
     return PartitionStatus(
-        plain_text(cut.name), cut.state, cut.rows, show_time(cut.watermark), path.decode(errors="backslashreplace"),
-        offset, 0 if cut.state == "finished" else _lag_of(path, _position_of(cut)),
+        plain_text(cut.name), cut.state, cut.rows_read, show_time(cut.watermark),
+        path.decode(errors="backslashreplace"), offset,
+        0 if cut.state == "finished" else _lag_of(path, _position_of(cut)),
     )  # fmt: skip
 
 

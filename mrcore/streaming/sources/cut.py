@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.epochs.records import FutureRows
 from mrcore.errors import CorruptionError, InputError, shown
 from mrcore.storage.mapped import GROWS, FileState
 from mrcore.streaming.sources.identity import FileStatus, Position
@@ -24,6 +25,8 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         watermark: the windows up to this time had closed, in microseconds since 1970.
         stream: its id, if it has an end :class:`mrcore.View`.
         views: the folders in which these ends have begun a generation.
+        time: by the wall clock, in microseconds since 1970; None: the stream did not compare times of rows with it.
+        future: the rows of these files that the stream has taken as future-dated.
     """
 
     epoch: int
@@ -31,6 +34,8 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
     watermark: int = TIME_MIN
     stream: str = ""
     views: tuple[bytes, ...] = ()
+    time: int | None = None
+    future: tuple[FutureRows, ...] = ()
 
     def encode(self) -> bytes:
         """Returns the cut as bytes, to be kept. They are as many as about 100 for each file."""
@@ -67,18 +72,23 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         return dict(sorted(_find(position) for position in self.files if position.offset))
 
 
-def cut_of(epoch: int, complete: Iterable[Position], positions: Iterable[bytes]) -> Cut:
+def cut_of(
+    epoch: int, complete: Iterable[Position], positions: Iterable[bytes], future: Iterable[FutureRows] = ()
+) -> Cut:
     """Returns a cut.
 
     Args:
         complete: where files ended.
         positions: of partitions that have not ended, as :class:`mrcore.epochs.records.PartitionCut` has them.
+        future: of all files that the stream has read.
     """
     files = {one.file.key: one for one in complete}
     for data in positions:
         if data and (position := msgspec.msgpack.decode(data, type=Position | None)) is not None:
             files[position.file.key] = position
-    return Cut(epoch, tuple(sorted(files.values(), key=lambda one: (one.path, one.file.key))))
+    known = {(one.file.inode, one.file.born_ns) for one in files.values()}
+    ordered = tuple(sorted(files.values(), key=lambda one: (one.path, one.file.key)))
+    return Cut(epoch, ordered, future=tuple([one for one in future if one.file in known]))
 
 
 def path_now(position: Position) -> bytes | None:
