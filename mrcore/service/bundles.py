@@ -19,6 +19,8 @@ import zipfile
 import zlib
 
 from mrcore.service.refusal import Refusal, bad_request
+from mrcore.storage.files import link_or_copy, sync_file
+from mrcore.storage.removal import list_names, remove_tree
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -57,7 +59,7 @@ class Bundles:
         self._lock = threading.Lock()
         for folder in (self._blobs, self._code):
             os.makedirs(folder, 0o700, exist_ok=True)
-            for name in os.listdir(folder):
+            for name in list_names(folder):
                 if name.startswith("."):  # a service was killed while it wrote this
                     _remove(os.path.join(folder, name))
         self._bytes = _bytes_in(self._blobs) + _bytes_in(self._code)
@@ -80,10 +82,11 @@ class Bundles:
         path = os.path.join(self._blobs, upload.hash.hexdigest())
         with self._lock:
             with contextlib.suppress(FileExistsError):
-                os.link(upload.file.name, path)
+                link_or_copy(upload.file.name, path)
+                sync_file(path)  # in case it is a copy
                 self._bytes += upload.size
             os.utime(path)
-        _sync(self._blobs)
+        sync_file(self._blobs)
         return f"blob:{upload.hash.hexdigest()}"
 
     def unpack(self, blob: str, file: str) -> str:
@@ -123,12 +126,12 @@ class Bundles:
                 shutil.copyfile(blob, target)
             for place, _, names in os.walk(new):
                 for name in [*names, "."]:
-                    _sync(os.path.join(place, name))
+                    sync_file(os.path.join(place, name))
             os.rename(new, folder)
         except BaseException:
-            shutil.rmtree(new, ignore_errors=True)
+            remove_tree(new, ignore_errors=True)
             raise
-        _sync(self._code)
+        sync_file(self._code)
         self._bytes += _bytes_in(folder)
 
     def _unzip(self, blob: str, folder: str) -> None:
@@ -194,14 +197,6 @@ def _entries_at_most(path: str) -> int:
         return sum([piece.count(_ENTRY) + 1 for piece in iter(lambda: file.read(1 << 20), b"")])
 
 
-def _sync(path: str) -> None:
-    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        os.fsync(fd)
-    finally:
-        os.close(fd)
-
-
 def _age_s(path: str) -> float:
     return time.time() - os.lstat(path).st_mtime
 
@@ -217,6 +212,6 @@ def _bytes_in(folder: str) -> int:
 
 def _remove(path: str) -> None:
     if os.path.isdir(path):
-        shutil.rmtree(path, ignore_errors=True)
+        remove_tree(path, ignore_errors=True)
     else:
         os.unlink(path)

@@ -1,8 +1,11 @@
 """The SQLite file of the service: jobs that wait, tokens, the audit log, and an index of the history.
 
-It is in WAL mode, and each commit is synced. One thread of the service writes, and it commits together what has come
-meanwhile, so a slow disk lowers the speed of each submission and not their rate. ``mrcore token`` writes as a second
-process, in short transactions. ``docs/formats/service.md`` has the tables.
+It is in WAL mode, except on a network file system: WAL needs shared memory, which other machines do not see, so there
+it has a rollback journal. Each commit is synced.
+
+One thread of the service writes, and it commits together what has come meanwhile, so a slow disk lowers the speed of
+each submission and not their rate. ``mrcore token`` writes as a second process, in short transactions.
+``docs/formats/service.md`` has the tables.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
 from mrcore.errors import CorruptionError, MrcoreError, UsageError, shown
+from mrcore.resources import is_network_file_system
 from mrcore.service.refusal import Refusal, disk_full
 
 TYPE_CHECKING = False
@@ -69,11 +73,22 @@ def connect(folder: str) -> sqlite3.Connection:
     try:
         if not os.path.exists(path):  # SQLite would let others read it. Closing a file that it has open ends its locks.
             os.close(os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600))
-        db = sqlite3.connect(path, timeout=BUSY_S, isolation_level=None, check_same_thread=False)
-        (version,) = db.execute("PRAGMA user_version").fetchone()
+        is_shared = is_network_file_system(folder)
+        db = _open(path)
+        try:
+            (version,) = db.execute("PRAGMA user_version").fetchone()
+        except sqlite3.OperationalError as error:
+            if error.sqlite_errorcode != sqlite3.SQLITE_IOERR_SHMMAP:
+                raise
+            db.close()  # it is in WAL mode, without shared mappings: only a process that is alone can read it
+            db, is_shared = _open(path), True
+            db.execute("PRAGMA locking_mode = EXCLUSIVE")
+            (version,) = db.execute("PRAGMA user_version").fetchone()
         if version > VERSION:
             raise UsageError(f"a newer mrcore has written this: {shown(path)}: install that one, or use --state")
-        db.execute("PRAGMA journal_mode = WAL")
+        db.execute(f"PRAGMA journal_mode = {'TRUNCATE' if is_shared else 'WAL'}")
+        db.execute("PRAGMA locking_mode = NORMAL")
+        db.execute("PRAGMA user_version").fetchall()  # a read releases the exclusive lock
         db.execute("PRAGMA synchronous = FULL")
         if not version:
             db.executescript(_SCHEMA)
@@ -84,6 +99,10 @@ def connect(folder: str) -> sqlite3.Connection:
             raise
         raise error_of(error, path) from error
     return db
+
+
+def _open(path: str) -> sqlite3.Connection:
+    return sqlite3.connect(path, timeout=BUSY_S, isolation_level=None, check_same_thread=False)
 
 
 def error_of(error: Exception, path: str) -> MrcoreError:
@@ -105,7 +124,7 @@ def repair(folder: str, note: Callable[[str], None]) -> None:
         note(f"the database was damaged, and is now {shown(aside)}: {lost}")
     elif os.path.exists(os.path.join(folder, "token")):
         note(f"the database is gone: {shown(path)}: {lost}")
-    for end in ("-wal", "-shm"):  # SQLite would take them for those of the new file
+    for end in ("-wal", "-shm", "-journal"):  # SQLite would take them for those of the new file
         with contextlib.suppress(FileNotFoundError):
             os.unlink(path + end)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 import sqlite3
 import time
@@ -12,6 +11,7 @@ from mrcore.errors import MrcoreError, UsageError, reason, shown
 from mrcore.service.access import Caller, hash_of, make_token, revoke_token
 from mrcore.service.messages import NewToken
 from mrcore.storage.history_files import is_locked, make_folders, service_folder
+from mrcore.storage.locks import NoLocksError, try_lock
 
 OWNER = "owner"
 """The token of the user who runs the service. It is in the file ``token``."""
@@ -36,17 +36,22 @@ def lock_state(folder: str) -> int:
     """Locks the folder; returns the descriptor that holds the lock.
 
     Raises:
-        UsageError: another service has it.
+        UsageError: another service has it, or its file system has no locks.
         OSError: it cannot be written.
     """
     fd = os.open(os.path.join(folder, "lock"), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    for _ in range(_LOCK_TRIES):
-        with contextlib.suppress(BlockingIOError):
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            os.ftruncate(fd, 0)
-            return fd
-        time.sleep(0.02)
-    os.close(fd)
+    with contextlib.ExitStack() as undo:
+        undo.callback(os.close, fd)
+        for _ in range(_LOCK_TRIES):
+            try:
+                is_free = try_lock(fd)
+            except NoLocksError as error:
+                raise UsageError(f"cannot use --state {shown(folder)}: {reason(error)}") from error
+            if is_free:
+                os.ftruncate(fd, 0)
+                undo.pop_all()
+                return fd
+            time.sleep(0.02)
     there = f", at {url}" if (url := _read(folder, "lock")) else ""
     raise UsageError(f"another service has this state: {shown(folder)}{there}: use that one, or name another --state")
 

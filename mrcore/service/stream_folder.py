@@ -7,10 +7,8 @@ lock says that it lives, also to a later service.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 import re
-import shutil
 from typing import TypeVar
 
 import msgspec
@@ -18,6 +16,8 @@ import msgspec
 from mrcore.kernels.process import signal_if
 from mrcore.service.stream_messages import NewStream
 from mrcore.storage.history_files import LOCK, is_locked, make_folders, service_folder
+from mrcore.storage.locks import lock_file
+from mrcore.storage.removal import remove_tree
 
 T = TypeVar("T")
 ID = re.compile(r"[0-9a-f]{16}")
@@ -111,7 +111,7 @@ class StreamFolder:
         with contextlib.ExitStack() as undo:
             undo.callback(os.close, log := self._open(_LOG, os.O_APPEND))
             undo.callback(os.close, lock := self._open(f"{LOCK}.new", os.O_TRUNC))
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)  # nobody tests the lock of a file with this name
+            lock_file(lock)  # nobody tests the lock of a file with this name
             os.rename(self._in(f"{LOCK}.new"), self._in(LOCK))
             self.shorten_log()  # a process that dies at once never does
             with contextlib.suppress(FileNotFoundError):
@@ -163,7 +163,7 @@ class StreamFolder:
     def remove(self) -> None:
         """Removes the folder."""
         with contextlib.suppress(FileNotFoundError):
-            shutil.rmtree(self._path)
+            remove_tree(self._path)
 
     def _sync(self) -> None:
         fd = os.open(self._path, os.O_RDONLY | os.O_CLOEXEC)

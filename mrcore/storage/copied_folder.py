@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import os
-import shutil
 
 from mrcore.errors import OutputExistsError, ProtocolError, shown
 from mrcore.storage.files import writing
+from mrcore.storage.removal import remove_tree
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,5 +41,5 @@ def copy_files(folder: bytes, files: Iterable[tuple[str, Iterator[bytes]]]) -> N
         with writing(folder):
             os.rename(new, folder)
     except BaseException:
-        shutil.rmtree(new, ignore_errors=True)
+        remove_tree(new, ignore_errors=True)
         raise

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import errno
 import os
-import shutil
 
 from mrcore.storage.history import JobRecord
 from mrcore.storage.history_files import JOB, make_folders, new_id, served_folder
+from mrcore.storage.removal import remove_tree
 
 RESULT = "result"
 """The file with the standard output of the job's command."""
@@ -48,7 +48,7 @@ class ServedRecord(JobRecord):
         except OSError as error:
             if record is not None:
                 record._close()
-            shutil.rmtree(hidden, ignore_errors=True)
+            remove_tree(hidden, ignore_errors=True)
             if error.errno in (errno.ENOTEMPTY, errno.EEXIST):
                 return None
             raise

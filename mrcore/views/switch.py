@@ -19,7 +19,6 @@ import contextlib
 import os
 import re
 import secrets
-import shutil
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -28,6 +27,7 @@ from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.storage.files import is_file_locked, publish, sync_file, writing
 from mrcore.storage.folder_lock import lock_folder, taking_turn
 from mrcore.storage.key_file import write_key_file
+from mrcore.storage.removal import remove_tree
 from mrcore.views.documents import (
     CURRENT,
     STREAM,
@@ -96,11 +96,11 @@ class NewVersion:
             raise OutputExistsError(f"another job writes this view: {shown(self._folder)}: wait for it, or end it")
         with contextlib.ExitStack() as opened:
             opened.callback(os.close, lock)
-            opened.callback(shutil.rmtree, self.work, ignore_errors=True)
+            opened.callback(remove_tree, self.work, ignore_errors=True)
             with self._turns():
                 self._check()
                 self._claim()
-            shutil.rmtree(self.work, ignore_errors=True)
+            remove_tree(self.work, ignore_errors=True)
             with writing(self.work):
                 os.mkdir(self.work)
             self._opened = opened.pop_all()
@@ -223,7 +223,7 @@ def sweep(view: bytes, current: Current) -> None:
             if _BATCH.fullmatch(name) and name != (current.batch and current.batch.name):
                 os.unlink(path)
             elif is_old and not is_file_locked(os.path.join(path, b"lock")):
-                shutil.rmtree(path)
+                remove_tree(path)
 
 
 def _make_current(view: bytes, current: Current) -> None:

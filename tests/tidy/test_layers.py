@@ -39,6 +39,7 @@ WIRE_KNOWS = {"errors", "ids"}  # of mrcore; so that a worker's first message co
 SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "telemetry", "views", "service"}
 SERVICE_KNOWS |= {"resources"}  # the cores and the memory of its machine
 HISTORY = ("mrcore.storage.history", "mrcore.storage.stream_records")
+PRIMITIVES = ("mrcore.kernels.process", "mrcore.storage.files", "mrcore.storage.locks", "mrcore.storage.removal")
 
 CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}
 THIRD_PARTY = {  # packages that name what they use; all others may use all of CORE
@@ -115,7 +116,7 @@ def scheduler_stands_alone(tree: Tree) -> Iterator[Breach]:
 
 def service_knows_only_the_history(tree: Tree) -> Iterator[Breach]:
     for path, package, module, target, _ in all_imports(tree):
-        is_known = target in SERVICE_KNOWS or module.startswith((*HISTORY, "mrcore.kernels.process"))
+        is_known = target in SERVICE_KNOWS or module.startswith(HISTORY + PRIMITIVES)
         if package == "service" and module.startswith("mrcore.") and not is_known:
             yield Breach(path, f"imports {module}: the service has the command do that, and reads its records")
 

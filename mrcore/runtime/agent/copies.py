@@ -14,6 +14,7 @@ import shutil
 from mrcore.executors.fetch_events import ReportLost, input_of, places_of
 from mrcore.executors.fetcher import Fetched, Fetcher
 from mrcore.executors.served_file import COPY
+from mrcore.storage.removal import remove_tree
 from mrcore.wire.cluster_fields import HeldFile
 from mrcore.wire.fetch_messages import WHOLE
 
@@ -48,7 +49,7 @@ class OutputCopies:
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._coming: dict[str, set[str]] = {}  # by step, names of files
         self._idle: set[str] = set()  # steps of which nothing was coming at the last look
-        shutil.rmtree(folder, ignore_errors=True)
+        remove_tree(folder, ignore_errors=True)
         os.mkdir(folder, 0o700)
 
     def make(self, message: wire.CopyOutput) -> None:

@@ -18,7 +18,6 @@ from __future__ import annotations
 import contextlib
 import math
 import os
-import shutil
 import socket
 import time
 from typing import NamedTuple
@@ -54,6 +53,7 @@ from mrcore.storage.blobs import BlobStore
 from mrcore.storage.budget import DiskBudget
 from mrcore.storage.files import NO_SPACE, writing
 from mrcore.storage.partfile import file_check
+from mrcore.storage.removal import remove_tree
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.blob_messages import BlobPiece
 from mrcore.wire.cluster_fields import TEXT_MAX, HeldFile, clipped
@@ -338,7 +338,7 @@ class Worker:
             if job is not None:
                 del self._jobs[name]
                 job.close()
-            shutil.rmtree(os.path.join(self._jobs_folder, name.encode()), ignore_errors=True)
+            remove_tree(os.path.join(self._jobs_folder, name.encode()), ignore_errors=True)
 
     # ---- on the loop: see mrcore.runtime.workers.event_loop.LoopClient ----------------------------------
 

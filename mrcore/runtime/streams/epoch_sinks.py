@@ -7,13 +7,13 @@ the end shows the rows to its readers, whatever these are.
 from __future__ import annotations
 
 import os
-import shutil
 from typing import NamedTuple, Protocol
 
 from mrcore.epochs.records import Epoch
 from mrcore.errors import UsageError, shown
 from mrcore.runtime.streams.served_end import ServedSink
 from mrcore.storage.files import writing
+from mrcore.storage.removal import remove_tree
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -182,7 +182,7 @@ class EpochSinks:
         """Removes what was staged and not published, because a worker has died."""
         for folder in self.staged:
             with writing(folder):
-                shutil.rmtree(folder)
+                remove_tree(folder)
                 os.mkdir(folder)
 
     def retract(self, epoch: int) -> None:

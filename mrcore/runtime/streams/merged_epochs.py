@@ -18,7 +18,6 @@ the logarithmic method of Bentley and Saxe ("Decomposable searching problems I",
 from __future__ import annotations
 
 import os
-import shutil
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -30,6 +29,7 @@ from mrcore.formats.inputs import OUTPUT_MERGED
 from mrcore.formats.merged_parts import merge_parts
 from mrcore.formats.text_encoder import TextEncoder
 from mrcore.storage.files import sync_file, writing
+from mrcore.storage.removal import list_names, remove_empty, remove_tree
 from mrcore.storage.replaced import REPLACED
 from mrcore.storage.small_files import replace_file
 
@@ -78,8 +78,8 @@ def mend(output: bytes) -> None:
     if current is None:
         return
     with writing(output):
-        shutil.rmtree(os.path.join(output, OUTPUT_MERGED), ignore_errors=True)
-        for name in sorted(os.listdir(output)):
+        remove_tree(os.path.join(output, OUTPUT_MERGED), ignore_errors=True)
+        for name in sorted(list_names(output)):
             if not current.counts(name):  # not even if it was not listed yet: somebody may look into it
                 put_away(output, name)
     remove_old(output)
@@ -104,7 +104,7 @@ def put_away(output: bytes, name: bytes) -> None:
     source, target = os.path.join(output, name), os.path.join(output, REPLACED, name)
     os.makedirs(os.path.dirname(target), exist_ok=True)
     if os.path.lexists(target):  # left by a merge that was undone, so no job reads its files
-        shutil.rmtree(target)
+        remove_tree(target)
     os.utime(source)  # from now on, its time counts
     os.rename(source, target)
 
@@ -113,10 +113,10 @@ def remove_old(output: bytes) -> None:
     """Removes the replaced files that no job needs any more."""
     folder = os.path.join(output, REPLACED)
     with writing(folder):
-        for name in os.listdir(folder) if os.path.isdir(folder) else ():
+        for name in list_names(folder) if os.path.isdir(folder) else ():
             path = os.path.join(folder, name)
             if time.time() - os.stat(path).st_mtime > KEPT_S:
-                shutil.rmtree(path)
+                remove_tree(path)
 
 
 class EpochMerger:
@@ -177,7 +177,7 @@ class EpochMerger:
         assert self._current is not None
         settled = self._settled()
         with writing(self._output):
-            names = os.listdir(self._output)
+            names = list_names(self._output)
         found = [(epochs, name) for name in names if (epochs := epochs_of(name)) and epochs[1] <= settled]
         return [name for _, name in sorted(found) if self._current.counts(name)]
 
@@ -203,10 +203,10 @@ class EpochMerger:
         """Writes the rows of some folders into another one. Returns whether that is wanted any more."""
         made = os.path.join(self._output, OUTPUT_MERGED)
         with writing(made):
-            shutil.rmtree(made, ignore_errors=True)
+            remove_tree(made, ignore_errors=True)
             os.mkdir(made)
             folders = [os.path.join(self._output, name) for name in names]
-            parts = [os.path.join(folder, part) for folder in folders for part in sorted(os.listdir(folder))]
+            parts = [os.path.join(folder, part) for folder in folders for part in sorted(list_names(folder))]
         path = os.path.join(made, b"part-00000." + self._files.ending.encode())
         head, table, text = self._files.head, self._files.table, self._files.text
         if text is not None:  # the files begin with the escaped names
@@ -214,7 +214,7 @@ class EpochMerger:
             head = b"".join(TextEncoder(text).encode([head]))
         is_whole = merge_parts(parts, path, head, table, self._is_over.is_set)
         if not is_whole:
-            os.rmdir(made)
+            remove_empty(made)
         return is_whole
 
     def _show(self, name: bytes) -> None:

@@ -11,10 +11,10 @@ number. A power failure may take the last numbers, and then it gets several epoc
 from __future__ import annotations
 
 import os
-import shutil
 
 from mrcore.errors import CorruptionError, shown
 from mrcore.runtime.streams.staged_folder import make_staged
+from mrcore.storage.removal import remove_tree
 from mrcore.storage.small_files import read_own_file, replace_file
 
 TYPE_CHECKING = False
@@ -47,7 +47,7 @@ class NotedSink:
 
     def leave(self) -> None:
         """Removes what was not published. The next start makes it again."""
-        shutil.rmtree(self.staged, ignore_errors=True)
+        remove_tree(self.staged, ignore_errors=True)
 
 
 class NotedEpoch:

@@ -19,7 +19,6 @@ import contextlib
 import errno
 import functools
 import os
-import shutil
 from typing import NamedTuple
 
 from mrcore.errors import InputError, OutputExistsError, UsageError, shown
@@ -29,6 +28,7 @@ from mrcore.runtime.streams.merged_epochs import EpochMerger, check_retract, men
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.partfile import file_check, write_back
 from mrcore.storage.remote_files import dataset_of
+from mrcore.storage.removal import list_names, remove_empty, remove_tree
 from mrcore.storage.small_files import NEW, read_own_file, replace_file
 
 TYPE_CHECKING = False
@@ -84,7 +84,7 @@ class OutputFolder:
         self.path, self.staged, self._sync = path, os.path.join(path, OUTPUT_STAGED), sync
         with writing(path):
             os.makedirs(path, exist_ok=True)
-            names = os.listdir(path)
+            names = list_names(path)
         names = [name for name in names if name != OUTPUT_STREAM + NEW]  # whoever wrote this died at once
         if names and self._owner() != stream:
             raise OutputExistsError(
@@ -95,7 +95,7 @@ class OutputFolder:
             if not names:
                 replace_file(os.path.join(path, OUTPUT_STREAM), stream.encode(), sync=False)
             if OUTPUT_STAGED in names:  # by a run that died; its epochs are made again
-                shutil.rmtree(self.staged)
+                remove_tree(self.staged)
             os.mkdir(self.staged)
         mend(path)
         self._merger = None if merger is None or self.is_finished else merger()
@@ -122,9 +122,9 @@ class OutputFolder:
                     if error.errno not in (errno.ENOTEMPTY, errno.EEXIST):
                         raise
                     if self._is_whole(folder, outputs):  # but maybe not durable, if a run has died that showed it
-                        shutil.rmtree(staged)
+                        remove_tree(staged)
                     else:
-                        shutil.rmtree(shown_as)
+                        remove_tree(shown_as)
                         os.rename(staged, shown_as)
                 if self._sync == "epoch":
                     sync_file(self.path)
@@ -146,9 +146,9 @@ class OutputFolder:
         """Removes the epochs behind one."""
         check_retract(self.path, epoch)
         with writing(self.path):
-            for name in os.listdir(self.path):
+            for name in list_names(self.path):
                 if (epochs_of(name) or (0, 0))[1] > epoch:
-                    shutil.rmtree(os.path.join(self.path, name))
+                    remove_tree(os.path.join(self.path, name))
 
     def keep(self, epoch: int) -> tuple[str, ...]:
         """Keeps nothing: the folder has it. Now is the time to merge older epochs."""
@@ -162,7 +162,7 @@ class OutputFolder:
             self._merger.finish()
         self.sync()
         with writing(self.path):
-            os.rmdir(self.staged)
+            remove_empty(self.staged)
         replace_file(os.path.join(self.path, OUTPUT_MARKER), b"")
 
     def leave(self) -> None:
@@ -170,22 +170,22 @@ class OutputFolder:
         if self._merger is not None:
             self._merger.leave()
         with contextlib.suppress(OSError):
-            shutil.rmtree(self.staged)
+            remove_tree(self.staged)
 
     def _is_whole(self, folder: bytes, outputs: Iterable[Output]) -> bool:
         """Whether readers see all rows of an epoch. They do not if the power has failed before these were durable."""
         paths = {os.path.join(self.path, one.name.encode()): (one.size, one.check) for one in outputs}
-        there = {os.path.join(self.path, folder, name) for name in os.listdir(os.path.join(self.path, folder))}
+        there = {os.path.join(self.path, folder, name) for name in list_names(os.path.join(self.path, folder))}
         return there == paths.keys() and all(file_check(path) == check for path, check in paths.items())
 
 
 def _write_back(folder: bytes, *, wait: bool) -> None:
     """Has the system write the bytes of the files in a folder to the disk, or waits until it has done so."""
-    for name in os.listdir(folder):
+    for name in list_names(folder):
         write_back(os.path.join(folder, name), wait=wait)
 
 
 def _sync_files(folder: bytes) -> None:
-    for name in os.listdir(folder):
+    for name in list_names(folder):
         sync_file(os.path.join(folder, name))
     sync_file(folder)

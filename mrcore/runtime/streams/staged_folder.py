@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import os
-import shutil
 
 from mrcore.storage.files import writing
+from mrcore.storage.removal import remove_tree
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ def make_staged(place: SinkPlace) -> bytes:
     path = os.path.join(place.state, STAGED + b"%d" % place.number)
     with writing(path):
         if os.path.lexists(path):
-            shutil.rmtree(path)
+            remove_tree(path)
         os.mkdir(path, 0o700)
     return path
 
@@ -31,4 +31,4 @@ def remove_epoch(staged: bytes, outputs: Sequence[Output]) -> None:
     """Removes the rows of an epoch."""
     for folder in dict.fromkeys(os.path.dirname(one.name.encode()) for one in outputs):
         with writing(staged):
-            shutil.rmtree(os.path.join(staged, folder))
+            remove_tree(os.path.join(staged, folder))

@@ -26,6 +26,7 @@ from mrcore.storage.disk import RealDisk
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.journal import open_journal
 from mrcore.storage.ownership import open_own_folder, others_may_write
+from mrcore.storage.removal import list_names
 from mrcore.storage.small_files import read_own_file, replace_file
 from mrcore.streaming.program import StreamProgram
 from mrcore.windowing.times import TIME_MIN
@@ -247,7 +248,7 @@ class StateFolder:
     def _sweep(self, snapshot: Snapshot, epoch: int) -> None:
         """Removes the runs up to an epoch that a snapshot does not name."""
         named = {*self._kept, *[run.file for run in snapshot.runs], *snapshot.kept}
-        for name in os.listdir(os.fsdecode(self.runs)):
+        for name in list_names(os.fsdecode(self.runs)):
             if name not in named and int(name.partition("-")[0]) <= epoch:
                 os.unlink(os.path.join(self.runs, name.encode()))
 

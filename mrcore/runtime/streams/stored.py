@@ -18,6 +18,7 @@ from mrcore.storage.files import reading
 from mrcore.storage.journal_generation import NAME, NEW
 from mrcore.storage.journal_replay import Replay
 from mrcore.storage.ownership import open_own_file
+from mrcore.storage.removal import list_names
 from mrcore.storage.stream_records import find_record, is_stream_running
 from mrcore.windowing.times import TIME_MIN
 
@@ -150,7 +151,7 @@ def check_place(path: bytes) -> None:
     if is_stream_running(path):
         raise OutputExistsError(f"the stream runs already: {shown(path)}: 'mrcore stream stop' ends it")
     with reading(path):
-        names = os.listdir(os.fsdecode(path))
+        names = list_names(os.fsdecode(path))
     if PROGRAM not in names and (others := sorted(set(names) - set(_OURS))):
         there = shown(others[0])
         raise OutputExistsError(f"not the state of a stream: {shown(path)}: {there} is there: name a new folder")
