@@ -132,6 +132,11 @@ class Ledger:
         return self._partitions.cuts
 
     @property
+    def totals(self) -> dict[str, int]:
+        """The counters of the last epoch in the journal. Unlike ``counters``, they do not go back for a replay."""
+        return dict((self._journal[-1:] or [self._snapshot])[0].counters)
+
+    @property
     def future(self) -> tuple[FutureRows, ...]:
         """The future-dated rows up to the last cut."""
         return tuple(self._partitions.future)

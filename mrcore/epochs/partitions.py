@@ -115,7 +115,7 @@ class Partitions:
         self._take(cuts)
         self._note_future(cuts)
         for name in self._found if holds_found else ():
-            if name in self.cuts:
+            if name in self.cuts and self.cuts[name].watermark > self.watermark:  # else it might hold them for ever
                 self._marks.put(name, "waiting", self.cuts[name].watermark)
         self._marks.combine(silence_us)
 

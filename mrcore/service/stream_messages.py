@@ -81,6 +81,7 @@ class Stream(Struct, kw_only=True):
         restarts: by the service, since somebody has started it.
         restart_at: when the service will restart it, if it is ``restarting``.
         last_error: what caused the last restart.
+        counters: totals since the state began, such as ``rows_late``, ``rows_untimed`` and ``records_skipped``.
     """
 
     id: str
@@ -108,6 +109,7 @@ class Stream(Struct, kw_only=True):
     restarts: int = 0
     restart_at: str | None = None
     last_error: str | None = None
+    counters: dict[str, int] = {}
 
 
 class StreamSample(Struct, frozen=True):
@@ -164,7 +166,6 @@ class StreamDetail(Stream, kw_only=True):
     Attributes:
         traceback: of the user's function that failed.
         rows_in: read since it was started; as ``bytes_in`` and ``rows_out``.
-        counters: totals since the state began.
         series: the last two minutes, the oldest first.
         partitions: as of the last epoch; up to 100 of ``partition_count``, those that hold up the others first.
     """
@@ -176,7 +177,6 @@ class StreamDetail(Stream, kw_only=True):
     rows_in: int = 0
     bytes_in: int = 0
     rows_out: int = 0
-    counters: dict[str, int] = {}
     series: list[StreamSample] = []
     operators: list[OperatorLoad] = []
     processes: list[ProcessLoad] = []

@@ -27,10 +27,17 @@ from mrcore.service.stream_messages import (
 )
 from mrcore.service.times import time_of_record, time_text
 from mrcore.storage.stream_records import RUNNING, StreamRecord, list_records, read_status, record_by_id, stream_id
-from mrcore.telemetry.metrics import Metric
+from mrcore.telemetry.metrics import SERIES_MAX, Metric
 
 BUSY = 0.8
 """A process that works for more than this share of the time limits its stream."""
+_COUNTED = {
+    "rows_late": "Rows that came too late for their windows",
+    "rows_untimed": "Rows without a readable time",
+    "rows_future": "Rows that were dated too far ahead of the clock to move the watermark",
+    "records_skipped": "Malformed rows that were skipped",
+    "files_lost": "Files that were gone before they were read",
+}
 _Time = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
 _STATES: dict[str, StreamState] = {one: one for one in get_args(StreamState)}
 
@@ -118,7 +125,7 @@ def bundles_of_streams() -> set[str]:
 
 
 def metrics_of(streams: list[Stream]) -> list[Metric]:
-    """Returns gauges of all streams together, because each name in a label would be a series for ever."""
+    """Returns gauges of all streams together, and the metrics of each one."""
     counts, states = collections.Counter([one.state for one in streams]), Metric("mrcore_streams", "Streams.", "state")
     for state in _STATES.values():
         states.set(counts[state], state)
@@ -131,7 +138,23 @@ def metrics_of(streams: list[Stream]) -> list[Metric]:
         ("state_bytes", "States of running streams, on the disk.", sum([one.state_bytes for one in live])),
         ("busy_ratio", "Share of time in which the busiest process works.", max([0.0, *[one.busy for one in live]])),
     )
-    return [states, *[Metric(f"mrcore_stream_{name}", about).set(value) for name, about, value in gauges]]
+    together = [Metric(f"mrcore_stream_{name}", about).set(value) for name, about, value in gauges]
+    return [states, *together, *_metrics_of_each(streams[:SERIES_MAX])]
+
+
+def _metrics_of_each(streams: list[Stream]) -> list[Metric]:
+    def metric(name: str, about: str) -> Metric:
+        return Metric(f"mrcore_stream_{name}", about, "stream", "name")
+
+    up = metric("up", "1 if the stream runs.")
+    restarts = metric("restarts_total", "Restarts by the service, since somebody started the stream.")
+    counters = {name: metric(f"{name}_total", f"{about}, since the state began.") for name, about in _COUNTED.items()}
+    for one in streams:
+        up.set(int(one.state == RUNNING), one.id, one.name)
+        restarts.set(one.restarts, one.id, one.name)
+        for name, counter in counters.items() if one.updated else ():  # a zero would look like a reset
+            counter.set(one.counters.get(name, 0), one.id, one.name)
+    return [up, restarts, *counters.values()]
 
 
 def _stream_of(

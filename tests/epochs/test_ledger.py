@@ -118,6 +118,8 @@ def test_a_file_that_has_grown_again_holds_windows_while_it_waits_for_the_end_of
     partitions.find(("a",))
     partitions.advance(cuts, 0, holds_found=True)
     assert partitions.watermark == 4
+    partitions.advance(cuts, 0, holds_found=True)
+    assert partitions.watermark == 500, "its rows have not moved its time"
 
 
 def test_future_rows_of_a_file_are_one_run_until_the_horizon_reaches_them():

@@ -89,6 +89,10 @@ def test_a_stream_outlives_the_service_goes_on_after_a_stop_and_a_kill_and_is_dr
 
     post(service, f"streams/{identity}/stop")
     stopped = seen(service, identity, state="stopped", can_start=True)
+    assert b"too late for their windows: 1 in all" in service.ask("GET", f"streams/{identity}/log").body
+    labels, metrics = f'{{stream="{identity}",name="{stopped["name"]}"}}', service.ask("GET", "/metrics").body.decode()
+    for name, value in (("up", 0), ("rows_late_total", 1), ("rows_untimed_total", 0), ("records_skipped_total", 0)):
+        assert f"\nmrcore_stream_{name}{labels} {value}\n" in metrics
     assert stopped["checkpoint"]["epoch"] and bundles_of_streams() == {new["bundle"]}
     assert service.ask("POST", f"streams/{identity}/drain").is_problem(409, "not_running")
     post(service, f"streams/{identity}/start")

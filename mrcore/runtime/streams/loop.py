@@ -171,13 +171,13 @@ class StreamLoop:
     @property
     def counters(self) -> dict[str, int]:
         """The totals of the journal, and what the source has counted in this run."""
-        found = self.source.counters() | self.ledger.counters
+        found = self.source.counters() | self.ledger.totals
         return found | {_LOST: lost} if (lost := self._files_lost) else found
 
     @property
     def _files_lost(self) -> int:
         """Since the state began. A source begins at the snapshot, so it may meet losses that the journal has."""
-        return max(self._lost_before + self.source.counters().get(_LOST, 0), self.ledger.counters.get(_LOST, 0))
+        return max(self._lost_before + self.source.counters().get(_LOST, 0), self.ledger.totals.get(_LOST, 0))
 
     def run(self) -> bool:
         """Runs the stream to its end. Returns whether it was drained."""
