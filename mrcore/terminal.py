@@ -21,6 +21,11 @@ def needs_escapes(fd: int) -> bool:
     return os.isatty(fd) and os.environ.get("MRCORE_RAW_CONTROL_CHARS", "") in ("", "0")
 
 
+def discard_output(fd: int) -> None:
+    """Discards what Python still buffers for ``fd``, because Python would try to write it at exit and complain."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), fd)
+
+
 def escape_controls(text: str) -> str:
     """Returns a text with its control codes escaped."""
     return text.translate(_ESCAPES)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import itertools
 import os
+import sys
 
 from mrcore.cli.inspect_journal import journal_lines
 from mrcore.cli.output import check_open, write_out
@@ -134,7 +135,8 @@ def run_lines(path: bytes, *, blocks: bool, records: int | None) -> Iterator[str
                 if blocks:
                     for at, raw_size, stored_size in reader.block_sizes(segment):
                         yield f"  block at byte {at}: {raw_size} bytes, {stored_size} stored"
-                some = itertools.islice(read_records(reader, segment), None if records == -1 else records or 0)
+                most = None if records == -1 else min(records or 0, sys.maxsize)
+                some = itertools.islice(read_records(reader, segment), most)
                 yield from (f"  {shown(key)}\t{_show_value(value)}" for key, value in some)
 
 

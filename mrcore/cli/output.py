@@ -6,11 +6,10 @@ written is lost.
 
 from __future__ import annotations
 
-import os
 import sys
 
 from mrcore.errors import OutputExistsError
-from mrcore.terminal import escape_controls, escape_pieces, needs_escapes
+from mrcore.terminal import discard_output, escape_controls, escape_pieces, needs_escapes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,7 +55,7 @@ def write_pieces(pieces: Iterable[bytes], *, is_raw: bool = False) -> None:
 
 
 def _unwritten(error: OSError) -> Exception:
-    _discard(1)
+    discard_output(1)
     if isinstance(error, BrokenPipeError):
         return BrokenPipeError(*error.args)
     from mrcore.storage.files import write_error
@@ -69,15 +68,10 @@ def write_note(text: str) -> None:
     try:
         print(escape_controls(text) if needs_escapes(2) else text, file=sys.stderr, flush=True)
     except OSError:
-        _discard(2)
+        discard_output(2)
 
 
 def check_open() -> None:
     """Raises OutputExistsError if standard output was closed before the command started."""
     if sys.stdout is None:
         raise OutputExistsError("cannot write: standard output: it is closed")
-
-
-def _discard(fd: int) -> None:
-    """Discards what Python still buffers for ``fd``, because Python would try to write it at exit and complain."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), fd)

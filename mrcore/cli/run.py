@@ -229,7 +229,7 @@ def _load(path: str, arguments: list[str]) -> ModuleType:
     full = os.path.abspath(path)  # tracebacks recognise users' files by the full path, wherever the job runs
     source = read_source(os.fsencode(path))
     module_finder()
-    folder = os.path.dirname(full) if has_name else os.getcwd()
+    folder = os.path.dirname(os.path.realpath(full)) if has_name else os.getcwd()  # as Python does for a linked script
     names = shadowing(folder, sys.path)
     sys.path.append(folder)  # at the end, so that libraries and mrcore find their own modules first
     return load_job_file(JobFile(module_name(full), full, source, (path, *arguments), folder, names), note=True)

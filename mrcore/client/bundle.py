@@ -37,7 +37,8 @@ def bundle_of_file(given: str) -> tuple[bytes, str]:
     path, colon, name = (given, "", "") if os.path.exists(given) or ":" not in given else given.rpartition(":")
     if not os.path.isfile(path):
         raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
-    folder, file = os.path.split(os.path.abspath(path))
+    folder, file = os.path.split(os.path.realpath(path))  # modules are beside the file, not beside a link to it
+    file = file if file.endswith(".py") else os.path.basename(path)
     return _zip(folder, {file: read_source(os.fsencode(path))}), file + colon + name
 
 
@@ -56,7 +57,7 @@ def bundle_of_object(job: object) -> bytes:
     except Exception as error:  # the classes of the user decide what happens
         raise SerializationError(f"the job cannot be pickled: {error}: submit it as a file") from error
     main = getattr(sys.modules["__main__"], "__file__", None)
-    folder = os.path.dirname(os.path.abspath(main)) if main and not _is_tool(main) else os.getcwd()
+    folder = os.path.dirname(os.path.realpath(main)) if main and not _is_tool(main) else os.getcwd()
     return _zip(folder, {OBJECT_FILE.partition(":")[0]: _LOADER, "submitted_object.pickle": pickled})
 
 

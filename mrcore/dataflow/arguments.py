@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import os
+import sys
 from typing import Any
 
 from mrcore.errors import UsageError
@@ -18,7 +19,7 @@ Path = str | bytes | os.PathLike[str]
 
 
 def whole_number(value: object, least: int, what: str) -> int:
-    """Returns the value if it is a whole number of ``least`` or more.
+    """Returns the value if it is a whole number of ``least`` or more. Beyond int64, it counts as the largest int64.
 
     Args:
         what: the beginning of the error message, such as ``top of``.
@@ -28,7 +29,7 @@ def whole_number(value: object, least: int, what: str) -> int:
     """
     if isinstance(value, bool) or not isinstance(value, int) or value < least:
         raise UsageError(f"{what} {value!r}: write a whole number, {least} or more")
-    return value
+    return min(value, sys.maxsize)
 
 
 def path_of(path: Path) -> str | bytes:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import os
+import sys
 from typing import Any, Generic, Literal, NamedTuple, TypeVar, overload
 
 from mrcore.dataflow.arguments import Path
@@ -17,6 +18,7 @@ from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.options import parse_split
 from mrcore.plan.properties import columns_of, element_type
+from mrcore.terminal import discard_output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -80,7 +82,7 @@ def _check_bounded(plan: nodes.Node) -> None:
 def _checked(method: str, count: int) -> int:
     if not isinstance(count, int) or isinstance(count, bool) or count < 0:
         raise UsageError(f"{method} of {count!r} elements: write a number, 0 or more")
-    return count
+    return min(count, sys.maxsize)  # no dataset has more
 
 
 class Ends(Generic[T_co]):
@@ -144,7 +146,10 @@ class Ends(Generic[T_co]):
         from mrcore.dataflow.preview import show_elements
 
         found = self.take(_checked("show", count) + 1, executor)
-        print(show_elements(self._plan, found[:count]), *["..."] * (len(found) > count), sep="\n")
+        try:
+            print(show_elements(self._plan, found[:count]), *["..."] * (len(found) > count), sep="\n", flush=True)
+        except BrokenPipeError:  # the reader has had enough, as `head` does
+            discard_output(sys.stdout.fileno())
 
     @overload
     def size(self, executor: Executor | None = None, *, run: Literal[True] = True) -> int: ...

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from typing import Any, NamedTuple
 
 from mrcore import config
@@ -232,4 +233,4 @@ def parse_bytes(size: int | str | None) -> int | None:
     """
     if size is not None and (isinstance(size, bool) or not isinstance(size, int | str)):
         raise UsageError(f"not a size: {size!r}: write bytes as an int, or text such as '1GiB'")
-    return config.parse_size(size) if isinstance(size, str) else size
+    return config.parse_size(size) if isinstance(size, str) else size and min(size, sys.maxsize)

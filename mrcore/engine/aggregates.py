@@ -226,13 +226,13 @@ class Mean(_Native):
 
 
 class Min(_Native):
-    """The smallest value; among equal ones the first. NaN is refused."""
+    """The smallest value; among equal ones the first. NaN is refused, also inside a tuple or a list."""
 
     native = _kind = "min"
 
 
 class Max(_Native):
-    """The largest value; among equal ones the first. NaN is refused."""
+    """The largest value; among equal ones the first. NaN is refused, also inside a tuple or a list."""
 
     native = _kind = "max"
 

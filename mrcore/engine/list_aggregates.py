@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import heapq
-from typing import Any, overload
+import sys
+from typing import Any, NoReturn, overload
 
 from mrcore.engine.aggregates import Several
 from mrcore.errors import UsageError
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 class TopK(Several):
     """The ``k`` largest values as a list, largest first; equal values keep their order. NaN is refused.
 
-    In a column of rows, NaN is the largest value.
+    So is NaN inside a tuple or a list. In a column of rows, NaN is the largest value.
 
     Args:
         column: of rows; leave it out for the values of pairs.
@@ -39,7 +40,7 @@ class TopK(Several):
             raise UsageError(f"TopK of {k!r}: write 1 or more")
         if column is not None and key is not None:
             raise UsageError(f"TopK of column {column!r} with a key: make a column of it with with_columns()")
-        self.column, self.k, self.key = column, k, key
+        self.column, self.k, self.key = column, min(k, sys.maxsize), key
 
     def add(self, state: list[Any], value: Any, /) -> list[Any]:
         """Returns the largest values, counting this one."""
@@ -54,16 +55,17 @@ class TopK(Several):
         return self._largest(values)
 
     def _largest(self, values: Iterable[Any]) -> list[Any]:
-        if self.key is None:
-            return heapq.nlargest(self.k, (value for value in values if value == value or _refuse_nan()))
-        return heapq.nlargest(self.k, values, self._compared)
+        from mrcore.kernels.fold import holds_nan
 
-    def _compared(self, value: Any) -> Any:
-        assert self.key is not None
-        found = self.key(value)
-        if found != found:
-            _refuse_nan()
-        return found
+        def compared(value: Any) -> Any:
+            found = value if self.key is None else self.key(value)
+            if holds_nan(found):
+                refuse_nan("TopK")
+            return found
+
+        if self.key is None:
+            return heapq.nlargest(self.k, (value for value in values if not holds_nan(value) or compared(value)))
+        return heapq.nlargest(self.k, values, compared)
 
     def finish(self, state: list[Any], /) -> list[Any]:
         """Returns the state, which is the result."""
@@ -77,10 +79,11 @@ class TopK(Several):
         return f"mr.TopK({'' if self.column is None else f'{self.column!r}, '}{self.k})"
 
 
-def _refuse_nan() -> bool:
+def refuse_nan(aggregate: str) -> NoReturn:
+    """Raises the error of an aggregate that has to put NaN into an order."""
     from mrcore.kernels.chain import YieldError
 
-    raise YieldError("TopK of NaN, which has no place in an order")
+    raise YieldError(f"{aggregate} of NaN, which has no place in an order")
 
 
 class Collect(Several):

@@ -14,6 +14,7 @@ from typing import Any
 from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.aggregates import Several
+from mrcore.engine.list_aggregates import refuse_nan
 from mrcore.engine.moments import nearest
 from mrcore.errors import UsageError
 from mrcore.kernels.chain import YieldError
@@ -34,6 +35,11 @@ def fraction_of(quantile: float | str) -> Fraction:
 
 def rank(value: Any) -> tuple[bool, Any]:
     """Returns what compares as the value does in a column: NaN equals itself, and is larger than all others."""
+    if isinstance(value, tuple | list):
+        from mrcore.kernels.fold import holds_nan
+
+        if holds_nan(value):
+            refuse_nan("a comparison")
     return (value != value, value)
 
 

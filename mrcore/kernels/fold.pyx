@@ -11,6 +11,8 @@ count and the states of a sum. The same values give the same states, byte for by
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy, memset
 
+from numbers import Number
+
 from mrcore.errors import CorruptionError
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport int64_t, uint8_t, uint64_t
@@ -280,7 +282,7 @@ cdef class Folder:
                 if not better:
                     continue
             value = self.codec.decode(&at, end)
-            if value != value:
+            if value != value or not plain and type(value) is not float and holds_nan(value):
                 raise YieldError(f"{self.kind.title()} of NaN, which has no place in an order")
             if out.used and not (plain and kept_plain):
                 try:
@@ -324,6 +326,25 @@ cdef class Folder:
     def finish(self, bytes values not None):
         """Returns the result for the encoded values, which may be states. There must be at least one."""
         return self.result(group_of(values))
+
+
+def holds_nan(object value, int depth=16):
+    """Whether a value is NaN, or is compared by its parts and has NaN in one: a tuple, a list or a dataclass."""
+    if isinstance(value, (int, str, bytes)):
+        return False
+    if isinstance(value, (tuple, list)):
+        parts = value
+    elif isinstance(value, (float, Number)):
+        return value != value
+    elif (fields := getattr(type(value), "__dataclass_fields__", None)) is not None:
+        parts = [getattr(value, name, None) for name, field in fields.items() if field.compare]
+    else:
+        return False
+    if depth:  # a list may contain itself
+        for part in parts:
+            if holds_nan(part, depth - 1):
+                return True
+    return False
 
 
 cdef Groups group_of(bytes values):

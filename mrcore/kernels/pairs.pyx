@@ -25,6 +25,7 @@ from mrcore.kernels.table cimport CountTable
 
 from mrcore.kernels.chain import YieldError
 from mrcore.kernels.codec import KeyTypeError
+from mrcore.kernels.fold import holds_nan
 from mrcore.kernels.tokenize import TOKENIZERS
 
 cdef enum:
@@ -227,7 +228,7 @@ cdef int check_value(str fold, object value) except -1:
         if not isinstance(value, (float, int)):
             raise YieldError(f"{fold.title()} of a value of type {type(value).__name__}: "
                              "ints and floats can be added; of others use mr.Aggregate")
-    elif value is None or isinstance(value, float) and value != value:
+    elif value is None or (value != value if isinstance(value, float) else holds_nan(value)):
         raise YieldError(f"{fold.title()} of {'None' if value is None else 'NaN'}, which has no place in an order")
     return 0
 

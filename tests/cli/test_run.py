@@ -1,8 +1,13 @@
 """The verb `run`: which job of a file it takes, what goes where, and what it says of a plan and of a run."""
 
+import io
 import json
+import os
+import zipfile
 
 import pytest
+
+from mrcore.client.bundle import bundle_of_file
 
 JOBS = b"""
 import mrcore as mr
@@ -137,3 +142,37 @@ def test_one_sorted_file_or_parts(folder):
     assert folder.run("run", "jobs.py:Count", "in", "-o", "one", "--single", "-R", "3", "--", "3").status == 0
     parts = [(folder.folder / "parts" / f"part-{p:05d}").read_bytes() for p in range(3)]
     assert sorted(b"".join(parts).splitlines()) == (folder.folder / "one").read_bytes().splitlines()
+
+
+def test_a_linked_job_file_finds_the_modules_beside_the_file_itself(shell):
+    (shell.folder / "src").mkdir()
+    shell.write("src/helper.py", b"KEY = 'found'\n")
+    shell.write("src/job.py", b"import mrcore as mr, helper\ndef job(_): return mr.from_items([(helper.KEY, 1)])\n")
+    (shell.folder / "job.py").symlink_to("src/job.py")
+    assert shell.run("run", "job.py:job", "-j", "1").out == b"found\t1\n"
+    bundle, _ = bundle_of_file(str(shell.folder / "job.py"))
+    assert zipfile.ZipFile(io.BytesIO(bundle)).namelist() == ["helper.py", "job.py"]
+
+
+def test_a_function_that_finds_its_disk_full_is_neither_tried_again_nor_skipped(folder):
+    folder.write("full.py", b"""
+import mrcore as mr
+class Job(mr.MapReduce):
+    def map(self, record, ctx):
+        with open("tries", "a") as tries:
+            tries.write("x")
+        with open("/dev/full", "wb", buffering=0) as file:
+            yield record, file.write(record)
+""")
+    done = folder.run("run", "full.py", "in", "-j", "2", "--skip-bad", "5")
+    assert (done.status, (folder.folder / "tries").read_text()) == (5, "x")
+
+
+def test_a_job_whose_reader_has_left_has_succeeded(folder):
+    reader, writer = os.pipe()
+    os.close(reader)
+    folder.env["XDG_STATE_HOME"] = str(folder.folder / "state")
+    with open(writer, "wb") as out:
+        done = folder.run("run", "jobs.py:Count", "in", "-j", "1", stdout=out)
+    assert (done.status, done.err.replace(b"loaded\n", b"")) == (0, b"")
+    assert b"succeeded" in folder.run("jobs", "list").out

@@ -164,3 +164,23 @@ def test_a_resumed_job_gives_the_same(shell):
 def test_what_is_no_number_is_refused(count):
     with pytest.raises(mr.UsageError, match=r"limit of .*: write a whole number, 0 or more"):
         mr.from_items([1]).limit(count)
+
+
+@pytest.mark.parametrize("count", [2**63 - 1, 2**63, 10**30])
+def test_a_count_beyond_int64_means_all(tmp_path, capsys, count):
+    (tmp_path / "in.csv").write_text("key,n\na,1\na,2\n")
+    rows, both = mr.read_csv(tmp_path / "in.csv"), [{"key": "a", "n": 1}, {"key": "a", "n": 2}]
+    assert rows.take(count, HERE) == rows.limit(count).collect(HERE) == both
+    assert rows.group_by("key").top(count, "n").collect(HERE) == both[::-1]
+    assert rows.group_by("key").agg(n=mr.TopK("n", count)).collect(HERE) == [{"key": "a", "n": [2, 1]}]
+    assert rows.map_batches(lambda batch: batch, batch_rows=count).collect(HERE) == both
+    mr.from_items([7]).show(count, HERE)
+    assert capsys.readouterr().out == "7\n"
+
+
+def test_show_ends_quietly_when_its_reader_has_left(monkeypatch):
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "w") as out:  # closing it would raise, too
+        monkeypatch.setattr(sys, "stdout", out)
+        assert mr.from_items([7]).show(1, HERE) is None

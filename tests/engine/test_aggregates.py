@@ -369,3 +369,11 @@ def test_the_engine_calls_what_a_class_of_the_users_replaces(aggregate, result):
     for value in (1, -4):
         state = aggregate.add(state, value)
     assert aggregate.finish(state) == result
+
+
+@pytest.mark.parametrize("aggregate", [mr.Min(), mr.Max(), mr.TopK(2), mr.TopK(2, key=list), mr.Quantile(0.5)])
+@pytest.mark.parametrize("value", [(math.nan, 1), (0.5, [math.nan])])
+def test_nan_inside_a_tuple_is_refused_by_all_that_order_values(aggregate, value):
+    pairs = mr.from_items([(1.0, 2), value, (0.25, 3)]).map(lambda one: ("key", one))
+    with pytest.raises(mr.UserCodeError, match="of NaN, which has no place in an order"):
+        pairs.reduce_by_key(aggregate).collect(mr.Inline())

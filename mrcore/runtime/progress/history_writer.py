@@ -162,7 +162,7 @@ class HistoryWriter(RecordKeeper):
 
 def end_record(record: JobRecord, error: BaseException | None, place: object) -> None:
     """Writes into a record how its job has ended. ``place`` is the cluster on which that ran, if it did."""
-    if error is None:
+    if error is None or isinstance(error, BrokenPipeError):  # the reader of the output has had enough
         record.end("succeeded")
     elif isinstance(error, JobCancelledError):
         record.end("cancelled", str(error))
