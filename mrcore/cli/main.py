@@ -16,7 +16,7 @@ from mrcore.cli.early_workers import start_workers
 from mrcore.cli.output import write_note, write_out
 from mrcore.cli.parsing import parse
 from mrcore.cli.stop_requests import Requests, Stopped
-from mrcore.errors import BudgetError, JobDetached, MrcoreError, UserCodeError, shown
+from mrcore.errors import BudgetError, DiskFullError, JobDetached, MrcoreError, UserCodeError, shown
 from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False
@@ -104,6 +104,9 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
     except Exception as error:
         if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
             return _fail("too many open files: raise the limit (ulimit -n), or lower -j", 1, error if verbose else None)
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            text = f"no space left: {error.filename or 'on a disk that the command writes to'}: free some"
+            return _fail(text, DiskFullError.exit_code, error if verbose else None)
         text = f"defect: {type(error).__name__}: {error}: run again with -v and report it"
         return _fail(text, 1, error if verbose else None)
 

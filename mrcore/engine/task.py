@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+
 import msgspec
 
 from mrcore.engine.map_task import run_map
@@ -10,6 +12,7 @@ from mrcore.engine.skipped_rows import SkipLog
 from mrcore.engine.spec import CopyText, FindSessions, GroupRows, RunSource
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
+from mrcore.storage.files import write_error
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,6 +36,10 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     except MemoryError as error:
         kind = "reduce" if isinstance(spec.source, RunSource) else "map"
         raise BudgetError(f"out of memory: {kind} task {spec.task}: lower --memory or -j") from error
+    except OSError as error:
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):  # of a library that writes, such as pyarrow
+            raise write_error(env.output, error) from error
+        raise
 
 
 def _run(spec: TaskSpec, env: TaskEnv) -> TaskResult:

@@ -6,6 +6,7 @@ function, such as a full disk, passes unchanged.
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import signal
@@ -15,7 +16,7 @@ import types
 from typing import Any
 
 from mrcore.engine.interruption import Interrupted, take_no_notice
-from mrcore.errors import BudgetError, MrcoreError, UserCodeError, plain_text, shown
+from mrcore.errors import BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
 from mrcore.kernels.chain import YieldError
 from mrcore.kernels.groups import ValuesReadError
 from mrcore.kernels.memory import others_limit
@@ -97,6 +98,8 @@ class UserErrors:
                 text = "out of memory in the job's own code"
                 remedy = "say more in resources" if others_limit() else "lower -j"
                 raise _wrapped(error, text, where, record, f"{remedy}, or hold less at a time") from error
+            case OSError(errno=errno.ENOSPC | errno.EDQUOT):  # no fault of the record, and none to try again
+                raise DiskFullError(f"no space left for the job's own code: {_said(error)}: {where()}") from error
             case SystemExit():
                 what = f"the job's own code called exit({shown_value(error.code)})"
                 raise _wrapped(error, what, where, record) from error

@@ -7,7 +7,7 @@ USER_CODE            yes                 a record that fails twice is skipped, o
 LOST_WORKER          yes                 a record that fails twice is skipped, if it may be
 OUT_OF_MEMORY        yes                 the same
 TIMEOUT, DEFECT      yes
-DISK_FULL            yes                 its worker is avoided at once
+DISK_FULL            yes                 the task moves to a worker with another disk, or the job ends
 BAD_INPUT            ends the job        another attempt would read the same
 CORRUPT_INPUT        no                  the output that it names is made again
 CANCELLED            no                  the attempt stopped though nobody had asked it to
@@ -63,7 +63,11 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
     pause_ns = min(options.backoff_ns << min(failures - 1, 32), options.backoff_ns_max)
     core.pause(attempt, core.now_ns + pause_ns)
     until_ns = core.now_ns + pause_ns + core.config.lease_ns
-    stage.failed_on.setdefault(task, {})[worker.name] = until_ns
+    failed_on = stage.failed_on.setdefault(task, {})
+    failed_on[worker.name] = _NEVER_NS if failure is FailureClass.DISK_FULL else until_ns
+    if failure is FailureClass.DISK_FULL and not _has_other_disk(core, worker, failed_on):
+        doom(core, job, text, attempt.id)
+        return
     if record and ledger.charged[task, record] > 1:
         if job.ledger.skipped < options.skip_bad_max:
             core.journal(RecordSkipped(name, index, task, record))
@@ -73,6 +77,15 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
             return
     if failures >= options.attempts_max:
         doom(core, job, f"{failures} attempts failed, and no more may: {text}", attempt.id)
+
+
+def _has_other_disk(core: Core, worker: Worker, failed_on: dict[str, int]) -> bool:
+    """Whether a task may find room elsewhere. Workers that keep no outputs all write into the folder of the job."""
+    return worker.keeps_outputs and any(
+        other.state in (workers_of.LIVE, workers_of.AVOIDED) and other.build == worker.build
+        and failed_on.get(name) != _NEVER_NS
+        for name, other in core.workers.items()
+    )  # fmt: skip
 
 
 def _note(core: Core, worker: Worker, attempt: Attempt, failure: FailureClass) -> None:

@@ -62,7 +62,7 @@ def test_workers_that_are_away_are_named(told, event, why):
 def test_avoided_workers_are_named(told_with):
     """The disk of one is full, and it is avoided as long as there is another."""
     told = told_with(tick_ns=10**9)
-    told.worker("full", build="a")
+    told.worker("full", build="a", keeps_outputs=True)
     told.submit(StageSpec(1, memory_bytes=5), build="a", backoff_ns=0)
     told.worker("small", memory_bytes=1, build="a")
     told.fail(next(iter(told.running)), of.FailureClass.DISK_FULL)

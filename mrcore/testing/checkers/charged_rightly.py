@@ -2,7 +2,7 @@
 
 A reported failure, a process that died and a time-out are charged once each. A lost lease, a broken connection, damaged
 inputs and an attempt that was told to stop are not charged. A job fails only when a task has used up its attempts,
-failed twice on one record, or cannot read the job's input, or when a job that it reads has ended.
+failed twice on one record, cannot read the job's input or finds a full disk, or when a job that it reads has ended.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class ChargedRightly(Promise):
 
     def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Checks that the event is a reason for each charge."""
-        if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.BAD_INPUT:
+        if isinstance(event, of.AttemptFailed) and event.failure in (FailureClass.BAD_INPUT, FailureClass.DISK_FULL):
             self._bad_input.add(event.attempt.job)
         charges = [a.record for a in actions if isinstance(a, AppendJournal) and isinstance(a.record, AttemptCharged)]
         if not charges:
