@@ -60,7 +60,7 @@ def pieces_of(
     size = min(split_bytes, PIECE_MOST, max(PIECE_LEAST, source.bytes // 16))
     if whole or source.bytes <= max(2 * size, total // SHARE) or find_remote(source.path) is not None:
         return []  # a remote file is one task's, because the driver does not unpack it
-    entries = entries_of(source)
+    entries = () if source.is_growing else entries_of(source)
     if entries:
         size = max(size, -(-entries[-1].text // PIECES_MAX))
         starts = range(0, max(1, entries[-1].text), size)
@@ -68,7 +68,9 @@ def pieces_of(
     else:
         pieces = _pieces(source.bytes, size, *_OF_FILES)
     part = max(1, source.size // len(pieces))
-    span = Span(source.path, 0, part, part, document, state=source.state, packing=source.packing)
+    span = Span(
+        source.path, 0, part, part, document, state=source.state, packing=source.packing, is_growing=source.is_growing
+    )
     return [msgspec.structs.replace(span, piece=piece, entry=_before(entries, piece[0])) for piece in pieces]
 
 

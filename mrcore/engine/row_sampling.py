@@ -48,7 +48,7 @@ class RowKeys(msgspec.Struct, frozen=True):
         folder: of the job's files.
     """
 
-    files: tuple[tuple[bytes, int | None, bool, FileState | None, str, str], ...]
+    files: tuple[tuple[bytes, int | None, bool, FileState | None, str, str, bool], ...]
     partitions: int
     rows: RowSource
     grouping: Grouping | None = None

@@ -50,7 +50,7 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     path: bytes
     start: int
     stop: int
-    size: int  # bytes of the whole file; -1: a stream
+    size: int  # bytes of the whole file, as far as the job reads it; -1: a stream
     document: int = 0  # number of the file among the job's inputs, as an index has it
     raw: bool = False  # read as it is, even if it looks compressed
     state: FileState | None = None  # the state that the file must have whenever it is read; None: any
@@ -61,6 +61,7 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     rows: int = -1  # how many rows are before the span, if that is known
     copy: bytes = b""  # a copy of the file, where a task cannot open the file itself
     cut: str = ""  # the error of a compressed file that ends too early, behind the span; rows before may be taken
+    is_growing: bool = False  # the packed text may end in the middle of a line, which is left out
 
     @property
     def place(self) -> bytes:

@@ -54,7 +54,10 @@ def plan_splits(
 
 def _whole_span(source: Input, document: int) -> Span:
     size = -1 if source.size is None else source.size
-    return Span(source.path, 0, max(size, 0), size, document, source.raw, source.state, source.packing)
+    return Span(
+        source.path, 0, max(size, 0), size, document, source.raw, source.state, source.packing,
+        is_growing=source.is_growing,
+    )  # fmt: skip
 
 
 class _Packer:

@@ -188,10 +188,11 @@ def _text_of(
 ) -> tuple[Reading, Decompressor | None]:  # fmt: skip
     """Returns what reads the text of a file, and what unpacks it, unless the user states its encoding."""
     encoding = "" if rows is None else rows.form.encoding
-    if encoding or not memory_of(span.packing):
-        return text_reader(reader_of(packed), span.packing, span.path, encoding), None
+    read = reader_of(packed, span.state)
+    if encoding or span.is_growing or not memory_of(span.packing):
+        return text_reader(read, span.packing, span.path, encoding, is_growing=span.is_growing), None
     is_start = span.entry is None or not span.entry[0]
-    unpacker = Decompressor(reader_of(packed), span.packing, span.path, may_grow=may_be_cut, looks=is_start)
+    unpacker = Decompressor(read, span.packing, span.path, may_grow=may_be_cut, looks=is_start)
     return unpacker.readinto, unpacker
 
 

@@ -1,15 +1,16 @@
 """Gives input files to other machines: those on lists that a worker has made for drivers.
 
 A reader names a file by its number on the list, and its requests prove that it has the key of the list. So nothing else
-of the disk can be read, and no file that has changed since it was listed.
+of the disk can be read, and no file that has changed since it was listed, except by growing.
 """
 
 from __future__ import annotations
 
+import os
 from typing import NamedTuple
 
 from mrcore.errors import InputError
-from mrcore.storage.mapped import FileState, open_input
+from mrcore.storage.mapped import SAMPLED_BYTES, FileState, changed, open_input, prefix_checksum, state_of
 from mrcore.storage.remote_files import count_byte
 from mrcore.wire.fetch_messages import WHOLE, Kind, bytes_behind
 
@@ -29,11 +30,19 @@ class ListedFile(NamedTuple):
     Attributes:
         path: absolute.
         packing: the format in which it is compressed, if it is.
+        checksum: of samples of its bytes, by which it is known when it has grown; None: it may not grow.
     """
 
     path: bytes
     state: FileState
     packing: str
+    checksum: int | None = None
+
+    def is_intact(self, fd: int) -> bool:
+        """Whether the open file is unchanged, or has only grown."""
+        if state_of(os.fstat(fd)) == self.state:
+            return True
+        return self.checksum is not None and prefix_checksum(fd, self.state.size, SAMPLED_BYTES) == self.checksum
 
 
 class InputList(NamedTuple):
@@ -65,6 +74,8 @@ def answer_input(out: Outgoing, end: ServerEnd, request: Request, files: Sequenc
     file, has_begun = files[int(number)], False
     try:
         with open_input(file.path, file.state) as fd:
+            if not file.is_intact(fd):
+                raise changed(file.path)
             size = bytes_behind(file.state.size, fetch.offset, fetch.bytes_max)
             if fetch.partition == WHOLE:
                 has_begun = True

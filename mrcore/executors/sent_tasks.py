@@ -20,7 +20,7 @@ import msgspec
 from mrcore.errors import CorruptionError, InputError, reason, shown
 from mrcore.executors.sent_modules import SentModule
 from mrcore.ids import Trace
-from mrcore.storage.mapped import state_of
+from mrcore.storage.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -51,6 +51,7 @@ class SentInput(msgspec.Struct, frozen=True, array_like=True):
         blob: has the file, if the driver has sent it; else empty.
         remote: under which path a worker can read it from the machine that has it; empty: it is on no worker's disk
             alone (:meth:`mrcore.storage.remote_files.RemoteFile.reference`).
+        checksum: of samples of its bytes, by which workers know it when it has grown; None: it may not grow.
     """
 
     path: bytes
@@ -59,6 +60,7 @@ class SentInput(msgspec.Struct, frozen=True, array_like=True):
     mtime_ns: int
     blob: str = ""
     remote: bytes = b""
+    checksum: int | None = None
 
 
 class Sheet(msgspec.Struct, frozen=True):
@@ -144,13 +146,16 @@ def name_here(sent: SentInput) -> bytes:
 
 
 def state_here(sent: SentInput) -> FileState | None:
-    """Returns the state of an input file on this machine; None if it is not here, or another one."""
+    """Returns the state that an input file had on this machine at planning; None if it is not here, or another one."""
     try:
         status = os.stat(sent.place)
-    except OSError:
+        is_same = (status.st_size, status.st_mtime_ns) == (sent.size, sent.mtime_ns)
+        if not is_same and sent.checksum is not None and status.st_size >= sent.size:
+            with open_input(sent.place) as fd:
+                is_same = prefix_checksum(fd, sent.size, SAMPLED_BYTES) == sent.checksum
+    except (OSError, InputError):
         return None
-    is_same = (status.st_size, status.st_mtime_ns) == (sent.size, sent.mtime_ns)
-    return state_of(status) if is_same else None
+    return state_of(status)._replace(size=sent.size) if is_same else None
 
 
 def no_such_input(sent: SentInput, host: str) -> InputError:

@@ -50,7 +50,7 @@ def _of_csv(source: Input, form: Csv, names: list[str], most: int) -> Iterator[l
         reader = reader_of(form, header, columns, [places[name] for name in names])
         base, size = header.end, PIECE_BYTES
         while base < min(head.size, header.end + most) and size <= ROW_BYTES:
-            text, at = read_at(head.fd, size, base), 0
+            text, at = read_at(head.fd, min(size, head.size - base), base), 0
             is_end = base + len(text) >= head.size
             while at < len(text):
                 reader.begin(text, at)

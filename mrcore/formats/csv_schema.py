@@ -67,9 +67,9 @@ def find_dialect(
     texts = list[Text]()
     for source in sorted(inputs, key=lambda source: source.path):  # whatever the order in which they are given
         with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
-            head = read_at(text.fd, SAMPLE_BYTES, 0)
+            head = read_at(text.fd, min(SAMPLE_BYTES, text.size), 0)
             if len(head) == SAMPLE_BYTES and (end := read_header(text.fd, source.path, _any_names(form)).end) > 4096:
-                head = read_at(text.fd, SAMPLE_BYTES + end, 0)
+                head = read_at(text.fd, min(SAMPLE_BYTES + end, text.size), 0)
             if head.strip():
                 texts.append(Text(source.path, head, text.is_whole and len(head) == text.size))
         if len(texts) == DIALECT_FILES_MAX or (texts and not options.detect):
@@ -233,7 +233,7 @@ def find_columns(
                 title = header.title[:80].decode(errors="replace")
                 note(f"{shown(source.path)}: lines above the header are left out: {title!r}")
             if source.path in looked:
-                head = read_at(text.fd, header.end + SAMPLE_BYTES, 0)
+                head = read_at(text.fd, min(header.end + SAMPLE_BYTES, text.size), 0)
                 is_whole = text.is_whole and len(head) == text.size
                 found.read(head, header, header.end, is_whole=is_whole, is_cut=bool(text.cut))
                 found.is_whole &= is_whole

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from mrcore.formats.inputs import Input
+    from mrcore.storage.mapped import FileState
 
 MEMORY = {
     "gzip": 1 << 20, "bzip2": 8 << 20, "xz": 72 << 20, "lzma": 72 << 20, "zstd": 16 << 20, "lz4": 9 << 20,
@@ -52,6 +53,7 @@ _ZSTD_WINDOW_MAX = 1 << 31  # of the library
 _BESIDE_WINDOW = 8 << 20  # bytes of memory
 _BGZF = rb"\x1f\x8b\x08\x04.{6}\x06\0BC\x02\0(..)"  # the header of a block, with the offset of its last byte
 _BGZF_MAX = 1 << 16  # bytes of a block
+_HELD_LINE_MAX = 64 << 20
 _PIECE = 128 << 10  # compressed bytes read at a time
 _CHECKS = {"gzip": "gzip -t", "bzip2": "bzip2 -t", "zstd": "zstd -t", "lz4": "lz4 -t", "xz": "xz -t", "lzma": "xz -t"}
 CR_LINES = " with CR line ends"
@@ -261,24 +263,51 @@ class _Recoder:
         return BadRecordError(f"not {self._encoding}: {shown(shown_name(self._path))}, byte {at}: {remedy}")
 
 
-def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "") -> Reading:
+def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "", *, is_growing: bool = False) -> Reading:
     """Returns what reads the text of bytes that may be compressed, and in another encoding than UTF-8.
 
     Args:
         packing: see :mod:`mrcore.formats.compressed`; other strings mean that the bytes are plain.
         encoding: what the user states, which wins over a byte order mark; or :data:`DOCUMENTS`. With
             :data:`CR_LINES` behind it, lines may end in CR alone.
+        is_growing: the bytes may end anywhere, and the text ends with its last complete line.
     """
-    if encoding.endswith(CR_LINES):
-        return _with_line_feeds(text_reader(read, packing, path, encoding.removesuffix(CR_LINES)))
+    text = _text_reader(read, packing, path, encoding.removesuffix(CR_LINES), may_grow=is_growing)
+    text = _with_line_feeds(text) if encoding.endswith(CR_LINES) else text
+    return _complete_lines(text) if is_growing else text
+
+
+def _text_reader(read: Reading, packing: str, path: bytes, encoding: str, *, may_grow: bool) -> Reading:
     is_stated = encoding not in ("", DOCUMENTS)
     if kind_of(packing) in READABLE or (packing in UNICODE and not is_stated):
-        read = Decompressor(read, packing, path, looks=not is_stated).readinto
+        read = Decompressor(read, packing, path, may_grow=may_grow, looks=not is_stated).readinto
     if encoding == DOCUMENTS:
         from mrcore.formats.json_documents import LinesOfDocuments
 
         return LinesOfDocuments(read, path).readinto
-    return _Recoder(read, encoding, path).readinto if encoding else read
+    return _Recoder(read, encoding, path, may_grow=may_grow).readinto if encoding else read
+
+
+def _complete_lines(read: Reading) -> Reading:
+    """Returns what reads a text up to its last newline. It holds one line in memory."""
+    held, ready = bytearray(), 0  # `ready`: how many of these bytes are in complete lines
+
+    def read_lines(view: memoryview) -> int:
+        nonlocal ready
+        while not ready:
+            if not (count := read(view)):
+                return 0
+            held.extend(view[:count])
+            ready = held.rfind(b"\n", len(held) - count) + 1
+            if len(held) > _HELD_LINE_MAX:
+                raise BudgetError("a line of more than 64 MiB in a compressed file that grows: unpack the file first")
+        count = min(ready, len(view))
+        view[:count] = held[:count]
+        del held[:count]
+        ready -= count
+        return count
+
+    return read_lines
 
 
 def _with_line_feeds(read: Reading) -> Reading:
@@ -491,7 +520,8 @@ def open_packed(source: Input) -> Iterator[int]:
 def open_text(source: Input, encoding: str = "") -> Iterator[Reading]:
     """Yields what reads the text of a file as :func:`text_reader` does, from its beginning."""
     with open_packed(source) as fd:
-        yield text_reader(reader_of(fd), source.packing, source.path, encoding)
+        read = reader_of(fd, source.state)
+        yield text_reader(read, source.packing, source.path, encoding, is_growing=source.is_growing)
 
 
 @contextlib.contextmanager
@@ -567,9 +597,11 @@ def open_start(source: Input, most: int) -> Iterator[Reading]:
         yield Decompressor(read, source.packing, source.path, may_grow=True).readinto if is_packed else read
 
 
-def reader_of(fd: int) -> Reading:
-    """Returns what reads a file from where its descriptor stands."""
-    return reader_from(fd) or (lambda view: os.readv(fd, [view]))
+def reader_of(fd: int, state: FileState | None = None) -> Reading:
+    """Returns what reads a file from where its descriptor stands: to its end, or to the size that it has in a state."""
+    if state is None:
+        return reader_from(fd) or (lambda view: os.readv(fd, [view]))
+    return reader_from(fd) or (lambda view: os.readv(fd, [view[: max(0, state.size - os.lseek(fd, 0, os.SEEK_CUR))]]))
 
 
 def count_lines(fd: int, packing: str, path: bytes, stop: int) -> int:

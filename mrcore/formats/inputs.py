@@ -71,11 +71,12 @@ class Input(NamedTuple):
     """One file or stream of a job."""
 
     path: bytes
-    size: int | None  # bytes of the whole file; None: a stream, whose size nobody knows before its end
+    size: int | None  # bytes that the job reads; None: a stream, whose size nobody knows before its end
     raw: bool = False  # whether its bytes are taken as they are, even if they look compressed
     state: FileState | None = None  # when it was found; None: a stream
     packing: str = ""  # as :mod:`mrcore.formats.compressed` has it, if that is known; or STREAM, or RECODED
     content: str = ""  # what it is instead of text, if that is known: see :mod:`mrcore.formats.content`
+    is_growing: bool = False  # its text, which is packed, may end in the middle of a line, which is left out
 
     @property
     def bytes(self) -> int:

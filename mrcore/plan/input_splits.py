@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.expressions import Expression
+    from mrcore.formats.growing import Snapshots
     from mrcore.formats.packed_blocks import Entry
     from mrcore.plan.options import Options
 
@@ -77,7 +78,7 @@ def python_split(input_bytes: int) -> int:
 
 def split_inputs(
     files: Text | Rows, options: Options, *, is_native: bool, is_index: bool, where: tuple[Expression, ...] = (),
-    in_order: bool = False,
+    in_order: bool = False, snapshots: Snapshots | None = None,
 ) -> Splits:  # fmt: skip
     """Finds the inputs of a source, and divides them among map tasks.
 
@@ -86,6 +87,7 @@ def split_inputs(
         is_index: the files are numbered by their names.
         where: conditions on rows, without which nobody needs them.
         in_order: one task reads each file, because rows depend on those before them.
+        snapshots: of the job's files, which may grow; None: the files must stay as they are.
 
     Raises:
         UsageError: the splits would be too many.
@@ -108,6 +110,8 @@ def split_inputs(
         inputs = [_looked_at(source) if source.size is None else source for source in inputs]
         if files.form.encoding:
             inputs = [source if source.packing else source._replace(packing=RECODED) for source in inputs]
+    if snapshots is not None and not states and not isinstance(files.form, Columnar):
+        inputs = snapshots.pin(inputs, files.form)
     found: tuple[Input, ...] = ()
     if isinstance(files, Rows) and len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
         found, inputs = tuple(inputs), wanted

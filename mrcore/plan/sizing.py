@@ -35,6 +35,7 @@ from mrcore.storage.runfile import BLOCK_SIZE
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.expressions import Expression
+    from mrcore.formats.growing import Snapshots
     from mrcore.plan.options import Options
     from mrcore.plan.stages import Source, Stage, StageGraph
 
@@ -78,8 +79,11 @@ class Sizing(NamedTuple):
         return not all(splits.is_known for splits in self.splits.values())
 
 
-def size_graph(graph: StageGraph, options: Options) -> Sizing:
+def size_graph(graph: StageGraph, options: Options, snapshots: Snapshots | None = None) -> Sizing:
     """Decides how to run a graph.
+
+    Args:
+        snapshots: gets those of the inputs, or has them already.
 
     Raises:
         UsageError, InputError: see :func:`mrcore.plan.options.check_options`, :func:`check_graph` and
@@ -91,7 +95,7 @@ def size_graph(graph: StageGraph, options: Options) -> Sizing:
     splits = {
         (index, number): split_inputs(
             source.read, options, is_native=_is_read_natively(stage, source), is_index=is_index(stage),
-            where=_conditions_on(source), in_order=source.is_in_order,
+            where=_conditions_on(source), in_order=source.is_in_order, snapshots=snapshots,
         )
         for index, stage in enumerate(graph.stages)
         for number, source in enumerate(stage.sources)

@@ -11,6 +11,7 @@ from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.content import check_rows_are_text
 from mrcore.formats.csv_dialect import CsvOptions, stated_form
 from mrcore.formats.csv_schema import find_columns, find_dialect
+from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import EXPANSION, find_inputs
 from mrcore.formats.json_schema import find_json_columns, names_documents, stated_json_columns
 from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet
@@ -88,7 +89,7 @@ def _find(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[
     """Returns the files to look at. Those that may grow need not stay as they are."""
     inputs = find_inputs(paths, raw=raw, look=True)
     check_rows_are_text(inputs)
-    return [one._replace(state=None) for one in inputs] if may_grow else inputs
+    return [one._replace(state=None) for one in inputs] if may_grow else without_incomplete_lines(inputs)
 
 
 def _folders(

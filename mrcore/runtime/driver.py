@@ -12,11 +12,13 @@ become one.
 
 from __future__ import annotations
 
+import contextlib
 import os
 
 from mrcore.engine.untimed import check_times, left_out_of_windows
-from mrcore.errors import BadRecordError, shown
+from mrcore.errors import BadRecordError, CorruptionError, InputError, JobCancelledError, UserCodeError, shown
 from mrcore.executors.job_events import Planned
+from mrcore.formats.growing import IncompleteLineError, Snapshots
 from mrcore.formats.inputs import Found
 from mrcore.notes import note
 from mrcore.plan.describe import describe, describe_folders
@@ -25,10 +27,11 @@ from mrcore.plan.sizing import size_graph
 from mrcore.plan.stages import Files, Runs, Shuffled, Stored, Text
 from mrcore.runtime.finished import find_finished
 from mrcore.runtime.job_control import JobControl
-from mrcore.runtime.job_scope import JobScope
+from mrcore.runtime.job_scope import JobScope, earlier_snapshots
 from mrcore.runtime.results import Clock, JobResult, JobResults, readers_of
 from mrcore.runtime.sinks.group import SinkGroup
 from mrcore.runtime.sinks.separation import check_apart
+from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
 from mrcore.runtime.sinks.skipped_file import SkippedFile
 from mrcore.runtime.skipped import read_skipped, skipped_of
 from mrcore.runtime.stages.group_stages import GroupStages
@@ -48,6 +51,11 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.python_stages import PythonStages
 
 PATHS_TOLD = 5  # input paths that the history names
+RERUNS_MAX = 3  # each is for other files
+
+
+class Rerun(JobCancelledError):
+    """Ends a run that has to be planned again. The history shows it as cancelled."""
 
 
 def run_graph(
@@ -69,18 +77,29 @@ def run_ends(
     Raises:
         MrcoreError: its class says whose fault the failure is.
     """
+    control, snapshots = control or JobControl(), Snapshots(earlier_snapshots(SinkGroup(graph.ends, sinks)))
     with SkippedFile(options) as file:
-        results = _run_ends(graph, options, sinks, control or JobControl(), file.sink)
+        results = None
+        for _ in range(RERUNS_MAX):
+            with contextlib.suppress(Rerun):
+                results = _run_ends(graph, options, sinks, control, file.sink, snapshots, may_rerun=True)
+                break
+        results = results or _run_ends(graph, options, sinks, control, file.sink, snapshots)
         file.write(results[0].skipped)
     return results
 
 
 def _run_ends(
-    graph: StageGraph, options: Options, sinks: Sequence[Sink | None], control: JobControl, more: Sink | None
+    graph: StageGraph, options: Options, sinks: Sequence[Sink | None], control: JobControl, more: Sink | None,
+    snapshots: Snapshots, *, may_rerun: bool = False,
 ) -> JobResults:  # fmt: skip
-    """Does what :func:`run_ends` says, beside another sink that the job must not read from."""
+    """Does what :func:`run_ends` says, beside another sink that the job must not read from.
+
+    Raises:
+        Rerun: only with ``may_rerun``. Nothing of this run is left.
+    """
     clock = Clock()
-    sizing = size_graph(graph, options)
+    sizing = size_graph(graph, options, snapshots)
     check_apart([path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, more])
     group = SinkGroup(graph.ends, sinks, options.cluster)
 
@@ -93,13 +112,16 @@ def _run_ends(
         return _known(graph, options, sizing, finished, sinks, control, clock)
     control.say(Planned(sizing.input_bytes, sum(map(_halves, graph.stages))))
     control.check()
-    with JobScope(_about(graph, sizing, control), options, group, sizing.inputs, identity, control) as execution:
+    about = _about(graph, sizing, control)
+    with JobScope(about, options, group, sizing.inputs, snapshots, identity, control) as execution:
         steps = StageSteps(graph, options, sizing, sinks, execution, clock)
         driver = _Driver(steps)
         try:
-            driver.run()
-        except BadRecordError as error:
-            raise _located(error, graph, sizing) or error from error
+            _run_checked(driver)
+        except IncompleteLineError as error:
+            if may_rerun and _can_rerun(steps, sinks):
+                raise Rerun("an input grew whose last line was not complete: the job runs again without it") from error
+            raise InputError(str(error)) from None
         counters = [steps.counters.counted(one.records, one.bytes) for one in steps.deliveries.values()]
         findings = steps.counters.findings.take()
         check_times(findings)
@@ -128,6 +150,28 @@ def _run_ends(
     )  # fmt: skip
 
 
+def _run_checked(driver: _Driver) -> None:
+    """Runs all stages, and checks the inputs. If one has changed, that is the error, whatever tasks made of it."""
+    steps = driver.steps
+    try:
+        driver.run()
+    except (InputError, UserCodeError, CorruptionError) as error:
+        if not isinstance(error, IncompleteLineError):
+            steps.execution.check_inputs()
+        if isinstance(error, BadRecordError):
+            raise _located(error, steps.graph, steps.sizing) or error from error
+        raise
+    steps.execution.check_inputs()
+
+
+def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
+    """Whether all input can be read again, and all output taken back."""
+    return not steps.sizing.has_streams and not any(
+        isinstance(sink, DeviceSink) or (isinstance(sink, DescriptorSink) and (delivery.bytes or delivery.records))
+        for sink, delivery in zip(sinks, steps.deliveries.values(), strict=True)
+    )
+
+
 def _about(graph: StageGraph, sizing: Sizing, control: JobControl) -> dict[str, object]:
     """Returns what the history says of a job."""
     about = describe(graph) | {
@@ -149,7 +193,7 @@ def _known(
     clock.lap("plan")
     missing = [end for end, found in zip(graph.ends, finished, strict=True) if found is None]
     left = [sink for sink, found in zip(sinks, finished, strict=True) if found is None]
-    made = iter(_run_ends(graph.only(missing), options, left, control, None) if missing else ())
+    made = iter(_run_ends(graph.only(missing), options, left, control, None, Snapshots()) if missing else ())
     return JobResults(
         next(made) if found is None else JobResult(
             tuple(os.fsdecode(os.path.join(found.path, part.file.encode())) for part in found.parts), found.counters,

@@ -23,6 +23,7 @@ import msgspec
 from xxhash import xxh3_128_hexdigest
 
 from mrcore.errors import CorruptionError, InputError, plain_text, shown
+from mrcore.formats.growing import Snapshot
 from mrcore.plan.describe import describe
 from mrcore.plan.stages import Earlier, LeftRows, Lines, Rows, Stored, Text
 from mrcore.storage.mapped import shown_name
@@ -70,6 +71,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     stages: tuple[str, ...]  # a digest of each stage and all that it reads: 32 hexadecimal digits
     inputs: tuple[InputState, ...]  # in their order
     counters: dict[str, int] = {}  # what the job counted, in finished output; not compared
+    snapshots: tuple[Snapshot, ...] = ()  # of the inputs, in unfinished output; not compared
 
 
 class _Stamp(msgspec.Struct):
@@ -167,8 +169,8 @@ def input_states(inputs: Sequence[Input]) -> tuple[InputState, ...]:
     """
     return tuple(
         InputState(shown_name(source.path), STREAM, 0, 0)
-        if source.state is None
-        else InputState(shown_name(source.path), source.state.size, source.state.mtime_ns, source.state.inode)
+        if source.state is None or source.size is None
+        else InputState(shown_name(source.path), source.size, source.state.mtime_ns, source.state.inode)
         for source in inputs
     )
 

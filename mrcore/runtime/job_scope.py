@@ -14,11 +14,12 @@ from mrcore.config import SMALL_INPUT
 from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import InputError, JobCancelledError, MrcoreError, UsageError, shown
 from mrcore.executors.process_clock import process_clock
-from mrcore.formats.inputs import OUTPUT_WORK, check_unchanged
+from mrcore.formats.inputs import OUTPUT_WORK
 from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.finished import cannot_resume
+from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.trace.context import names_collector
 from mrcore.storage.budget import RAISE, DiskBudget
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from mrcore.executors.base import Executor
+    from mrcore.formats.growing import Snapshot, Snapshots
     from mrcore.formats.inputs import Input
     from mrcore.ids import Trace
     from mrcore.plan.options import Options
@@ -54,7 +56,7 @@ class JobScope:
         about: facts about the job for its history.
         options: how to run it.
         sinks: where the results go.
-        inputs: files that must not change until the job is done.
+        inputs, snapshots: files that may only grow until the job is done, and how they were at planning.
         identity: makes the identity of the job; called only if the job can be resumed, because its output is a
             directory.
         control: passes on the job's events.
@@ -67,10 +69,10 @@ class JobScope:
 
     def __init__(
         self, about: Mapping[str, object], options: Options, sinks: SinkGroup, inputs: Sequence[Input],
-        identity: Callable[[], Identity], control: JobControl,
+        snapshots: Snapshots, identity: Callable[[], Identity], control: JobControl,
     ) -> None:  # fmt: skip
         self._about, self._options, self._sinks, self._inputs = about, options, sinks, inputs
-        self._make_identity, self.control = identity, control
+        self._snapshots, self._make_identity, self.control = snapshots, identity, control
         self._identity: Identity | None = None
         self.tmp = b""
         self._stack = contextlib.ExitStack()
@@ -258,9 +260,12 @@ class JobScope:
 
         is_durable = False
         if self._identity is not None and not streams:  # a stream cannot be read again
+            import msgspec
+
             from mrcore.runtime.identity import write_identity
 
-            write_identity(self.work.file(_IDENTITY), self._identity)
+            identity = msgspec.structs.replace(self._identity, snapshots=tuple(self._snapshots))
+            write_identity(self.work.file(_IDENTITY), identity)
             is_durable = True
         self._begin_record(workers)
         self._durable = is_durable
@@ -302,12 +307,12 @@ class JobScope:
                 self.control.stop(JobCancelledError("cancelled: by mrcore jobs cancel"))
 
     def check_inputs(self) -> None:
-        """Checks that no input has changed since the job was planned.
+        """Checks that inputs have at most grown since the job was planned.
 
         Raises:
             InputError: one has changed; the error names it.
         """
-        check_unchanged(self._inputs)
+        self._snapshots.check(self._inputs)
 
     def commit(
         self, jobs: Sequence[Mapping[str, object]], counters: Sequence[Mapping[str, int]], skipped: Skipped
@@ -320,7 +325,7 @@ class JobScope:
             skipped: what the job left out.
 
         Raises:
-            MrcoreError: an input has changed, or a place cannot be written; nothing is published.
+            MrcoreError: a place cannot be written; nothing is published.
         """
         outputs = self._publish(jobs, counters, skipped)
         if self._proofs:
@@ -332,7 +337,6 @@ class JobScope:
     def _publish(
         self, jobs: Sequence[Mapping[str, object]], counters: Sequence[Mapping[str, int]], skipped: Skipped
     ) -> list[tuple[bytes, ...]]:
-        self.check_inputs()
         if self._identity is None:
             return self._sinks.commit(jobs, [None] * len(jobs), skipped)
         import msgspec
@@ -391,6 +395,19 @@ class JobScope:
         if self.control.record is not None and self.control.record.cancel_wanted():  # it may end the job by a signal
             return False
         return self._durable and (not self._has_run or not issubclass(kind, Exception))
+
+
+def earlier_snapshots(sinks: SinkGroup) -> tuple[Snapshot, ...]:
+    """Returns the snapshots of the inputs of an interrupted run, if the job is to resume one."""
+    if not isinstance(sinks.main, DirectorySink) or not sinks.main.may_resume:
+        return ()
+    from mrcore.runtime.identity import read_identity
+
+    try:
+        known = read_identity(os.path.join(sinks.main.path, OUTPUT_WORK, _IDENTITY.encode()))
+    except MrcoreError:  # reported when the job holds the folder
+        return ()
+    return () if known is None else known.snapshots
 
 
 def _directory() -> str:

@@ -12,6 +12,7 @@ import contextlib
 import hashlib
 import os
 import re
+import sys
 import threading
 
 from mrcore.errors import BudgetError, CorruptionError, MrcoreError, shown
@@ -41,10 +42,14 @@ def name_of_bytes(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
-def name_of_file(path: bytes) -> str:
-    """Returns the name of the blob with the bytes of a file, which may be anybody's."""
+def name_of_file(path: bytes, size: int = sys.maxsize) -> str:
+    """Returns the name of the blob with the bytes of a file, which may be anybody's, or with its first ``size``."""
+    digest = hashlib.sha256()
     with open(open_plain_file(path), "rb", buffering=0) as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
+        while data := file.read(min(size, 1 << 18)):
+            digest.update(data)
+            size -= len(data)
+    return digest.hexdigest()
 
 
 def read_piece(path: bytes, offset: int, size: int) -> bytes:

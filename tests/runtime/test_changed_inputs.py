@@ -1,4 +1,4 @@
-"""An input is the same file from the plan to the end of the job, whatever reads it; else the job says which changed."""
+"""An input may only grow between the plan and the end of the job; else the job says which changed."""
 
 import os
 import re
@@ -46,7 +46,20 @@ def rewrite(path):
     touch(path)
 
 
-CHANGES = [replace, append, truncate, touch, rewrite, os.unlink]
+def rewrite_and_append(path):
+    with open(path, "r+b") as file:
+        file.seek(len(LINES) // 3)
+        file.write(b"X")
+    append(path)
+
+
+def refill(path):
+    """As a log is after logrotate's copytruncate, when it has grown beyond its old size."""
+    with open(path, "wb") as file:
+        file.write(LINES.replace(b"word", b"lions"))
+
+
+CHANGES = [replace, truncate, touch, rewrite, rewrite_and_append, refill, os.unlink]
 
 
 def meddler(change, path, after=1):
@@ -143,7 +156,7 @@ def test_a_file_that_a_function_itself_changes_at_its_last_record(path, tmp_path
     class Touches(mr.MapReduce):
         def map(self, record, ctx):
             if record.startswith(b"000001"):
-                append(path)
+                rewrite(path)
             yield record, 1
 
     with refused:

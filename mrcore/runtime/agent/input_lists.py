@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import heapq
 import os
 import threading
 import time
@@ -16,7 +17,9 @@ import msgspec
 
 from mrcore.errors import CorruptionError, InputError, MrcoreError, shown
 from mrcore.executors.listed_inputs import InputList, ListedFile
-from mrcore.formats.inputs import find_inputs, packing_for_others
+from mrcore.formats.growing import FILES_MAX, without_incomplete_lines
+from mrcore.formats.inputs import Input, find_inputs, packing_for_others
+from mrcore.storage.mapped import SAMPLED_BYTES, open_input, prefix_checksum
 from mrcore.storage.sealed import read_sealed, write_sealed
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.fetch_messages import KEY_BYTES
@@ -93,6 +96,7 @@ class InputLists:
             if one.state is None:
                 raise InputError(f"cannot read: {shown(one.path)}: a pipe on another machine: save it as a file first")
             files.append(ListedFile(one.path, one.state, "" if is_raw else packing_for_others(one)))
+        files = _as_logs(files)
         name = f"input-{hashlib.sha256(msgspec.msgpack.encode(files)).hexdigest()[:32]}"
         place = os.path.join(self._folder, name.encode())
         known = read_sealed(place)
@@ -101,3 +105,16 @@ class InputLists:
         write_sealed(place, msgspec.msgpack.encode(found))  # also to say that it was needed now
         self._server.serve_inputs(name, key, found.files)
         return found
+
+
+def _as_logs(files: list[ListedFile]) -> list[ListedFile]:
+    """Lets the newest plain files grow that end with a newline, or whose writer is known to be in the last line."""
+    newest = heapq.nlargest(FILES_MAX, [one for one in files if not one.packing], key=lambda one: one.state.mtime_ns)
+    logs = {}
+    for one in without_incomplete_lines([Input(one.path, one.state.size, True, one.state) for one in newest]):
+        assert one.state is not None and one.size is not None
+        with open_input(one.path, one.state) as fd:
+            if not one.size or os.pread(fd, 1, one.size - 1) == b"\n":
+                checksum = prefix_checksum(fd, one.size, SAMPLED_BYTES)
+                logs[one.path] = ListedFile(one.path, one.state._replace(size=one.size), "", checksum)
+    return [logs.get(one.path, one) for one in files]

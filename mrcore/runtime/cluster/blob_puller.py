@@ -56,9 +56,10 @@ class BlobPuller:
         if writer is None or (piece.blob, piece.offset) != (writer.name, writer.written):
             return
         try:
-            if len(piece.data) != min(PIECE_BYTES, writer.size - writer.written):
+            size = min(PIECE_BYTES, writer.size - writer.written)
+            if len(piece.data) < size:
                 raise _changed()
-            writer.write(piece.data)
+            writer.write(piece.data[:size])  # an input file may have grown
         except MrcoreError as error:
             self._end(writer, error)
         else:

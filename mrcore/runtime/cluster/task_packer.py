@@ -7,17 +7,20 @@ small: otherwise all machines must see them under the same path.
 from __future__ import annotations
 
 import contextlib
+import heapq
 import os
 
 from mrcore.engine.needs import inputs_of, needs_of
 from mrcore.engine.spec import encode_spec
 from mrcore.executors.sent_modules import modules_of
 from mrcore.executors.sent_tasks import SentFile, SentInput, SentTask, Sheet, encode_sheet, encode_tasks
+from mrcore.formats.growing import FILES_MAX
 from mrcore.ids import parse_attempt
 from mrcore.runtime.cluster.submissions import Payload, TaskBlob
 from mrcore.scheduler.spec import StageSpec
 from mrcore.storage.blobs import name_of_file, write_blob
 from mrcore.storage.files import reading
+from mrcore.storage.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
 from mrcore.storage.marked_folder import mark_folder
 from mrcore.storage.remote_files import find_remote
 from mrcore.storage.standard_input import name_for_all
@@ -124,7 +127,8 @@ class TaskPacker:
         """Describes the input files of tasks. Small ones may travel."""
         found, there = dict[bytes, tuple[bytes, int, int]](), list[SentInput]()
         spans = [span for spec in specs for span in inputs_of(spec) if not span.is_stream]
-        for path in dict.fromkeys([span.path for span in spans]):
+        states = {span.path: span.state for span in spans}
+        for path, state in states.items():
             if (remote := find_remote(path)) is not None:
                 place = b"" if remote.hosts else remote.place  # a part of a dataset has no path
                 there.append(SentInput(path, place, remote.size, remote.mtime_ns, remote=remote.reference()))
@@ -132,18 +136,24 @@ class TaskPacker:
             # A file that standard input was redirected from has its own name on the other machines.
             place = os.path.realpath(path) if path == name_for_all() else os.path.abspath(path)
             with reading(path):
-                status = os.stat(place)
-            found[path] = place, status.st_size, status.st_mtime_ns
+                state = state or state_of(os.stat(place))
+            found[path] = place, state.size, state.mtime_ns
+        newest = {*heapq.nlargest(FILES_MAX, found, key=lambda path: found[path][2])}
         is_small = sum(size for _, size, _ in found.values()) <= SHIPPED_BYTES
         return tuple(there) + tuple([
-            SentInput(path, place, size, mtime_ns, self._name_and_size(place)[0] if is_small else "")
+            SentInput(
+                path, place, size, mtime_ns, self._blob_of(os.path.realpath(place), size).name if is_small else "",
+                checksum=_checksum(path, size) if path in newest else None,
+            )
             for path, (place, size, mtime_ns) in found.items()
         ])  # fmt: skip
 
-    def _blob_of(self, path: bytes) -> TaskBlob:
+    def _blob_of(self, path: bytes, size: int | None = None) -> TaskBlob:
+        """Returns the blob with a file, or with its first bytes."""
         if path not in self._blobs:
             with reading(path):
-                self._blobs[path] = TaskBlob(name_of_file(path), os.path.getsize(path))
+                size = os.path.getsize(path) if size is None else size
+                self._blobs[path] = TaskBlob(name_of_file(path, size), size)
         return self._blobs[path]
 
     def _name_and_size(self, path: bytes) -> tuple[str, int]:
@@ -164,6 +174,11 @@ class TaskPacker:
                 os.unlink(path)
         self._sent.clear()
         self._marked = None
+
+
+def _checksum(path: bytes, size: int) -> int:
+    with open_input(path) as fd, reading(path):
+        return prefix_checksum(fd, size, SAMPLED_BYTES)
 
 
 def _hosts_of(specs: Sequence[TaskSpec]) -> tuple[tuple[str, ...], ...]:

@@ -73,7 +73,7 @@ class DatasetSink(Unresumed):
             cluster_at(place), self._name, place.replicas, self._note, replaces=self._overwrite
         )  # fmt: skip
         self._writer.__enter__()
-        self._work = temporary(tmp)
+        self._parts, self._work = [], temporary(tmp)
         return self._work
 
     def leave(self, fetch: Fetch) -> bool:

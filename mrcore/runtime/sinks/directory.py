@@ -79,6 +79,11 @@ class DirectorySink:
         self._publication = Publication(self.path, self._in(OUTPUT_WORK), elsewhere)
         self._parts: list[TaskResult] = []
 
+    @property
+    def may_resume(self) -> bool:
+        """Whether the user wants to resume what an interrupted job has left."""
+        return self._resume
+
     def files(self) -> dict[FileId, bytes]:
         """Returns the files in the directory, or the file that has its name."""
         return regular_files(self.path) | regular_file(self.path)
@@ -125,6 +130,7 @@ class DirectorySink:
 
     def open(self, tmp: bytes) -> WorkDir:
         """Makes the directory and ``_work`` in it; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        self.resumed, self._made, self._parts = False, [], []  # a job that runs again opens it again
         self._check_kind()
         with writing(self.path):
             self._make(self.path)

@@ -146,7 +146,8 @@ class Unpacker:
     def _open(self, span: Span, encoding: str) -> Iterator[Reading]:
         if span.packing != STREAM:
             with open_input(span.path, span.state) as packed:
-                yield text_reader(reader_of(packed), span.packing, span.path, encoding)
+                read_packed = reader_of(packed, span.state)
+                yield text_reader(read_packed, span.packing, span.path, encoding, is_growing=span.is_growing)
             return
         stream = streams.take(span.path)
         with contextlib.closing(stream):
