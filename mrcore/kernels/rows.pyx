@@ -400,11 +400,12 @@ cdef class RowGroups:
 
 
 cdef class RowSink(Sink):
-    """Copies rows into a batch of columns: dicts by the names of the columns, and tuples in their order.
+    """Copies rows into a batch of columns.
 
     A row that raises leaves nothing behind.
 
     Args:
+        names: under which a row has the value of each column: keys of a dict, or indices of a tuple.
         convert: gets the index of a column and a value of another class, and returns it as the column's type or raises.
         flush: gets each batch, which is valid until it returns.
 
@@ -428,10 +429,9 @@ cdef class RowSink(Sink):
     cdef int take(self, object element) except -1:
         cdef uint32_t index
         cdef mr_column *column
-        cdef bint by_name = type(element) is not tuple
         for index in range(self.columns.count):
             column = &self.columns.column[index]
-            value = element[self.names[index]] if by_name else (<tuple>element)[index]
+            value = element[self.names[index]]
             if not self.put(column, value) and not self.put(column, self.convert(index, value)):
                 raise TypeError(f"{self.names[index]!r} is to be {self.columns.types[index]}, and is {value!r}")
         self.held += 1

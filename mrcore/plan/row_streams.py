@@ -66,10 +66,8 @@ def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]
     """Returns the steps on single rows behind a node of this kind, and the node."""
     found: list[Step] = []
     while not isinstance(plan, end):
-        if isinstance(plan, Where):
-            found.insert(0, _filter(Condition(plan.condition)))
-        elif isinstance(plan, Select):
-            found.insert(0, _map(Computed(plan.columns, plan.keeps)))
+        if isinstance(plan, Where | Select):
+            found.insert(0, step_of(plan))
         elif isinstance(plan, Apply) and plan.kind in ("map", "filter", "flat_map"):
             functions.insert(0, plan.code)
             found.insert(0, {"map": _map, "filter": _filter}.get(plan.kind, lambda code: code)(plan.code))
@@ -77,6 +75,11 @@ def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]
             raise UsageError(f"{_WANTED.get(end, 'read_csv() or so')} is missing: a stream has windows of rows")
         plan = plan.input
     return found, plan
+
+
+def step_of(node: Where | Select) -> Step:
+    """Returns a step of expressions as Python takes it."""
+    return _filter(Condition(node.condition)) if isinstance(node, Where) else _map(Computed(node.columns, node.keeps))
 
 
 def _map(code: Callable[[Any], Any]) -> Step:

@@ -1,7 +1,8 @@
 """Makes the program of a stream out of the plan of a dataset.
 
 If native code can take all steps, the program is that of the first stage of a batch job, so both compute the same.
-Otherwise Python functions take them, one row at a time. Functions that only stand behind the groups get their rows.
+Functions behind the groups get their rows, and those before the windows feed them (:mod:`mrcore.plan.fed_streams`).
+Python keeps the windows only for streams that began that way.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from mrcore.engine.row_spec import BOUNDS, TIMES
 from mrcore.errors import UsageError
 from mrcore.formats.csv_header import head_of
 from mrcore.formats.row_form import Column, TableForm
+from mrcore.plan.fed_streams import UntypedRows, feeding_of, has_plain_columns, typed_end
 from mrcore.plan.native_streams import native_program
 from mrcore.plan.nodes import GroupBy, Table, Write, walk
 from mrcore.plan.properties import columns_of
@@ -25,6 +27,7 @@ from mrcore.plan.row_streams import RowSteps, row_steps, run_steps
 from mrcore.plan.stream_reading import SKIPS_MAX, calls_functions, check_source, listener_of, reading_of, source_of
 from mrcore.plan.time_nodes import InSessions
 from mrcore.plan.window_functions import bounds_of, id_of, layout_of, time_of
+from mrcore.streaming.fed_rows import FedFunctions
 from mrcore.streaming.group_functions import FunctionsBehind
 from mrcore.streaming.operator_choice import is_shared
 from mrcore.streaming.program import OF_OBJECTS, PANES, Output, PythonProgram
@@ -39,7 +42,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.element_input import Reading
     from mrcore.streaming.operator_choice import Functions
     from mrcore.streaming.partition_time import StreamClock
-    from mrcore.streaming.program import StreamProgram
+    from mrcore.streaming.program import FedProgram, StreamProgram
     from mrcore.streaming.row_windows import Due
     from mrcore.streaming.sources.listener import Listener
 
@@ -79,7 +82,8 @@ def stream_code(end: Node) -> StreamCode:
         UsageError: it has a step that streams do not have.
     """
     end, source = check_end(end), source_of(end)
-    steps = row_steps(state_columns(end).inputs[0])
+    stated = state_columns(end)
+    steps = row_steps(stated.inputs[0])
     windows = steps.windows
     early = (windows if isinstance(windows, InSessions) else windows.step).early
     idle, panes = None if steps.clock.step.idle < 0 else steps.clock.step.idle, _panes_of(steps)
@@ -98,10 +102,23 @@ def stream_code(end: Node) -> StreamCode:
         return StreamCode(source.paths, program, idle, early, behind, listener)
     reading = reading_of(steps.before)
     digest = fingerprint_of((reading.program.steps, reading.program.batches, *steps.functions))
-    return StreamCode(
-        source.paths, PythonProgram(reading.source, output, digest, source.raw), idle, early,
-        _functions_of(steps, reading, output), listener,
-    )  # fmt: skip
+    untyped = native_program(UntypedRows(steps).end, output, 0, panes)
+    python = PythonProgram(reading.source, output, digest, source.raw, _typed(stated, steps, output) or untyped)
+    feeding = functools.partial(feeding_of, steps, reading, line_for(output))
+    functions = FedFunctions(feeding, _functions_of(steps, reading, output), untyped)
+    return StreamCode(source.paths, python, idle, early, functions, listener)
+
+
+def _typed(stated: Node, steps: RowSteps, output: Output) -> FedProgram | None:
+    """Returns the native program for the rows of functions, if the types of the columns that it reads are known."""
+    end = typed_end(stated, steps)
+    if end is None:
+        return None
+    groups, panes = next(node for node in walk(end) if isinstance(node, GroupBy)), _panes_of(steps)
+    program = None if steps.functions else native_program(end, output, 0, panes)
+    if program is None and (program := native_program(_write_groups(end, groups), output, 0, panes)):
+        program = msgspec.structs.replace(program, functions=fingerprint_of(tuple(steps.functions)))
+    return program if program is not None and has_plain_columns(program, steps) else None
 
 
 def _write_groups(end: Write, groups: GroupBy) -> Write:

@@ -15,7 +15,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from mrcore.epochs.records import Times
     from mrcore.formats.row_form import Column
     from mrcore.streaming.group_functions import FunctionsBehind
     from mrcore.streaming.operators import Operator
@@ -36,12 +35,14 @@ class Feeding(NamedTuple):
         behind: gets the rows of groups; None: native code writes them.
         encode: returns the values of the columns, given a row and its number in the order of the input. None: the
             row has them by name.
+        order: the names of these values.
     """
 
     reading: Reading
     convert: Callable[[Column, Any], Any]
     behind: FunctionsBehind | None = None
     encode: Callable[[Any, int], tuple[Any, ...]] | None = None
+    order: tuple[str, ...] = ()
 
 
 class FedFunctions(NamedTuple):
@@ -50,10 +51,12 @@ class FedFunctions(NamedTuple):
     Attributes:
         feeding_of: returns the feeding of the native program with which the stream began.
         python: for a stream that began without one.
+        untyped: the native program that can take over the state of such a stream.
     """
 
     feeding_of: Callable[[FedProgram], Feeding]
     python: RowFunctions
+    untyped: FedProgram | None
 
 
 class FedRows:
@@ -67,7 +70,8 @@ class FedRows:
     def __init__(self, operator: Operator, feeding: Feeding, columns: tuple[Column, ...], memory: int) -> None:
         self._operator, self._feeding = operator, feeding
         self._sink = sink = RowSink(
-            [column.name for column in columns], [column.type for column in columns],
+            [feeding.order.index(one.name) if feeding.order else one.name for one in columns],
+            [column.type for column in columns],
             lambda index, value: feeding.convert(columns[index], value), self._flush,
         )  # fmt: skip
         program, encode = feeding.reading.program, feeding.encode
@@ -83,12 +87,12 @@ class FedRows:
         return getattr(self._operator, name)
 
     @property
-    def times(self) -> Times:
+    def times(self) -> tuple[int, ...]:
         """See :class:`mrcore.streaming.operators.Operator`, as for the other methods."""
         return self._operator.times
 
     @times.setter
-    def times(self, times: Times) -> None:
+    def times(self, times: tuple[int, ...]) -> None:
         self._operator.times = times
 
     @property
