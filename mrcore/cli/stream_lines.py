@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import time
 
 from mrcore.cli.tables import table
 from mrcore.errors import shown
 from mrcore.runtime.streams.status import place_of, show_time
+from mrcore.storage.dead_letters import path_of_letters
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,6 +54,8 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
         at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(last.at))
         facts["checkpoint"] = f"epoch {last.epoch:,}, at {at}, took {last.seconds:.3f} s"
     facts |= {name: f"{count:,}" for name, count in status.counters.items()}
+    if status.counters.get("records_skipped"):
+        facts["dead letters"] = os.fsdecode(path_of_letters(os.fsencode(stream.path)))
     lines = [f"stream {shown(stream.path)}: {status.state}, epoch {status.epoch:,}"]
     lines += [f"  {name:<12}  {shown(str(value))}" for name, value in facts.items()]
     if status.operators:

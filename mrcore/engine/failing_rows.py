@@ -31,7 +31,7 @@ class FailingRows:
         tried = itertools.takewhile(lambda step: isinstance(step, Where | Select | Clock), steps)
         stateless = [Clock(one.time, one.multiply, one.divide) if isinstance(one, Clock) else one for one in tried]
         self._pipeline = RowPipeline(columns, tuple(stateless))
-        self._part = Columns([column.type for column in columns])
+        self._part = Columns(())
 
     @property
     def is_possible(self) -> bool:
@@ -58,5 +58,7 @@ class FailingRows:
         """Returns a range of a batch, which is valid until the next call of a method."""
         if stop - start == batch.rows:
             return batch
+        if self._part.types != batch.types:
+            self._part = Columns(batch.types)
         self._part.copy_rows(batch, start, stop)
         return self._part

@@ -58,7 +58,7 @@ class JsonRows:
     def __init__(self, source: RowSource, memory: int = 1 << 32) -> None:
         assert isinstance(source.form, JsonLines)
         self._wanted, self._form, self._memory, self._path = source.columns, source.form, memory, b""
-        self._or_skip = "; or leave it out with --skip-bad (skip_bad=)" if source.spans else ""  # streams cannot
+        self._or_skip = "; or leave it out with --skip-bad (skip_bad=)" if source.spans else ""  # streams say more
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
         types = [column.type for column in columns]
         self.columns = Columns(types, json_decoder(source.form.nulls), formats_of(columns, source.form))

@@ -37,6 +37,14 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import TableForm
 
 
+class BadValue(Exception):
+    """The cause of the error for a value that no column can hold: the number of its row, its column, and why."""
+
+    def __init__(self, row: int, column: str, reason: str) -> None:
+        super().__init__(row, column, reason)
+        self.row, self.column, self.reason = row, column, reason
+
+
 class _TableColumns(Columns):
     """Columns whose rows have the objects that pyarrow makes. Native code has text of these, which lacks their types.
 
@@ -184,7 +192,7 @@ class ParquetReader:
             else:
                 wide = kind.replace("(", "(38,")
                 what = f"a decimal of more than 18 digits: {place}: state its type as {wide} or float, in a schema"
-            raise InputError(what) from None
+            raise InputError(what) from BadValue(self._numbers[row], self._wanted[column].name, what.partition(":")[0])
 
 
 def read_table_rows(path: bytes, table: TableForm) -> Iterator[dict[str, Any]]:

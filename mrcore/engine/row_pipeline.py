@@ -85,6 +85,11 @@ class RowPipeline:
                 stage.begin(*horizons_of(self._clocks[at], path))
 
     @property
+    def may_fail(self) -> bool:
+        """Whether :meth:`run` raises for some values."""
+        return any(isinstance(stage, RowProgram) and stage.may_fail for stage in self._stages)
+
+    @property
     def clock(self) -> windows.Clock:
         """The stage that knows the time of rows. There must be one."""
         return next(stage for stage in self._stages if isinstance(stage, windows.Clock))

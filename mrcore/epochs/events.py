@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mrcore.epochs.records import Epoch, Layout, Output, PartitionCut, Snapshot, StateRun
+from mrcore.errors import MrcoreError
 from mrcore.findings import Finding
 from mrcore.windowing.times import TIME_MIN
 
@@ -46,6 +47,9 @@ class Reported(NamedTuple):
         has_rows: whether it has read rows since the last cut.
         is_at_end: whether it has just read all that was there, so that no input waits.
         filtered_us: for how long it has kept up with its partitions, and no row of them could move event time.
+        error: it reads no more because of a bad row; see :mod:`mrcore.streaming.bad_rows`.
+        unclean: its operator has failed amid a batch, so its state is of no use: the partition, and its records behind
+            that batch. None: the worker has stopped before the bad row.
     """
 
     worker: int
@@ -55,6 +59,8 @@ class Reported(NamedTuple):
     has_rows: bool
     is_at_end: bool = False
     filtered_us: int = 0
+    error: MrcoreError | None = None
+    unclean: tuple[str, int] | None = None
 
 
 class CutDone(NamedTuple):

@@ -30,6 +30,24 @@ class FutureRows(msgspec.Struct, frozen=True, array_like=True):
     horizon: int
 
 
+class Skips(msgspec.Struct, frozen=True, array_like=True):
+    """The bad rows of a partition; see :mod:`mrcore.streaming.bad_rows`.
+
+    Attributes:
+        unreadable: how many rows could not be parsed, in all. They are not among the rows of the cut.
+        recent: what a rate counts.
+        failed: the records on which functions have failed since the cut before. If something of a record counts, its
+            number is inverted (``~``).
+        jumps: lines since the cut before that were skipped because of the memory or the clock: the position of each,
+            and the offset behind it.
+    """
+
+    unreadable: int
+    recent: tuple[int, int, int]
+    failed: tuple[int, ...] = ()
+    jumps: tuple[tuple[bytes, int], ...] = ()
+
+
 class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
     """How far a partition was read.
 
@@ -44,6 +62,7 @@ class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
         lines: how many lines of text were read in all; None: its rows are no text.
         filtered: the watermark of the rows that a filter has dropped before they met the clock.
         future: the future-dated rows since the cut before, in their order.
+        skips: None: no row was ever skipped.
     """
 
     name: str
@@ -56,6 +75,7 @@ class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
     lines: int | None = None
     filtered: int = TIME_MIN
     future: tuple[FutureRows, ...] = ()
+    skips: Skips | None = None
 
     @property
     def rows_read(self) -> int:

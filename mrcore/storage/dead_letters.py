@@ -3,6 +3,7 @@
 ::
 
     STATE/skipped.jsonl    the file, unless the user names another one
+    STATE/skipped.path     the path of that other one
     STATE/skipped-N.tmp    the letters of worker N in the epoch at work
     STATE/skipped.count    its size is the number of rows that were skipped: workers share a limit through it
 
@@ -16,16 +17,21 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import stat
 from typing import BinaryIO
 
 from mrcore.errors import OutputExistsError, shown
 from mrcore.storage.files import sync_directory, sync_file, writing
+from mrcore.storage.small_files import read_own_file, replace_file
 
 NAME = b"skipped.jsonl"
 LETTER_BYTES = 1 << 20
 """No line is longer."""
-_COUNT = b"skipped.count"
+_COUNT, _PATH = b"skipped.count", b"skipped.path"
+
+
+def path_of_letters(state: bytes) -> bytes:
+    """Returns the dead-letter file that a stream had when it was started last."""
+    return read_own_file(os.path.join(state, _PATH)) or os.path.join(state, NAME)
 
 
 def _spool_path(state: bytes, worker: int) -> bytes:
@@ -40,7 +46,7 @@ class LetterSpool:
         self._file: BinaryIO | None = None
 
     def next_number(self) -> int:
-        """Counts a row for the whole stream, and returns its number, from 1 on. Appends are atomic, so none is twice."""
+        """Counts a row for the whole stream, and returns its number, from 1 on. An append is atomic."""
         with writing(self._counter), open(self._counter, "ab", buffering=0) as file:
             file.write(b"\0")
             return file.tell()
@@ -66,23 +72,29 @@ class DeadLetters:
         path: None: the default.
         stream: id of the stream.
         epoch, count: the last epoch of the journal, and how many rows were skipped up to there.
+        syncs: whether letters are durable at once.
 
     Raises:
         OutputExistsError: the file cannot be written.
     """
 
-    def __init__(self, path: bytes | None, state: bytes, stream: str, epoch: int, count: int) -> None:
+    def __init__(
+        self, path: bytes | None, state: bytes, stream: str, epoch: int, count: int, *, syncs: bool = False
+    ) -> None:  # fmt: skip
         self.path, self.count = path or os.path.join(state, NAME), count
         self._state, self._start = state, b'{"stream":"%b","epoch":' % stream.encode()
-        self._is_synced = True
-        with writing(self.path):
-            if os.path.exists(self.path) and not stat.S_ISREG(os.stat(self.path).st_mode):
-                raise OutputExistsError(f"skipped={shown(self.path)!r} is no regular file: name a file for the rows")
-            if path is not None:  # so that a wrong path fails at the start, and not at the first bad row
+        self._syncs, self._is_synced, self._workers = syncs, True, 0
+        if path is not None:  # so that a wrong path fails at the start, and not at the first bad row
+            if os.path.exists(path) and not os.path.isfile(path):
+                raise OutputExistsError(f"not a regular file: {shown(path)}: name one for the rows that are skipped")
+            with writing(path):
                 os.makedirs(os.path.dirname(path), exist_ok=True)
-            if path is not None or os.path.exists(self.path):
-                with open(self.path, "a+b") as file:
-                    self._remove_behind(file, epoch)
+                open(path, "ab").close()
+        if os.path.isfile(before := path_of_letters(state)):
+            with writing(before), open(before, "r+b") as file:
+                self._remove_behind(file, epoch)
+        if before != self.path:
+            replace_file(os.path.join(state, _PATH), path or b"")
 
     def _remove_behind(self, file: BinaryIO, epoch: int) -> None:
         """Removes the letters of later epochs, the last of which may be incomplete."""
@@ -102,13 +114,14 @@ class DeadLetters:
         if end < size:
             file.truncate(end)
 
-    def begin(self, *, is_counted: bool) -> None:
+    def begin(self, workers: int, *, is_counted: bool) -> None:
         """Prepares for new workers, and drops what earlier ones have left.
 
         Args:
             is_counted: whether they will call :meth:`LetterSpool.next_number`.
         """
         self.clear()
+        self._workers = workers
         if is_counted:
             path = os.path.join(self._state, _COUNT)
             with writing(path), open(path, "wb") as file:
@@ -121,22 +134,26 @@ class DeadLetters:
                 if re.fullmatch(rb"skipped(-[0-9]+\.tmp|\.count)", name):
                     os.unlink(os.path.join(self._state, name))
 
-    def append(self, epoch: int, count: int, workers: int) -> None:
+    def append(self, epoch: int, count: int) -> None:
         """Appends the letters that the workers have of an epoch.
 
         Args:
             count: how many rows were skipped up to its end.
         """
+        if count == self.count:
+            return
         start = b"%b%d," % (self._start, epoch)
         with writing(self.path), open(self.path, "a+b") as file:
             if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":
                 file.write(b"\n")
-            for path in [_spool_path(self._state, worker) for worker in range(workers)]:
+            for path in [_spool_path(self._state, worker) for worker in range(self._workers)]:
                 with contextlib.suppress(FileNotFoundError):
                     with open(path, "rb") as spool:
                         file.writelines(start + letter[1:] for letter in spool)
                     os.unlink(path)
         self.count, self._is_synced = count, False
+        if self._syncs:
+            self.sync()
 
     def sync(self) -> None:
         """Makes the letters durable. Any thread may call this."""

@@ -21,6 +21,7 @@ import msgspec
 
 from mrcore.engine.skip_limit import SKIPS_MAX, SkipLimit
 from mrcore.engine.skipped_rows import SkippedRow
+from mrcore.engine.user_code import shown_value
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
 from mrcore.storage.dead_letters import LetterSpool
 
@@ -137,7 +138,7 @@ class BadRows:
                 raise error()
         elif self._skipping.takes_unreadable and not self._skipping.limit:
             self._write(row)
-        elif why := self._refusal(self.history, file.lines + file.unreadable):
+        elif why := self._refusal(self.history, file.rows + file.unreadable):
             self.error = _with(error(), why)
             return False
         else:
@@ -181,11 +182,7 @@ class BadRows:
             return
         if why := self._refusal(self._of_results, self.results - 1):
             raise _with(error, why)
-        try:
-            text = msgspec.json.encode(row, enc_hook=repr)
-        except (TypeError, ValueError, OverflowError, RecursionError):
-            text = plain_text(repr(row)).encode()
-        self._write(SkippedRow(b"", -1, -1, -1, "row", "", reason, text))
+        self._write(SkippedRow(b"", -1, -1, -1, "row", "", reason, text_of(row)))
 
     def take_count(self) -> list[tuple[str, int]]:
         """Hands the letters over to the coordinator. Returns the counter of their rows, unless there are none."""
@@ -228,6 +225,19 @@ _CURRENT = ContextVar[BadRows]("bad rows")
 def current() -> BadRows:
     """Returns the bad rows of the worker that runs in this thread. Outside of a worker, none is skipped."""
     return _CURRENT.get(None) or BadRows(Skipping(), 0)
+
+
+def row_at(path: bytes, at: int, text: bytes | bytearray, column: str = "", reason: str = "") -> SkippedRow:
+    """Returns the letter for a row that begins at an offset of a file."""
+    return SkippedRow(path, at, at, -1, "row", column, reason, bytes(text[:TEXT_BYTES]))
+
+
+def text_of(row: object) -> bytes:
+    """Returns the text for the letter of a row that has none in a file: JSON, if it can be that."""
+    try:
+        return msgspec.json.encode(row, enc_hook=repr)
+    except (TypeError, ValueError, OverflowError, RecursionError):
+        return shown_value(row).encode()
 
 
 def is_of_row(error: MrcoreError) -> bool:

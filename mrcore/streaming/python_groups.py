@@ -14,7 +14,10 @@ from mrcore.engine.pickling import dumps, loads
 from mrcore.engine.row_pipeline import RowPipeline
 from mrcore.engine.row_spec import columns_after
 from mrcore.engine.user_code import UserCode, UserErrors
+from mrcore.errors import UserCodeError
+from mrcore.kernels.columns import Columns
 from mrcore.kernels.groups import read_groups
+from mrcore.streaming import bad_rows
 from mrcore.streaming.changes import Changes
 from mrcore.streaming.event_clock import Timeless
 from mrcore.streaming.running_values import VALUES, RunningValues, record_of
@@ -29,7 +32,6 @@ if TYPE_CHECKING:
     from mrcore.engine.aggregates import Several
     from mrcore.engine.spec import RowSource
     from mrcore.epochs.records import StateRun
-    from mrcore.kernels.columns import Columns
     from mrcore.kernels.windows import Clock
 
 
@@ -67,6 +69,7 @@ class PythonGroups(Timeless):
         self._functions, self._pipeline = functions, RowPipeline(source.columns, source.steps)
         self._names = tuple([column.name for column in columns_after(source.columns, source.steps)])
         self._changes, self._groups = Changes(memory // 4, folder, kind="values"), RunningValues(memory // 2, folder)
+        self._has_steps = bool(source.steps)
         self._states: dict[int, list[Any]] = {}  # of the group at work, by partition
 
     @property
@@ -79,11 +82,46 @@ class PythonGroups(Timeless):
         functions, groups = self._functions, dict[bytes, list[Any]]()
         number = first
         with UserCode(lambda: f"{self.source}, row {number + 1:,}"):
-            for number, read in enumerate(self._rows_of(batch), first):  # noqa: B007 - errors name the number
-                for row in functions.before(read):
-                    groups.setdefault(functions.key_of(row), []).append(functions.kept(row))
+            if (bad := bad_rows.current()).is_careful:
+                self._group_carefully(batch, first, groups, bad)
+            else:
+                for number, read in enumerate(self._rows_of(batch), first):  # noqa: B007 - errors name the number
+                    for row in functions.before(read):
+                        groups.setdefault(functions.key_of(row), []).append(functions.kept(row))
             records = [record_of(key, dumps({partition: self._fold(groups[key])})) for key in sorted(groups)]
         self._changes.add(b"".join(records))
+
+    def _group_carefully(
+        self, batch: Columns, first: int, groups: dict[bytes, list[Any]], bad: bad_rows.BadRows
+    ) -> None:  # fmt: skip
+        """Groups the rows on which no function fails; see :mod:`mrcore.streaming.bad_rows`."""
+        functions, number = self._functions, first
+        guard = UserErrors(lambda: f"{self.source}, row {number + 1:,}")
+        for number, rows in enumerate(self._each_row(batch), first):
+            try:
+                with guard:
+                    wanted = () if number in bad.history.known else itertools.chain(*map(functions.before, rows))
+                    made = [(functions.key_of(row), functions.kept(row)) for row in wanted]
+                    self._fold([kept for _, kept in made])  # an aggregate may refuse a value
+            except UserCodeError as error:
+                reason = bad_rows.reason_of(error, f"{self.source}, row ")
+                if not bad_rows.is_of_row(error):
+                    raise
+                if not bad.skip_failed(number - bad.first, error, reason):
+                    return
+            else:
+                for key, kept in made:
+                    groups.setdefault(key, []).append(kept)
+
+    def _each_row(self, batch: Columns) -> Iterator[list[dict[str, Any]]]:
+        """Yields for each row of a batch what the native steps leave of it."""
+        if not self._has_steps:
+            yield from ([row] for row in batch.dicts(self._names))
+            return
+        part = Columns(batch.types)
+        for at in range(batch.rows):
+            part.copy_rows(batch, at, at + 1)
+            yield list(self._rows_of(part))
 
     def _rows_of(self, batch: Columns) -> Iterator[dict[str, Any]]:
         for made in self._pipeline.run(batch):
@@ -96,11 +134,17 @@ class PythonGroups(Timeless):
         return (self._changes.take(),)
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
-        functions = self._functions
+        functions, bad = self._functions, bad_rows.current()
         for _ in self._groups.update(read_groups(closed[0][0]), self._with):
-            with UserErrors(_of_a_group):
-                states = [state for partition in sorted(self._states) for state in self._states[partition]]
-                lines = [functions.line(row) for row in functions.after(functions.aggregate.result(states))]
+            bad.results, result = bad.results + 1, None
+            try:
+                with UserErrors(_of_a_group):
+                    states = [state for partition in sorted(self._states) for state in self._states[partition]]
+                    result = functions.aggregate.result(states)
+                    lines = [functions.line(row) for row in functions.after(result)]
+            except UserCodeError as error:
+                bad.skip_result(result, error, bad_rows.reason_of(error, _of_a_group()))
+                continue
             if lines:
                 yield len(lines), b"".join(lines)
 

@@ -12,7 +12,9 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from mrcore.engine.user_code import UserCode
+from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Sink
+from mrcore.streaming import bad_rows
 from mrcore.streaming.element_input import ElementInput, Reading
 from mrcore.streaming.event_clock import ByEventTime
 from mrcore.streaming.row_windows import FixedWindows, SessionWindows
@@ -140,9 +142,15 @@ class PythonWindows(ByEventTime):
             yield from self._windows.look()
 
     def rows(self, closed: Sequence[Sequence[Iterable[Due]]]) -> Iterator[tuple[int, Buffer]]:
+        bad = bad_rows.current()
         for one in closed[0][0]:
-            with UserCode(functools.partial(_named, one)):
-                lines = [self._functions.line(row) for row in self._functions.result(one)]
+            bad.results += 1
+            try:
+                with UserCode(functools.partial(_named, one)):
+                    lines = [self._functions.line(row) for row in self._functions.result(one)]
+            except UserCodeError as error:
+                bad.skip_result(one.rows, error, f"{bad_rows.reason_of(error, _named(one))}: {_named(one)}")
+                continue
             if lines:
                 yield len(lines), b"".join(lines)
 

@@ -6,7 +6,6 @@ from mrcore.engine.group_layout import layout_of
 from mrcore.engine.grouper import Grouper, GroupScheme, least_memory
 from mrcore.engine.row_pipeline import RowPipeline
 from mrcore.engine.row_spec import NUMBER, columns_after
-from mrcore.engine.row_steps import RowProgram
 from mrcore.errors import MrcoreError
 from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.gather import GroupReader
@@ -14,6 +13,7 @@ from mrcore.kernels.grouping import States
 from mrcore.kernels.windows import Numbers
 from mrcore.streaming.changes import Changes
 from mrcore.streaming.event_clock import Timeless
+from mrcore.streaming.row_text import ResultSteps
 from mrcore.streaming.running_totals import RunningTotals
 
 TYPE_CHECKING = False
@@ -53,7 +53,7 @@ class RunningGroups(Timeless):
         self._grouper.begin(self._changes, 0)
         self._totals = RunningTotals(memory * 5 // 8, folder, states=states)
         self._reader = GroupReader([grouping.type_of(name) for name in grouping.by], states, layout.results)
-        self._after = RowProgram(grouping.results, program.after) if program.after else None
+        self._after = ResultSteps(grouping.results, program.after)
         self._output, self._has_results = program.output, bool(grouping.aggregates)
 
     @property
@@ -78,8 +78,7 @@ class RunningGroups(Timeless):
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
         lines = LineWriter(self._output.form, [column.name for column in self._output.columns])
-        for columns in self._groups(self._changes.merged(closed[0])):
-            made = columns if self._after is None else self._after.run(columns)
+        for made in self._after.run(self._groups(self._changes.merged(closed[0]))):
             yield made.rows, b""
             for text in lines.write(made):
                 yield 0, text

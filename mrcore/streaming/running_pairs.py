@@ -19,12 +19,14 @@ from mrcore.engine.pickling import dumps, loads
 from mrcore.engine.python_output import literal
 from mrcore.engine.user_code import UserCode, shown_value
 from mrcore.engine.value_aggregates import Quantile
+from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import KeyCodec, ValueCodec
 from mrcore.kernels.groups import read_groups, read_stored
 from mrcore.kernels.merge import encode_bytes_record, put_before
 from mrcore.kernels.output import Output
 from mrcore.kernels.reduce import Reducer
+from mrcore.streaming import bad_rows
 from mrcore.streaming.changes import Changes
 from mrcore.streaming.element_input import ElementInput, Reading
 from mrcore.streaming.event_clock import Timeless
@@ -129,14 +131,29 @@ class RunningPairs(Timeless):
         )  # fmt: skip
         has_more, told = True, 0
         while has_more:
-            with UserCode(lambda: f"key {shown_value(reducer.key)}", self._memory):
-                has_more = reducer.run(GROUPS_A_CALL)
+            has_more = self._reduce(reducer)
             if not has_more:
                 output.finish()
             if made:
                 yield output.records - told, b"".join(made)
                 told = output.records
                 made.clear()
+
+    def _reduce(self, reducer: Reducer) -> bool:
+        """Makes the results of some keys, or skips one on which a function fails. Returns whether there are more."""
+        bad, before = bad_rows.current(), reducer.records
+        try:
+            with UserCode(lambda: f"key {shown_value(reducer.key)}", self._memory):
+                has_more = reducer.run(GROUPS_A_CALL)
+        except UserCodeError as error:
+            reason = bad_rows.reason_of(error, f"key {shown_value(reducer.key)}")
+            if reason == str(error):  # stored values could not be merged, which has ended the reducer's input
+                raise
+            bad.results += reducer.records - before
+            bad.skip_result({"key": shown_value(reducer.key)}, error, reason)
+            return True
+        bad.results += reducer.records - before
+        return has_more
 
     def _by_key(self, changes: Iterable[Buffer]) -> Iterator[tuple[bytes, list[bytes]]]:
         """Yields the keys that have got values, in their order, with those of each partition behind its number."""

@@ -27,6 +27,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         views: the folders in which these ends have begun a generation.
         time: by the wall clock, in microseconds since 1970; None: the stream did not compare times of rows with it.
         future: the rows of these files that the stream has taken as future-dated.
+        skipped: how many bad rows the stream had skipped.
     """
 
     epoch: int
@@ -36,6 +37,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
     views: tuple[bytes, ...] = ()
     time: int | None = None
     future: tuple[FutureRows, ...] = ()
+    skipped: int = 0
 
     def encode(self) -> bytes:
         """Returns the cut as bytes, to be kept. They are as many as about 100 for each file."""
