@@ -21,8 +21,9 @@ from __future__ import annotations
 
 import abc
 import copyreg
+import dis
 import functools
-import opcode
+import itertools
 import os
 import sys
 import threading
@@ -359,17 +360,20 @@ def _without_lines(code: types.CodeType) -> tuple[bytes, tuple[Any, ...]]:
 
     Since Python 3.13 the body of a class sets its line number, and a tuple in the order of a set.
     """
-    steps, constants = bytearray(code.co_code), list(code.co_consts)
-    if "__firstlineno__" in code.co_names:
-        store, load = opcode.opmap["STORE_NAME"], opcode.opmap["LOAD_CONST"]
-        for at in range(2, len(steps), 2):
-            name = code.co_names[steps[at + 1]] if steps[at] == store else ""
-            if name in ("__firstlineno__", "__static_attributes__"):
-                if steps[at - 2] == load:
-                    constants[steps[at - 1]] = None
-                else:  # a small number is a part of the instruction
-                    steps[at - 1] = 0
-    return bytes(steps), tuple(constants)
+    if "__firstlineno__" not in code.co_names:
+        return code.co_code, code.co_consts
+    steps = [one for one in dis.get_instructions(code) if one.opname != "EXTENDED_ARG"]
+    varying = [
+        one for one, then in itertools.pairwise(steps)
+        if then.opname == "STORE_NAME" and then.argval in ("__firstlineno__", "__static_attributes__")
+    ]  # fmt: skip
+    if sys.version_info < (3, 14):
+        blanked = {one.arg for one in varying}
+        return code.co_code, tuple(None if at in blanked else one for at, one in enumerate(code.co_consts))
+    # Only a line number above 255 is a constant, and it moves all others. So they count in the order of their use.
+    steps = [one for one in steps if one not in varying]
+    text = repr([(one.opname, None if one.opcode in dis.hasconst else one.arg) for one in steps])
+    return text.encode(), tuple(one.argval for one in steps if one.opcode in dis.hasconst)
 
 
 def _reduced(value: Any) -> Any:

@@ -24,7 +24,7 @@ def test_a_native_job_loads_nothing_heavy_in_any_of_its_processes(shell, text, w
     loaded = loaded_modules(shell.run("wordcount", "-j", workers, "--split", "50K", "x", "-o", "out"))
     processes = loaded.count("mrcore.engine.map_task")
     assert processes == 1 if workers == "0" else 2 <= processes <= 3, "the first worker may have done it all"
-    shell.command = [shell.command[0], "-P", "-c", "pass"]
+    shell.command = [shell.command[0], "-P", "-c", "import traceback"]  # on Python 3.15 that loads pathlib
     always = loaded_modules(shell.run())  # an editable installation has a finder, which loads some
     assert {name.partition(".")[0] for name in set(loaded) - set(always)} & HEAVY == set()
     assert "mrcore.runtime.pipeline" not in loaded, "it has no functions of a user's"

@@ -17,7 +17,7 @@ def place():
 
 
 def failing(x):
-    return [1 // x for x in (1, x)]
+    return [1 / x for x in (1, x)]
 
 
 def failed(function, *arguments, memory=0):
@@ -29,7 +29,7 @@ def failed(function, *arguments, memory=0):
 
 def test_the_error_says_what_and_where_and_its_traceback_begins_at_the_users_frame():
     error = failed(failing, 0)
-    start = "ZeroDivisionError: integer division or modulo by zero: in, byte 5, map task 0: see its traceback"
+    start = "ZeroDivisionError: division by zero: in, byte 5, map task 0: see its traceback"
     assert str(error) == start
     assert error.user_traceback.startswith("Traceback (most recent call last):")
     assert error.__notes__ == [error.user_traceback]
@@ -48,7 +48,7 @@ def test_mrcores_frames_above_the_users_are_left_out():
     assert lines[0] == "Traceback (most recent call last):"
     assert lines[1].endswith("in failing") and "test_user_code.py" in lines[1]
     assert "/mrcore/" not in "".join(lines) and ".pyx" not in "".join(lines)
-    assert lines[-1] == "ZeroDivisionError: integer division or modulo by zero"
+    assert lines[-1] == "ZeroDivisionError: division by zero"
 
 
 def test_causes_are_shown_too():

@@ -164,10 +164,10 @@ def test_an_input_that_vanishes_when_the_task_has_begun_is_lost_and_ends_no_job(
 
 
 def test_a_defect_of_ours_is_reported_with_its_traceback(folder, monkeypatch):
-    monkeypatch.setattr("mrcore.executors.attempt_runner.run_task", lambda spec, env: 1 // 0)
+    monkeypatch.setattr("mrcore.executors.attempt_runner.run_task", lambda spec, env: 1 / 0)
     outcome = run(folder, start_of(folder, map_spec(folder)))
     assert (outcome.failure, outcome.error) == (FailureClass.DEFECT, "")
-    assert outcome.text == "ZeroDivisionError: integer division or modulo by zero"
+    assert outcome.text == "ZeroDivisionError: division by zero"
     assert "run_task" in outcome.traceback
 
 
