@@ -100,15 +100,16 @@ class PartitionTime:
         self._rows, self._filtered_before = 0, self.filtered
 
     def note_batch(self, operator: Operator, batch: Any) -> None:
-        """Takes the times of a batch that the operator has taken, if it has dropped all of its rows.
+        """Takes the times of a batch that the operator has taken, if none of its rows could move time.
 
         Only the end of a file is worth that: until then, this partition is read before those that are ahead.
         """
         pipeline = self._keeper.unfiltered
-        if pipeline is None:
+        if pipeline is None or not self._file.is_at_end:
             return
-        before, self._rows = self._rows, operator.times[4]
-        if self._rows == before and self._file.is_at_end:
+        rows, future_rows = operator.times[4:6]
+        before, self._rows = self._rows, rows - future_rows
+        if self._rows == before:
             clock = pipeline.clock
             clock.state = (*self._unfiltered[:3], self._horizon, 0, 0, TIME_MAX)
             with Findings(), contextlib.suppress(OverflowError):  # nobody wants to hear of rows that were dropped
