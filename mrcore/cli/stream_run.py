@@ -89,11 +89,13 @@ def _sink_of(arguments: argparse.Namespace) -> Sink:
     from types import FunctionType
 
     from mrcore.cli.run import make_job
+    from mrcore.dataflow.followed_tables import stream_state
 
     def is_default(value: object) -> bool:
         return isinstance(value, FunctionType) and not value.__name__.startswith("_")
 
-    return make_job(arguments, is_default, lambda made, name: _end_of(made, name, arguments))
+    with stream_state(os.fsencode(arguments.state)):
+        return make_job(arguments, is_default, lambda made, name: _end_of(made, name, arguments))
 
 
 def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import functools
 import os
 import time
@@ -89,7 +90,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.requests.is_installed:
         own_process(arguments)
     with prints_are_notes():
-        rebuild = functools.partial(_rebuild, arguments, folder, _dataset_of_file(arguments) if arguments.job else None)
+        dataset = _dataset_of_file(arguments, folder) if arguments.job else None
+        rebuild = functools.partial(_rebuild, arguments, folder, dataset)
         began_s = time.monotonic()
         rebuild()
         while every_s is not None:
@@ -136,11 +138,12 @@ def _stream_of(arguments: argparse.Namespace, folder: bytes) -> tuple[bytes, str
     return os.fsencode(current.stream.state), arguments.name or current.name
 
 
-def _dataset_of_file(arguments: argparse.Namespace) -> Dataset[Any]:
+def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[Any]:
     from types import FunctionType
 
     from mrcore.cli.run import make_job
     from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.followed_tables import stream_state
     from mrcore.dataflow.sink import Sink
 
     def is_default(value: object) -> bool:
@@ -153,7 +156,11 @@ def _dataset_of_file(arguments: argparse.Namespace) -> Dataset[Any]:
             raise UsageError(f"{name} returned {type(made).__name__}: return a dataset")
         return made
 
-    return make_job(arguments, is_default, take)
+    state = None
+    with contextlib.suppress(UsageError):  # a view may have no stream
+        state = _stream_of(arguments, folder)[0]
+    with stream_state(state):
+        return make_job(arguments, is_default, take)
 
 
 def _summary(result: ViewResult) -> str:

@@ -6,7 +6,7 @@ import contextlib
 
 from mrcore.errors import UsageError, shown
 from mrcore.notes import note
-from mrcore.plan.begun_columns import changed_column, with_begun_columns
+from mrcore.plan.begun_columns import changed_column, guessed_columns, with_begun_columns, with_begun_dialect
 from mrcore.plan.stream_ends import code_of_ends
 from mrcore.runtime.streams.state_folder import read_begun
 from mrcore.streaming.program import CountProgram, PairProgram, PythonProgram
@@ -20,8 +20,11 @@ if TYPE_CHECKING:
 _PARSES_SINCE = 3  # the version of the state
 
 
-def as_begun(sinks: Sequence[Sink], state: bytes) -> Sequence[Sink]:
-    """Returns the ends of a stream with the columns that its state has; as they are, if it has no others."""
+def as_begun(sinks: Sequence[Sink], state: bytes, *, is_upgrade: bool = False) -> Sequence[Sink]:
+    """Returns the ends of a stream with the columns that its state has; as they are, if it has no others.
+
+    An upgrade may read further columns, and those whose type the user states get that type.
+    """
     begun = read_begun(state)
     if begun is None or isinstance(begun.program, CountProgram) or begun.program.source is None:
         return sinks
@@ -29,12 +32,15 @@ def as_begun(sinks: Sequence[Sink], state: bytes) -> Sequence[Sink]:
     columns = (*begun.program.source.columns, *(() if beside is None else beside.source.columns))
     columns = tuple({column.name: column for column in columns}.values())
     is_python = isinstance(begun.program, PythonProgram | PairProgram)  # whose functions may get whole rows
-    added = sorted(_names_read(sinks) - {column.name for column in columns}) if is_python else []
+    added = sorted(_names_read(sinks) - {column.name for column in columns}) if is_python and not is_upgrade else []
+    if is_upgrade:
+        sinks = [sink._replace(end=with_begun_dialect(sink.end, begun.program.source.form)) for sink in sinks]
+        columns = guessed_columns(sinks[0].end, columns)
     changed = changed_column(sinks[0].end, columns) or next(iter(added), None)
     if changed is None:
         return sinks
     with contextlib.suppress(UsageError, KeyError):  # it is another program, which the state refuses
-        parses = begun.version >= _PARSES_SINCE
+        parses = (begun.began or begun.version) >= _PARSES_SINCE
         fitted = [sink._replace(end=with_begun_columns(sink.end, columns, added, parses=parses)) for sink in sinks]
         code_of_ends([sink.end for sink in fitted])
         note(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, TypedDict, overload
 
 from mrcore.dataflow.arguments import Path, paths_of
+from mrcore.dataflow.deferred import resolved
 from mrcore.dataflow.executors import Cluster, Executor, local_of, options_of
 from mrcore.dataflow.mapreduce import MapReduce, object_of, plan_of
 from mrcore.dataflow.sink import Sink
@@ -152,6 +153,8 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
     Raises:
         UsageError: an argument is invalid. ``handle.wait()`` raises all other errors.
     """
+    if isinstance(job, list | tuple):
+        job = [resolved(one, options.get("state")) for one in job]
     if sinks := _endless(job):
         from mrcore.dataflow.streams import note_unused, stream_of
 

@@ -5,6 +5,7 @@ Where workers start early, they do so before this process loads what makes a dat
 
 from __future__ import annotations
 
+import functools
 import sys
 from collections.abc import Mapping
 from typing import Any, TypeVar, overload
@@ -17,9 +18,10 @@ from mrcore.runtime.workers.early import start_early, start_for
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.dataflow.dataset import Dataset
+    from mrcore.formats.paths import Paths
     from mrcore.formats.row_form import Arrow, Parquet
     from mrcore.plan.nodes import Node, Table
 
@@ -122,6 +124,7 @@ def read_csv(
     start_for(found, config.SMALL_INPUT, rows=True)
     from mrcore.formats.compressed import is_raw
     from mrcore.formats.csv_dialect import CsvOptions
+    from mrcore.formats.row_form import Csv
     from mrcore.plan.tables import csv_table
 
     if isinstance(header, str) or isinstance(nulls, str):
@@ -130,8 +133,10 @@ def read_csv(
         header if header is None or isinstance(header, bool) else tuple(header), delimiter, quote, escape, comment,
         decimal, thousands, lazy_quotes, skip_spaces, skip_lines, tuple(nulls), encoding, fill, drop_empty_rows, detect,
     )  # fmt: skip
-    table = csv_table(found, options, types_of(types), is_raw(compression), _given(schema), may_grow=follow)
-    return _table(table, types, schema, follow=follow)
+    stated, raw = types_of(types), is_raw(compression)
+    infer = functools.partial(csv_table, found, options, stated, raw, _given(schema), may_grow=follow)
+    said = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
+    return _table(found, infer, Csv, stated, said, is_stated=schema is not None, raw=raw)
 
 
 def read_jsonl(
@@ -168,13 +173,15 @@ def read_jsonl(
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for(found, config.SMALL_INPUT, rows=True)
     from mrcore.formats.compressed import is_raw
+    from mrcore.formats.row_form import JsonLines
     from mrcore.plan.tables import json_table
 
-    table = json_table(
-        found, types_of(types), is_raw(compression), _given(schema), may_grow=follow, duplicates=duplicates,
-        nulls=(nulls,) if isinstance(nulls, str) else nulls,
-    )  # fmt: skip
-    return _table(table, types, schema, follow=follow)
+    stated, raw, nulls = types_of(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
+    infer = functools.partial(
+        json_table, found, stated, raw, _given(schema), may_grow=follow, duplicates=duplicates, nulls=nulls
+    )
+    said = {"duplicates": duplicates, "nulls": nulls}
+    return _table(found, infer, JsonLines, stated, said, is_stated=schema is not None, raw=raw)
 
 
 def read_parquet(
@@ -199,7 +206,7 @@ def read_parquet(
     from mrcore.formats.row_form import Parquet
 
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    return _columnar(found, Parquet(), schema, follow=follow)
+    return _columnar(found, Parquet(), schema)
 
 
 def read_ipc(
@@ -213,31 +220,33 @@ def read_ipc(
     from mrcore.formats.row_form import Arrow
 
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    return _columnar(found, Arrow(), schema, follow=follow)
+    return _columnar(found, Arrow(), schema)
 
 
-def _columnar(
-    paths: tuple[str | bytes, ...], form: Parquet | Arrow, schema: Schema | None, *, follow: bool
-) -> Dataset[Any]:
+def _columnar(paths: Paths, form: Parquet | Arrow, schema: Schema | None) -> Dataset[Any]:
     if "pyarrow" not in sys.modules:
         start_early(1)  # it will say which columns there are
     from mrcore.plan.tables import columnar_table
     from mrcore.runtime.workers.asking import find_columns
 
-    table = columnar_table(paths, form, find_columns, _given(schema), may_grow=follow)
-    return _table(table, None, schema, follow=follow)
+    infer = functools.partial(columnar_table, paths, form, find_columns, _given(schema), may_grow=paths.is_followed)
+    return _table(paths, infer, type(form), {}, {}, is_stated=schema is not None)
 
 
 def _table(
-    table: Table, types: Mapping[str, str | type] | None, schema: Schema | None, *, follow: bool
+    paths: Paths, infer: Callable[[], Table], form: type, types: Mapping[str, str], said: Mapping[str, object], *,
+    is_stated: bool, raw: bool = False,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
-    if not follow:
-        return _dataset(table)
-    from mrcore.plan.time_nodes import FollowedTable
+    """Returns the dataset of a reader. ``said`` has its arguments that say how files hold rows."""
+    if not paths.is_followed:
+        return _dataset(infer())
+    from mrcore.dataflow.followed_tables import InferredTable, followed
 
-    given = types_of(types) if schema is None else {column.name: column.type for column in table.columns}
-    stated = tuple(sorted(given.items()))
-    return _dataset(FollowedTable(table.paths, table.form, table.columns, table.raw, table.inner, given=stated))
+    arguments = repr([*sorted(types.items()), *said.items()])
+    if not is_stated:
+        return InferredTable(paths, infer, form, types, arguments, raw=raw).dataset()
+    table = infer()
+    return followed(table, {column.name: column.type for column in table.columns}, arguments)
 
 
 def _given(schema: Schema | None) -> Any:

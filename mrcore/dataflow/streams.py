@@ -45,6 +45,8 @@ class StreamOptions(TypedDict, total=False):
             epoch keeps its own. Only mrcore's readers see each row once at any moment.
         on_gap: what happens when input was deleted before it was read: with ``fail`` the stream ends, and the error
             names the file; with ``skip`` it goes on, and ``files_lost`` counts it.
+        upgrade: go on although stateless steps, functions or ``disorder`` have changed, or inputs were removed.
+            Positions, open windows and the output stay. A change that the state cannot survive is still refused.
     """
 
     sync: str
@@ -52,6 +54,7 @@ class StreamOptions(TypedDict, total=False):
     snapshot: str | Timedelta
     compact: int | str
     on_gap: str
+    upgrade: bool
 
 
 def stream_to(
@@ -78,6 +81,7 @@ def stream_of(
     """
     from mrcore.dataflow.begun_streams import as_begun
     from mrcore.epochs.options import Options
+    from mrcore.plan.kept_schema import schema_of
     from mrcore.plan.passing_programs import is_passing
     from mrcore.plan.stream_ends import code_of_ends
     from mrcore.runtime.streams.handle import StreamHandle
@@ -90,7 +94,7 @@ def stream_of(
     given = [("in the command" if is_command else "in the call", how), ("of the executor", _of_executor(executor))]
     of_ends = [("of an end", dict(sink.options) | {"compact": None}) for sink in sinks]
     settings = parse_settings([*given, *of_ends])
-    sinks = as_begun(sorted(sinks, key=lambda sink: is_passing(sink.end)), state)
+    sinks = as_begun(sorted(sinks, key=lambda sink: is_passing(sink.end)), state, is_upgrade=settings.upgrade)
     sizes = [parse_settings([*given, ("of an end", dict(sink.options))]).compact for sink in sinks]
     _check_compacted([sink for sink, size in zip(sinks, sizes, strict=True) if size])
     ends = tuple([_end_of(sink, size) for sink, size in zip(sinks, sizes, strict=True)])
@@ -115,8 +119,9 @@ def stream_of(
         is_paced=settings.epoch is not None,
     )
     steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
+    schema = schema_of(sinks[0].end)
     return StreamHandle(
-        StreamPlan(code, steps, options, state, ends, memory, settings.sync, workers, settings, is_command)
+        StreamPlan(code, steps, options, state, ends, memory, settings.sync, workers, settings, is_command, schema)
     )
 
 
@@ -143,8 +148,10 @@ def note_unused(names: Sequence[str], what: str = "a stream", remedy: str = "lea
 
 def _state_of(sinks: Sequence[Sink], how: Mapping[str, object]) -> bytes:
     """Returns the absolute path of the state. That of the call counts before those of its ends."""
+    from mrcore.runtime.streams.stream_inputs import absolute
+
     named = [one["state"] for one in (how, *[dict(sink.options) for sink in sinks]) if "state" in one]
-    paths = [os.path.abspath(os.fsencode(path_of(one))) for one in named]  # type: ignore[arg-type]
+    paths = [absolute(os.fsencode(path_of(one))) for one in named]  # type: ignore[arg-type]
     if not paths:
         raise UsageError("a dataset that follows files never ends: say where its state is: state='DIR'")
     if len(set(map(os.path.realpath, paths))) > 1:
@@ -202,10 +209,11 @@ def _check_compacted(sinks: Sequence[Sink]) -> None:
 def _end_of(sink: Sink, compact: int) -> StreamEnd:
     """Returns where the rows of an end go."""
     from mrcore.runtime.streams.output_folder import FolderEnd
+    from mrcore.runtime.streams.stream_inputs import absolute
 
     if sink.stream_end is not None:
         return sink.stream_end
     place = sink.place()
     if place is None:
         raise UsageError("a dataset that follows files never ends: write it with write_csv() or write_jsonl()")
-    return FolderEnd(os.path.abspath(place.path or b""), compact)
+    return FolderEnd(absolute(place.path or b""), compact)

@@ -360,10 +360,11 @@ class Ledger:
             made.append(WriteJournal(record))
             if record.is_early:
                 self._early_us, self._owes_early = now_us, False
-        elif record != self._replayed.popleft():
+        elif record != self._replayed.popleft() and self._options.checks_replay:
             raise CorruptionError(
                 f"epoch {record.epoch} gives other rows than before: its input has changed, or a function does not "
-                "depend on its rows alone: begin anew with another state and another output"
+                "depend on its rows alone: begin anew with another state and another output, or keep what was "
+                "published and go on with upgrade=True"
             )
         if outputs:
             made.append(Publish(self.epoch, record.outputs))

@@ -12,6 +12,7 @@ class Options(NamedTuple):
         snapshot_us: how long after a snapshot the next one begins.
         idle_us: if no row has come for so long, time goes on with the clock; None: never.
         is_paced: all epochs are that long, except for those that a stop or a cut ends.
+        checks_replay: an epoch that is read again must give the rows that it gave before.
     """
 
     early_us: int | None = None
@@ -19,3 +20,4 @@ class Options(NamedTuple):
     snapshot_us: int = 10_000_000
     idle_us: int | None = None
     is_paced: bool = False
+    checks_replay: bool = True

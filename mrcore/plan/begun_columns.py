@@ -10,17 +10,18 @@ from msgspec.structs import replace
 
 from mrcore.engine.expressions import PARSES, Call, Col, compact, fold
 from mrcore.engine.row_spec import HIDDEN
+from mrcore.plan.kept_schema import with_kept_dialect
 from mrcore.plan.nodes import GroupBy, Select, Table, Where, Write, rebuild, walk
 from mrcore.plan.properties import columns_of
 from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_expression
-from mrcore.plan.time_nodes import InSessions, InWindows
+from mrcore.plan.time_nodes import FollowedTable, InSessions, InWindows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from mrcore.engine.expressions import Expression
-    from mrcore.formats.row_form import Column
+    from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.nodes import End, Node
 
 
@@ -29,6 +30,23 @@ def changed_column(end: End, begun: Sequence[Column]) -> str | None:
     tables = [node for node in walk(end) if isinstance(node, Table)]
     now = {one.name: _reading(one) for table in tables for one in (*table.columns, *table.inner)}
     return next((one.name for one in begun if tables and now.get(one.name) != _reading(one)), None)
+
+
+def guessed_columns(end: End, begun: Sequence[Column]) -> tuple[Column, ...]:
+    """Returns those of the columns that the source of an end has, too, and whose types the user does not state."""
+    tables = [node for node in walk(end) if isinstance(node, FollowedTable) and node.listener is None]
+    stated = {name for table in tables for name, _ in table.given}
+    names = {one.name for table in tables for one in (*table.columns, *table.inner) if one.name not in stated}
+    return tuple([one for one in begun if one.name in names and one.name.partition(".")[0] not in stated])
+
+
+def with_begun_dialect(end: End, form: RowForm) -> End:
+    """Returns an end whose source has the dialect that was detected when the stream began."""
+
+    def change(node: Node) -> Node:
+        return replace(node, form=with_kept_dialect(node.form, form)) if isinstance(node, Table) else node
+
+    return replace(end, input=rebuild(end.input, change))
 
 
 def _reading(column: Column) -> tuple[object, ...]:

@@ -36,6 +36,7 @@ class StreamSettings(NamedTuple):
     snapshot: int = 10_000_000
     compact: int = 0
     on_gap: str = "fail"
+    upgrade: bool = False
 
 
 class Option(NamedTuple):
@@ -79,6 +80,7 @@ OPTIONS = {
     "snapshot": Option("the state is written down so often (10s)", "TIME", _duration("snapshot", least=1)),
     "compact": Option("merge files of old epochs, up to this size", "SIZE", _compact),
     "on_gap": Option("if input was deleted before it was read (default: fail)", choices=("fail", "skip")),
+    "upgrade": Option("go on with changed steps, or with fewer inputs"),
 }
 
 

@@ -16,10 +16,12 @@ class FollowedTable(Table, frozen=True, eq=False):
     Attributes:
         listener: the files are those of a spool; None: somebody else writes them.
         given: names and types of the columns that are not guessed.
+        arguments: see :class:`mrcore.plan.kept_schema.KeptSchema`.
     """
 
     listener: Listener | None = None
     given: tuple[tuple[str, str], ...] = ()
+    arguments: str = ""
 
     @property
     def is_bounded(self) -> bool:

@@ -11,7 +11,9 @@ from typing import NamedTuple, Protocol
 
 from mrcore.epochs.records import Epoch
 from mrcore.errors import UsageError, shown
+from mrcore.runtime.streams.output_folder import OutputFolder
 from mrcore.runtime.streams.served_end import ServedSink
+from mrcore.runtime.streams.staged_folder import remove_epoch
 from mrcore.storage.files import writing
 from mrcore.storage.removal import remove_tree
 
@@ -82,6 +84,7 @@ class SinkPlace(NamedTuple):
         settled: returns the last epoch up to which none is published again, whatever dies.
         do_beside: as of :class:`mrcore.runtime.streams.state_folder.StateFolder`.
         added: the program, if the end also gets what each epoch has added to a key.
+        columns_since: the epochs up to this one have other columns than ``files``.
     """
 
     stream: str
@@ -97,6 +100,7 @@ class SinkPlace(NamedTuple):
     settled: Callable[[], int]
     do_beside: Callable[[Callable[[], None]], None]
     added: StreamProgram | None = None
+    columns_since: int = 0
 
 
 class StreamEnd(Protocol):
@@ -125,15 +129,19 @@ class EpochSinks:
         state: of the stream.
         memory: bytes that each end may hold.
         sync: as of :class:`SinkPlace`.
+        is_checked: False: the journal's epochs may come with other rows. Only views take these in place of the old.
 
     Raises:
         UsageError: the stream was drained.
         MrcoreError: as of the ends.
     """
 
-    def __init__(self, ends: Sequence[StreamEnd], state: StateFolder, memory: int, sync: str) -> None:
+    def __init__(
+        self, ends: Sequence[StreamEnd], state: StateFolder, memory: int, sync: str, *, is_checked: bool = True
+    ) -> None:
         self._sinks = list[EpochSink]()
         epochs = [one for one in state.records if isinstance(one, Epoch)]
+        self._unchecked = {} if is_checked else {one.epoch: one.outputs for one in epochs}
         kept, last = state.snapshot.kept, state.snapshot.epoch
         try:
             for number, (end, files) in enumerate(zip(ends, state.program.output.ends, strict=True)):
@@ -141,7 +149,7 @@ class EpochSinks:
                 place = SinkPlace(
                     state.id, number, state.path, state.runs, kept, last, max(published, default=last), files, memory,
                     sync, lambda: state.settled, state.do_beside,
-                    state.program if number in state.program.output.added else None,
+                    state.program if number in state.program.output.added else None, state.identity.columns_since,
                 )  # fmt: skip
                 self._sinks.append(end.open(place))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:
@@ -175,7 +183,14 @@ class EpochSinks:
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         """Shows the rows of an epoch, one end after the other; see :class:`EpochSink`, as for the other methods."""
         for number, sink in enumerate(self._sinks):
-            if found := [one for one in outputs if one.end == number]:
+            found = [one for one in outputs if one.end == number]
+            if found and epoch in self._unchecked and not isinstance(sink, ServedSink):
+                journalled = [one for one in self._unchecked[epoch] if one.end == number]
+                if not journalled:
+                    remove_epoch(sink.staged, found)
+                if not journalled or isinstance(sink, OutputFolder):  # which keeps a folder that has these files
+                    found = journalled
+            if found:
                 sink.publish(epoch, found, watermark)
 
     def clear(self) -> None:

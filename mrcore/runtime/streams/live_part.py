@@ -104,8 +104,8 @@ def _renew_digest(folder: bytes, end: ServedEnd) -> None:
     path = os.path.join(folder, STREAM)
     with taking_turn(folder):
         notes = read_document(path, StreamNotes)
-        if notes is not None and notes.build != own_build():
-            write_document(path, msgspec.structs.replace(notes, steps=steps_of(end.plan), build=own_build()))
+        if notes is not None and (notes.steps, notes.build) != (steps := steps_of(end.plan), own_build()):
+            write_document(path, msgspec.structs.replace(notes, steps=steps, build=own_build()))
 
 
 def _begin(folder: bytes, notes: StreamNotes) -> None:

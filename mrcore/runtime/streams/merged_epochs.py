@@ -127,14 +127,15 @@ class EpochMerger:
         files: what the files in it are like.
         limit: for the bytes of a merged file.
         settled: returns the last epoch up to which none is published again.
+        since: the epochs up to this one have other columns, and stay as they are.
 
     Raises:
         OutputExistsError: the folder cannot be written.
     """
 
-    def __init__(self, output: bytes, files: Files, limit: int, settled: Callable[[], int]) -> None:
+    def __init__(self, output: bytes, files: Files, limit: int, settled: Callable[[], int], since: int = 0) -> None:
         self._output, self._files, self._limit = output, files, limit
-        self._settled = settled
+        self._settled, self._since = settled, since
         self._sizes = dict[bytes, int]()  # of folders that were looked at
         self._beside = ThreadPoolExecutor(1, "mrcore-stream-merge")
         self._merging: Future[None] | None = None
@@ -179,7 +180,7 @@ class EpochMerger:
         with writing(self._output):
             names = list_names(self._output)
         found = [(epochs, name) for name in names if (epochs := epochs_of(name)) and epochs[1] <= settled]
-        return [name for _, name in sorted(found) if self._current.counts(name)]
+        return [name for (first, _), name in sorted(found) if first > self._since and self._current.counts(name)]
 
     def _size_of(self, name: bytes) -> int:
         if name not in self._sizes:

@@ -58,7 +58,9 @@ class FolderEnd(NamedTuple):
         return (self.name,)
 
     def open(self, place: SinkPlace) -> OutputFolder:
-        merger = functools.partial(EpochMerger, self.path, place.files, self.compact, place.settled)
+        merger = functools.partial(
+            EpochMerger, self.path, place.files, self.compact, place.settled, since=place.columns_since
+        )
         return OutputFolder(self.path, place.stream, place.sync, merger if self.compact else None)
 
 

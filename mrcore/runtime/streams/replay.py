@@ -49,7 +49,7 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
     records: list[Record] = [] if stream.snapshot is None else [stream.snapshot]
     records += [one for one in stream.epochs if one.epoch <= epoch]
     found = b"" if stream.snapshot is None else stream.snapshot.found
-    followed = Followed(stream.identity.inputs, is_raw=program.raw, state=found)
+    followed = Followed(tuple([one.path for one in stream.identity.paths]), is_raw=program.raw, state=found)
     try:
         staged = tuple([os.path.join(folder, b"%d" % number) for number in range(len(program.output.ends))])
         with tempfile.TemporaryDirectory(dir=os.fsdecode(folder)) as own:

@@ -18,13 +18,16 @@ from mrcore.runtime.streams.control import StreamControl
 from mrcore.runtime.streams.epoch_sinks import EpochSinks
 from mrcore.runtime.streams.loop import StreamLoop
 from mrcore.runtime.streams.meter import Meter
+from mrcore.runtime.streams.output_folder import FolderEnd
 from mrcore.runtime.streams.own_worker import OwnWorker
 from mrcore.runtime.streams.reports import Reports
 from mrcore.runtime.streams.state_folder import VERSION, Identity, StateFolder
 from mrcore.runtime.streams.stored import check_place
+from mrcore.runtime.streams.stored_functions import store_functions
+from mrcore.runtime.streams.stream_inputs import inputs_of
+from mrcore.runtime.streams.upgrade import fit_state
 from mrcore.runtime.streams.worker_processes import WorkerProcesses
 from mrcore.runtime.streams.worker_template import WorkerTemplate
-from mrcore.storage.mapped import STDIN
 from mrcore.streaming.operator_choice import is_shared
 from mrcore.streaming.sources.followed import Followed
 from mrcore.streaming.sources.listing import covers
@@ -32,11 +35,13 @@ from mrcore.streaming.worker import Settings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
+    from mrcore.plan.kept_schema import KeptSchema
     from mrcore.runtime.streams.epoch_sinks import StreamEnd
     from mrcore.runtime.streams.loop import Workers
     from mrcore.runtime.streams.served_end import ServedSink
+    from mrcore.streaming.program import StreamProgram
     from mrcore.streaming.sources.base import Source
 
     Began = Callable[[StreamLoop, Mapping[str, ServedSink]], None]
@@ -55,6 +60,7 @@ class StreamPlan(NamedTuple):
         workers: how many read and group rows. A single one is this process.
         settings: all options that the user has given.
         is_command: whether messages name flags instead of arguments.
+        schema: of its files, if they have rows.
     """
 
     code: StreamCode
@@ -67,6 +73,7 @@ class StreamPlan(NamedTuple):
     workers: int = 1
     settings: StreamSettings = StreamSettings()
     is_command: bool = False
+    schema: KeptSchema | None = None
 
 
 class StreamResult(NamedTuple):
@@ -99,40 +106,61 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
     Raises:
         MrcoreError: as of the parts of the stream.
     """
-    named = [os.fsdecode(path) for path in plan.code.paths]
-    inputs = tuple([path if os.fsencode(path) == STDIN else os.path.abspath(path) for path in named])
-    shown_ends = ", ".join([end.name for end in plan.ends])
-    identity = Identity(
-        secrets.token_hex(8), "mrcore-stream", VERSION, tuple(map(plain_text, inputs)),
-        plain_text(shown_ends), plain_text(plan.steps), plan.code.program,
-    )  # fmt: skip
     check_place(plan.state)
-    _check_apart(plan, inputs)
-    with (
-        StreamControl(plan.state, shown_ends) as control,
-        spelled(is_command=plan.is_command),
-        StateFolder(plan.state, identity, plan.sync) as state,
-    ):
-        if not is_shared(state.program):  # which is the one with which the stream began
-            plan = plan._replace(workers=1)
-        with contextlib.ExitStack() as opened:
-            output, template = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync), None
-            opened.callback(output.leave)
-            if plan.workers > 1:
-                template = WorkerTemplate()  # it loads while the state is read
-                opened.callback(template.close)
-            open_source = functools.partial(_open_source, plan, inputs, state)
-            meter = Meter(plan.workers)
-            start_workers = functools.partial(_start_workers, template, plan, state, output, meter)
-            reports = Reports(dict(state.records[-1].counters if state.records else ()), is_command=plan.is_command)
-            loop = StreamLoop(plan.options, plan.workers, open_source, start_workers, state, output, meter, reports)
-            opened.callback(lambda: loop.source.close())  # the last one
+    wanted = _identity_of(plan)
+    _check_apart(plan, [os.fsdecode(one.path) for one in wanted.paths])
+    with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
+        identity = fit_state(plan, wanted, _recover)
+        with StateFolder(plan.state, identity, plan.sync) as state, _opened(plan, state) as (loop, output):
+            if plan.code.functions is not None and (digest := getattr(state.program, "functions", "")):
+                store_functions(plan.state, digest, plan.code.functions)
             is_drained = _run(loop, control, output, began)
     counters = loop.counters
     if loop.losses:
         counters["workers_lost"] = loop.losses
     outputs = tuple([path for end in plan.ends for path in end.paths])
     return StreamResult(outputs, counters, loop.epochs, loop.rows_out, is_drained)
+
+
+def _identity_of(plan: StreamPlan) -> Identity:
+    """Returns what a new state would say of a stream."""
+    inputs = inputs_of(plan.code.paths)
+    ends = [os.path.realpath(end.name) if isinstance(end, FolderEnd) else end.name for end in plan.ends]
+    return Identity(
+        secrets.token_hex(8), "mrcore-stream", VERSION, tuple([plain_text(os.fsdecode(one.path)) for one in inputs]),
+        plain_text(", ".join([end.name for end in plan.ends])), plain_text(plan.steps), plan.code.program,
+        began=VERSION, places=inputs, ends=tuple(map(plain_text, ends)), schema=plan.schema,
+    )  # fmt: skip
+
+
+@contextlib.contextmanager
+def _opened(plan: StreamPlan, state: StateFolder) -> Iterator[tuple[StreamLoop, EpochSinks]]:
+    """Opens the ends and the source of a stream, and yields its loop, which has not run."""
+    if not is_shared(state.program):  # which may be that of an earlier start
+        plan = plan._replace(workers=1)
+    with contextlib.ExitStack() as opened:
+        template, is_checked = None, plan.options.checks_replay
+        output = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync, is_checked=is_checked)
+        opened.callback(output.leave)
+        if plan.workers > 1:
+            template = WorkerTemplate()  # it loads while the state is read
+            opened.callback(template.close)
+        open_source = functools.partial(_open_source, plan, state)
+        meter = Meter(plan.workers)
+        start_workers = functools.partial(_start_workers, template, plan, state, output, meter)
+        reports = Reports(dict(state.records[-1].counters if state.records else ()), is_command=plan.is_command)
+        loop = StreamLoop(plan.options, plan.workers, open_source, start_workers, state, output, meter, reports)
+        opened.callback(lambda: loop.source.close())  # the last one
+        yield loop, output
+
+
+def _recover(plan: StreamPlan, identity: Identity, program: StreamProgram) -> None:
+    """Makes the epochs behind the last snapshot again, and ends them with a snapshot, before any new row is read."""
+    with StateFolder(plan.state, identity, plan.sync) as state:
+        state.program = program
+        with _opened(plan, state) as (loop, _):
+            loop.stop(drains=False)
+            loop.run()
 
 
 def _check_apart(plan: StreamPlan, inputs: Sequence[str]) -> None:
@@ -179,9 +207,10 @@ def _start_workers(
     return OwnWorker(state.program, plan.code.functions, settings[0], lineage_of, meter.watch)
 
 
-def _open_source(plan: StreamPlan, inputs: tuple[str, ...], state: StateFolder, found: bytes) -> Source:
+def _open_source(plan: StreamPlan, state: StateFolder, found: bytes) -> Source:
     """Opens what the stream reads, from what the last snapshot knew of it."""
     if plan.code.listener is None:
+        inputs = [one.path for one in state.identity.paths]
         paths, memory = followed_paths(plan.code.paths, inputs), plan.memory // plan.workers
         return Followed(paths, on_gap=plan.settings.on_gap, is_raw=state.program.raw, state=found, memory=memory)
     state.spooled = source = ListeningSource(plan.code.listener, is_durable=plan.sync == "epoch", state=found)

@@ -4,6 +4,8 @@
 
     STATE/journal          see mrcore/epochs/records.py; one process holds it at a time
     STATE/program.json     what the stream computes, so that no other program goes on with it
+    STATE/functions        see mrcore/runtime/streams/stored_functions.py
+    STATE/upgrade          the next program and journal, while both are replaced
     STATE/runs/*.run       sorted runs; the journal's snapshot names those that count
     STATE/live-N           of end N, if it is a view; see mrcore/runtime/streams/live_part.py
     STATE/socket           while the stream runs; see mrcore/runtime/streams/control.py
@@ -19,9 +21,12 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from mrcore.epochs.records import Epoch, Record, Snapshot, decode, encode
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
+from mrcore.plan.kept_schema import KeptSchema
+from mrcore.runtime.streams.stream_inputs import Input, inputs_of
 from mrcore.storage.disk import RealDisk
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.journal import open_journal
@@ -33,17 +38,18 @@ from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from concurrent.futures import Future
     from types import TracebackType
 
     from mrcore.storage.journal_file import Position
 
-VERSION, READABLE = 3, (1, 2, 3)
-"""Of ``program.json``. Version 2 lacks fields of readers, steps and outputs, whose defaults mean what it did. In
-version 1, no end gets what its epochs add to keys. A stream keeps the version with which it began."""
+VERSION, READABLE = 4, (1, 2, 3, 4)
+"""Of ``program.json`` and the journal's records. Earlier versions lack fields, whose defaults mean what they did. In
+version 1, no end gets what its epochs add to keys. A state that goes on gets this version, so earlier releases refuse
+it."""
 SYNC_S = 1.0
-_PROGRAM, _RUNS = b"program.json", b"runs"
+_PROGRAM, _CHANGE, _RUNS = b"program.json", b"upgrade", b"runs"
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
@@ -55,14 +61,17 @@ class Checkpoint(msgspec.Struct, frozen=True):
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """What a stream does. Its inputs, output and steps must be the same when the stream goes on.
-
-    The program need not be: types of columns that were guessed may be others now, because files have grown. So a stream
-    goes on with the program with which it began.
+    """What a stream does. :mod:`mrcore.runtime.streams.upgrade` says what may differ when it goes on.
 
     Attributes:
         id: of the stream, which its output has, too.
-        steps: of the dataset, as text.
+        inputs, output, steps: as text.
+        program: of its first start or its last upgrade.
+        began: the version with which it began; 0: it is ``version``.
+        places: its inputs. See :attr:`paths`.
+        ends: their names, with the links in paths resolved.
+        schema: see :attr:`kept_schema`.
+        columns_since: the epochs up to this one have other columns than the later ones.
     """
 
     id: str
@@ -72,14 +81,50 @@ class Identity(msgspec.Struct, frozen=True):
     output: str
     steps: str
     program: StreamProgram
+    began: int = 0
+    places: tuple[Input, ...] = ()
+    ends: tuple[str, ...] = ()
+    schema: KeptSchema | None = None
+    columns_since: int = 0
+
+    @property
+    def paths(self) -> tuple[Input, ...]:
+        """Its inputs, for a state of any version."""
+        return self.places or inputs_of(self.inputs)
+
+    @property
+    def kept_schema(self) -> KeptSchema | None:
+        """The schema of its files, or as much of it as its program has; None: they are text."""
+        source = getattr(self.program, "source", None)
+        if self.schema is not None or source is None:
+            return self.schema
+        inner = tuple([column for column in source.columns if len(column.path) > 1])
+        return KeptSchema(source.form, tuple([one for one in source.columns if one not in inner]), inner)
+
+
+class _Change(msgspec.Struct, frozen=True):
+    """A change of both program and journal. It counts once it is in its file, and any start can complete it."""
+
+    identity: bytes
+    records: list[bytes]
 
 
 def read_begun(state: bytes) -> Identity | None:
-    """Returns with what the stream of a state began; None if it has not, or if :class:`StateFolder` will refuse it."""
+    """Returns what the state of a stream says of it; None if it has not begun, or :class:`StateFolder` refuses it."""
     try:
-        return msgspec.json.decode(read_own_file(os.path.join(state, _PROGRAM)) or b"", type=Identity)
+        change = _read_change(state)
+        text = read_own_file(os.path.join(state, _PROGRAM)) if change is None else change.identity
+        return msgspec.json.decode(text or b"", type=Identity)
     except (MrcoreError, msgspec.MsgspecError):
         return None
+
+
+def _read_change(state: bytes) -> _Change | None:
+    data = read_own_file(path := os.path.join(state, _CHANGE))
+    try:
+        return None if data is None else msgspec.msgpack.decode(data, type=_Change)
+    except msgspec.MsgspecError as error:
+        raise CorruptionError(f"the upgrade of a stream is damaged: {shown(path)}: {error}") from error
 
 
 class Spooled(Protocol):
@@ -96,10 +141,11 @@ class StateFolder:
     """The open state of a stream; a context manager.
 
     Args:
+        identity: what a new state is to say. Any other one must say it already.
         sync: what a power failure may take: with ``epoch`` nothing, with ``interval`` about a second; ``none``: more.
 
     Attributes:
-        id, program: with which the stream began.
+        identity, id, program: what the state says of its stream.
         records: what the journal had.
         runs: the folder for runs.
         settled: the last epoch that is in a snapshot of the journal. None up to there is ever published again.
@@ -107,7 +153,7 @@ class StateFolder:
 
     Raises:
         OutputExistsError: another process runs the stream, or the folder is somebody else's.
-        UsageError: it has the state of another program.
+        UsageError: it says something else.
         CorruptionError: it is damaged.
     """
 
@@ -125,12 +171,13 @@ class StateFolder:
         self.spooled: Spooled | None = None
         self._journal, found = open_journal(RealDisk(path), secrets.randbits(64))
         try:
-            self.records: list[Record] = []
-            if found.snapshot is not None:
-                self.records.append(self._decode(found.snapshot))
-            self.records += [self._decode(one) for one in found.records]
-            begun = self._check(identity)
-            self.id, self.program = begun.id, begun.program
+            encoded = [*([] if found.snapshot is None else [found.snapshot]), *found.records]
+            if (change := _read_change(path)) is not None:
+                self._apply(change)
+                encoded = change.records
+            self.records = [self._decode(one) for one in encoded]
+            self._check(identity)
+            self.identity, self.id, self.program = identity, identity.id, identity.program
         except BaseException:
             self._journal.close()
             raise
@@ -258,25 +305,41 @@ class StateFolder:
         except msgspec.MsgspecError as error:
             raise CorruptionError(f"a record of a stream does not parse: {shown(self.path)}: {error}") from error
 
-    def _check(self, identity: Identity) -> Identity:
-        """Checks that the state is that of this stream, or notes whose it will be. Returns what it began with."""
+    def replace(self, identity: Identity, records: Sequence[Record]) -> None:
+        """Replaces program and journal atomically. Nothing but leaving the context may follow."""
+        text, path = msgspec.json.encode(identity), os.path.join(self.path, _PROGRAM)
+        if list(records) == self.records:
+            replace_file(path, text)
+            return
+        if self.identity.version != identity.version:  # an earlier release would not see the file of the change
+            began = self.identity.version
+            replace_file(path, msgspec.json.encode(replace(self.identity, version=identity.version, began=began)))
+        change = _Change(text, [encode(record) for record in records])
+        replace_file(os.path.join(self.path, _CHANGE), msgspec.msgpack.encode(change))
+        self._apply(change)
+
+    def _apply(self, change: _Change) -> None:
+        self._journal.compact(change.records[0])
+        for number, record in enumerate(change.records[1:], 2):
+            self._journal.append([record], sync=number == len(change.records))
+        replace_file(os.path.join(self.path, _PROGRAM), change.identity)
+        with writing(self.path):
+            os.unlink(os.path.join(self.path, _CHANGE))
+            sync_file(self.path)
+
+    def _check(self, identity: Identity) -> None:
+        """Checks that the state is that of this stream, or notes whose it will be."""
         path = os.path.join(self.path, _PROGRAM)
         text = read_own_file(path)
         if text is None and not self.records:
             replace_file(path, msgspec.json.encode(identity))
-            return identity
+            return
         try:
             found = msgspec.json.decode(text or b"", type=Identity)
         except msgspec.MsgspecError as error:
             raise CorruptionError(f"not the program of a stream: {shown(path)}: {error}") from error
-        for name in ("format", "version", "inputs", "output", "steps"):
-            before, now = getattr(found, name), getattr(identity, name)
-            if before != now and not (name == "version" and before in READABLE):
-                raise UsageError(
-                    f"state of another stream: {shown(self.path)}: its {name}: {before}: and now: {now}: name another "
-                    "state and another output, or go on as it was"
-                )
-        return found
+        if msgspec.json.encode(found) != msgspec.json.encode(identity):
+            raise UsageError(f"another process has just changed the state: {shown(self.path)}: start the stream again")
 
     def __enter__(self) -> StateFolder:
         return self

@@ -1,0 +1,68 @@
+"""The schema that a stream has inferred from its files. Its state keeps it, so later starts do not depend on them."""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec.structs import replace
+
+from mrcore.formats.row_form import Column, Csv, RowForm
+from mrcore.plan.nodes import walk
+from mrcore.plan.time_nodes import FollowedTable
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from mrcore.plan.nodes import Node, Table
+
+
+class KeptSchema(msgspec.Struct, frozen=True):
+    """Dialect and columns of followed files, as :class:`mrcore.plan.nodes.Table` has them.
+
+    Attributes:
+        arguments: of the reader that has found them, as text. Empty: an earlier release began the stream, and only the
+            columns that its program reads are known.
+    """
+
+    form: RowForm
+    columns: tuple[Column, ...]
+    inner: tuple[Column, ...] = ()
+    arguments: str = ""
+
+
+def schema_of(end: Node) -> KeptSchema | None:
+    """Returns the schema with which a stream was planned; None if it does not follow files of rows."""
+    table = next((node for node in walk(end) if isinstance(node, FollowedTable) and node.listener is None), None)
+    return None if table is None else KeptSchema(table.form, table.columns, table.inner, table.arguments)
+
+
+def with_kept_schema(table: Table, kept: KeptSchema, stated: Mapping[str, str], arguments: str) -> Table:
+    """Returns a table with the kept columns, followed by those that only its files have.
+
+    Args:
+        stated: types that the user gives, which count before the kept ones.
+        arguments: as of :class:`KeptSchema`.
+    """
+    if not kept.arguments:  # the order of all columns is not known; as_begun() gives them their types
+        return replace(table, columns=_joined(table.columns, kept.columns), inner=_joined(table.inner, kept.inner))
+    if arguments == kept.arguments:
+        columns, inner = _joined(kept.columns, table.columns), _joined(kept.inner, table.inner)
+        return replace(table, form=kept.form, columns=columns, inner=inner)
+    given = {column.name: column for column in (*table.columns, *table.inner) if column.name in stated}
+    columns = _joined(tuple([given.get(one.name, one) for one in kept.columns]), table.columns)
+    inner = _joined(tuple([given.get(one.name, one) for one in kept.inner]), table.inner)
+    return replace(table, form=with_kept_dialect(table.form, kept.form), columns=columns, inner=inner)
+
+
+def with_kept_dialect(form: RowForm, kept: RowForm) -> RowForm:
+    """Returns a form with what was detected when the stream began, unless the user states something else."""
+    if not isinstance(form, Csv) or not isinstance(kept, Csv):
+        return form
+    names = [name for name in kept.detected if name in form.detected or getattr(form, name) == getattr(Csv(), name)]
+    values = {name: getattr(kept, name) for name in names}
+    return replace(form, **values, detected=tuple(dict.fromkeys([*form.detected, *names])))
+
+
+def _joined(first: tuple[Column, ...], second: tuple[Column, ...]) -> tuple[Column, ...]:
+    names = {column.name for column in first}
+    return (*first, *[column for column in second if column.name not in names])
