@@ -142,7 +142,10 @@ def add_common(parser: argparse.ArgumentParser, *, parts: bool = True, small: in
     how.add_argument("--verify-tasks", type=int, metavar="N", help="further workers that check each task (default: 0)")
     faults = parser.add_argument_group("when something fails")
     faults.add_argument("--max-attempts", type=int, default=4, metavar="N", help="of a task (default: 4)")
-    faults.add_argument("--skip-bad", type=int, default=0, metavar="N", help="records of the job that may be left out")
+    faults.add_argument(
+        "--skip-bad", type=_number_or_text, default=0, metavar="N",
+        help="records of the job that may be left out: a number, or a percentage",
+    )  # fmt: skip
     faults.add_argument("--skipped", metavar="FILE", help="list them there (default: _skipped.jsonl in -o DIR)")
     faults.add_argument("--speculation", choices=("auto", "off"), default="auto", help="second attempts of slow tasks")
     faults.add_argument("--hedge", choices=("on", "off"), help="fetch late files from copies, too (default: on)")
@@ -176,18 +179,23 @@ def options_of(arguments: argparse.Namespace) -> Options:
     from mrcore.config import parse_size
     from mrcore.plan.options import Options, RetryPolicy, parse_split
 
+    retries = RetryPolicy(arguments.max_attempts, 0, arguments.speculation == "auto", arguments.task_timeout)
     return Options(
         arguments.workers if arguments.executor == "local" else 1,
         parse_split(arguments.split),
         None if arguments.tmp is None else os.fsencode(arguments.tmp),
         None if arguments.memory is None else parse_size(arguments.memory),
         None if arguments.tmp_limit is None else parse_size(arguments.tmp_limit),
-        RetryPolicy(
-            arguments.max_attempts, arguments.skip_bad, arguments.speculation == "auto", arguments.task_timeout
-        ),
+        retries.skipping(arguments.skip_bad),
         skipped=None if arguments.skipped is None else os.fsencode(arguments.skipped),
         cluster=_cluster_of(arguments),
     )
+
+
+def _number_or_text(text: str) -> int | str:
+    from mrcore.engine.skip_limit import number_or_text
+
+    return number_or_text(text)
 
 
 def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | None:

@@ -41,8 +41,8 @@ class Local(NamedTuple):
         tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
         tmp_limit: bytes that these files may take at a time; by default there is no limit.
         max_attempts: how often a task is tried before the job fails.
-        skip_bad: how many records the job may leave out; faulty rows of files, and records
-            on which your functions failed twice.
+        skip_bad: how many records the job may leave out, as a number or as a rate such as ``"1%"``; faulty rows of
+            files, and records on which your functions failed twice. Streams take it, too, and ``skipped``.
         speculation: ``"auto"`` starts second attempts of tasks that are much slower than others; ``"off"`` does not.
         timeout: seconds without a byte read after which an attempt of a task is ended and counts as failed; None:
             never.
@@ -57,7 +57,7 @@ class Local(NamedTuple):
     tmp: str | bytes | None = None
     tmp_limit: int | str | None = None
     max_attempts: int = 4
-    skip_bad: int = 0
+    skip_bad: int | str = 0
     speculation: str = "auto"
     timeout: float | None = None
     resources: Mapping[str, Any] | None = None
@@ -92,7 +92,7 @@ class Cluster(NamedTuple):
     tmp: str | bytes | None = None
     tmp_limit: int | str | None = None
     max_attempts: int = 4
-    skip_bad: int = 0
+    skip_bad: int | str = 0
     speculation: str = "auto"
     timeout: float | None = None
     resources: Mapping[str, Any] | None = None
@@ -116,7 +116,7 @@ class Dask(NamedTuple):
     tmp: str | bytes | None = None
     tmp_limit: int | str | None = None
     max_attempts: int = 4
-    skip_bad: int = 0
+    skip_bad: int | str = 0
     speculation: str = "auto"
     timeout: float | None = None
     resources: Mapping[str, Any] | None = None
@@ -138,7 +138,7 @@ class Ray(NamedTuple):
     tmp: str | bytes | None = None
     tmp_limit: int | str | None = None
     max_attempts: int = 4
-    skip_bad: int = 0
+    skip_bad: int | str = 0
     speculation: str = "auto"
     timeout: float | None = None
     resources: Mapping[str, Any] | None = None
@@ -157,13 +157,14 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
     local = local_of(executor)
     if local.speculation not in ("auto", "off"):
         raise UsageError(f"speculation is 'auto' or 'off', not {local.speculation!r}")
+    retries = RetryPolicy(local.max_attempts, 0, local.speculation == "auto", local.timeout or 0.0)
     return Options(
         local.workers,
         split,
         None if local.tmp is None else os.fsencode(path_of(local.tmp)),
         parse_bytes(local.memory),
         parse_bytes(local.tmp_limit),
-        RetryPolicy(local.max_attempts, local.skip_bad, local.speculation == "auto", local.timeout or 0.0),
+        retries.skipping(local.skip_bad),
         parse_resources(local.resources),
         None if local.skipped is None else os.fsencode(path_of(local.skipped)),
         _place_of(executor),

@@ -9,14 +9,21 @@ import itertools
 
 from mrcore.engine.row_pipeline import RowPipeline
 from mrcore.engine.row_spec import Clock, Select, Where
+from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.findings import Findings
+from mrcore.formats.row_form import Columnar
 from mrcore.kernels.columns import Columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
+    from mrcore.engine.folder_reader import FolderReader
+    from mrcore.engine.parquet_rows import ParquetReader
+    from mrcore.engine.row_reader import RowReader
     from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.skipped_rows import SkipLog
+    from mrcore.engine.spec import RowSource, Span
     from mrcore.formats.row_form import Column
 
 
@@ -62,3 +69,40 @@ class FailingRows:
             self._part = Columns(batch.types)
         self._part.copy_rows(batch, start, stop)
         return self._part
+
+
+class SoundRows:
+    """Leaves out the rows of a batch job's task on which the steps of its source fail, as far as the job allows.
+
+    Attributes:
+        skipped: how many.
+    """
+
+    def __init__(self, source: RowSource, log: SkipLog) -> None:
+        failing = FailingRows(source.columns, source.steps) if source.skips and source.steps else None
+        self._failing = failing if failing is not None and failing.is_possible else None
+        self._source, self._log, self.skipped = source, log, 0
+
+    def of(self, reader: RowReader | ParquetReader | FolderReader, span: Span, path: bytes) -> Iterator[Columns]:
+        """Yields the other rows of a span, whose file the user knows by a path.
+
+        Raises:
+            OverflowError: one more row fails than may be left out.
+        """
+        failing = self._failing
+        if failing is None:
+            yield from reader.batches(span)
+            return
+        for batch in reader.batches(span):
+            start = 0
+            for index, reason in failing.find(batch):
+                if reader.skipped + self.skipped >= self._source.skips:
+                    raise OverflowError(reason)
+                if index > start:
+                    yield failing.rows_of(batch, start, index)
+                start, self.skipped, at = index + 1, self.skipped + 1, reader.places()[index]
+                if not self._log.is_full:
+                    byte = -1 if isinstance(self._source.form, Columnar) else at
+                    self._log.add(SkippedRow(path, at, byte, -1, "row", "", reason, b""))
+            if start < batch.rows:
+                yield failing.rows_of(batch, start, batch.rows)

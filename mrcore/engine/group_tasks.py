@@ -7,6 +7,7 @@ import os
 import msgspec
 
 from mrcore import resources
+from mrcore.engine.failing_rows import SoundRows
 from mrcore.engine.group_layout import layout_of
 from mrcore.engine.grouper import Grouper, GroupScheme
 from mrcore.engine.merging import Limits, Merging
@@ -59,6 +60,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     pipeline.begin_task(spec.task)
     pipeline.hold_ids(ids, os.path.dirname(env.output))
     doubt, last, bytes_in = "", source.spans[-1], 0
+    sound = SoundRows(source, env.left_out)
     with RunWriter(env.output, partitions, kind="states", sync=spec.sync, disk=env.disk) as run:
         grouper.begin(run, spec.task)
         try:
@@ -69,7 +71,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 pipeline.begin(span.path)
                 with plain(span, source, env) as text:
                     bytes_in += text.stop - text.start
-                    for columns in reader.batches(text):
+                    for columns in sound.of(reader, text, span.path):
                         for made in pipeline.run(columns):
                             grouper.add(made)
         except Doubt as error:
@@ -80,8 +82,8 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     is_doubtful = bool(doubt or reader.skipped or source.certain)
     odd = last.stop < last.size and reader.has_odd_quotes(last, all_of_it=is_doubtful)
     result = TaskResult(
-        spec.task, env.output, bytes_in, run.size, reader.rows, run.records,
-        run.check, spills=grouper.spills, memory=grouper.memory_peak, skipped=reader.skipped,
+        spec.task, env.output, bytes_in, run.size, reader.rows - sound.skipped, run.records,
+        run.check, spills=grouper.spills, memory=grouper.memory_peak, skipped=reader.skipped + sound.skipped,
         inside=source.inside, odd_quotes=odd, doubt=doubt, pruned=reader.pruned, counters=pipeline.counters(),
     )  # fmt: skip
     env.give(grouper)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mrcore import config, resources
+from mrcore.engine.skip_limit import SKIPS_MAX, SkipLimit, parse_skip_bad
 from mrcore.errors import BudgetError, UsageError
 
 WORKERS_MAX = 1024
 ATTEMPTS_MAX = 1000
-SKIPS_MAX = 1_000_000
 REPLICAS_MAX = 3
 VERIFY_TASKS_MAX = 5
 TIMEOUT_MAX_S = 10_000_000
@@ -23,12 +23,25 @@ class RetryPolicy(NamedTuple):
         skip_bad: how many records the job may leave out, each after it has failed twice; the answer is without them.
         speculate: start second attempts of slow tasks.
         timeout_s: seconds without a byte read after which an attempt is ended; 0: never.
+        skip_rate: which share of its records a stage may leave out, if the user has named a rate.
     """
 
     attempts_max: int = 4
     skip_bad: int = 0
     speculate: bool = True
     timeout_s: float = 0.0
+    skip_rate: SkipLimit = SkipLimit()
+
+    def skipping(self, skip_bad: object) -> RetryPolicy:
+        """Returns the policy with a number or a rate of bad records, as the user has written it.
+
+        Raises:
+            UsageError: it is neither.
+        """
+        limit = parse_skip_bad(skip_bad)
+        if limit.per_million:
+            return self._replace(skip_bad=SKIPS_MAX, skip_rate=limit)
+        return self._replace(skip_bad=limit.rows)
 
 
 class TaskResources(NamedTuple):
@@ -100,15 +113,12 @@ def check_options(options: Options) -> None:
     retries, task = options.retries, options.task
     if options.workers is not None:
         check_number("workers", options.workers, 0, WORKERS_MAX)
-    for name, number in (("attempts", retries.attempts_max), ("records to skip", retries.skip_bad)):
-        if isinstance(number, bool) or not isinstance(number, int):
-            raise UsageError(f"{name}: a whole number, not {number!r}")
+    if isinstance(retries.attempts_max, bool) or not isinstance(retries.attempts_max, int):
+        raise UsageError(f"attempts: a whole number, not {retries.attempts_max!r}")
     if isinstance(retries.timeout_s, bool) or not isinstance(retries.timeout_s, int | float):
         raise UsageError(f"timeout: a number of seconds, not {retries.timeout_s!r}")
     if not 1 <= retries.attempts_max <= ATTEMPTS_MAX:
         raise UsageError(f"attempts out of range: {retries.attempts_max}: write 1 to {ATTEMPTS_MAX}")
-    if not 0 <= retries.skip_bad <= SKIPS_MAX:
-        raise UsageError(f"records to skip out of range: {retries.skip_bad}: write 0 to {SKIPS_MAX}")
     if not 0 <= retries.timeout_s <= TIMEOUT_MAX_S:
         raise UsageError(f"timeout out of range: {retries.timeout_s}: write 0 (never) to {TIMEOUT_MAX_S} seconds")
     if isinstance(options.cluster, ClusterPlace):

@@ -78,6 +78,7 @@ def run_ends(
         MrcoreError: its class says whose fault the failure is.
     """
     control, snapshots = control or JobControl(), Snapshots(earlier_snapshots(SinkGroup(graph.ends, sinks)))
+    options = _with_skips_of_cuts(graph, options)
     with SkippedFile(options) as file:
         results = None
         for _ in range(RERUNS_MAX):
@@ -87,6 +88,18 @@ def run_ends(
         results = results or _run_ends(graph, options, sinks, control, file.sink, snapshots)
         file.write(results[0].skipped)
     return results
+
+
+def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
+    """Lets a job up to the cut of a stream skip as many rows as the stream has, unless the user has set a limit."""
+    cuts = [files.cut for files in graph.inputs if files.cut]
+    if not cuts or options.retries.skip_bad != 0:
+        return options
+    from mrcore.engine.skip_limit import SKIPS_MAX
+    from mrcore.streaming.sources.cut import Cut
+
+    skipped = min(SKIPS_MAX, sum([Cut.decode(cut).skipped for cut in cuts]))
+    return options._replace(retries=options.retries.skipping(skipped))
 
 
 def _run_ends(
