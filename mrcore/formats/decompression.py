@@ -30,7 +30,7 @@ from mrcore.formats.compressed import (
 from mrcore.formats.content import TABLES, content_of, packing_of_rows
 from mrcore.storage import streams
 from mrcore.storage.files import reading
-from mrcore.storage.mapped import STDIN, open_input, shown_name
+from mrcore.storage.mapped import GROWS, STDIN, open_input, shown_name
 from mrcore.storage.remote_files import reader_from
 
 TYPE_CHECKING = False
@@ -93,6 +93,21 @@ class Reading(Protocol):
     """Reads bytes into a buffer, and returns how many; 0 at the end."""
 
     def __call__(self, view: memoryview, /) -> int: ...
+
+
+class Planned(Protocol):
+    """An input or a span of it; see :class:`mrcore.formats.inputs.Input`."""
+
+    @property
+    def path(self) -> bytes: ...
+    @property
+    def raw(self) -> bool: ...
+    @property
+    def state(self) -> FileState | None: ...
+    @property
+    def packing(self) -> str: ...
+    @property
+    def is_growing(self) -> bool: ...
 
 
 class Decompressor:
@@ -286,6 +301,39 @@ def _text_reader(read: Reading, packing: str, path: bytes, encoding: str, *, may
 
         return LinesOfDocuments(read, path).readinto
     return _Recoder(read, encoding, path, may_grow=may_grow).readinto if encoding else read
+
+
+def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
+    """Returns what reads the text of an open input as :func:`text_reader` does, up to the size that was planned.
+
+    Before the cut of a stream, NUL bytes at the beginning are no text, as they are none for the stream.
+    """
+    is_cut = is_before_cut(file)
+    if is_cut and not memory_of(file.packing):
+        with contextlib.suppress(OSError):  # then the hole is read
+            os.lseek(fd, 0, os.SEEK_DATA)
+    text = text_reader(reader_of(fd, file.state), file.packing, file.path, encoding, is_growing=file.is_growing)
+    return _without_padding(text) if is_cut else text
+
+
+def is_before_cut(file: Planned) -> bool:
+    """Whether an input is a followed file, of which a job reads what a stream has read."""
+    return file.state is not None and file.state.mtime_ns == GROWS and not file.raw
+
+
+def _without_padding(read: Reading) -> Reading:
+    has_begun = False
+
+    def read_text(view: memoryview) -> int:
+        nonlocal has_begun
+        while (count := read(view)) and not has_begun:
+            if (piece := bytes(view[:count])) != bytes(count):
+                text, has_begun = piece.lstrip(b"\0"), True
+                view[: len(text)] = text
+                return len(text)
+        return count
+
+    return read_text
 
 
 def _complete_lines(read: Reading) -> Reading:
@@ -520,8 +568,7 @@ def open_packed(source: Input) -> Iterator[int]:
 def open_text(source: Input, encoding: str = "") -> Iterator[Reading]:
     """Yields what reads the text of a file as :func:`text_reader` does, from its beginning."""
     with open_packed(source) as fd:
-        read = reader_of(fd, source.state)
-        yield text_reader(read, source.packing, source.path, encoding, is_growing=source.is_growing)
+        yield planned_text(fd, source, encoding)
 
 
 @contextlib.contextmanager
@@ -538,7 +585,7 @@ def open_head(source: Input, least: int, encoding: str = "") -> Iterator[Head]:
     buffer, size, lines = bytearray(_PIECE), 0, 0  # `lines`: bytes up to the last end of a line
     is_stream, unpacker = source.is_stream, None
     with contextlib.ExitStack() as opened:
-        if source.packing and not is_stream and not encoding:  # a task says so if the data ends too early
+        if source.packing and not (is_stream or encoding or is_before_cut(source)):  # a task says if it is cut
             fd = opened.enter_context(open_packed(source))
             unpacker = Decompressor(reader_of(fd), source.packing, source.path, may_grow=True)
             read: Reading = unpacker.readinto

@@ -17,7 +17,7 @@ from mrcore.engine.spec import RowSource, TextSource
 from mrcore.engine.unpacking import ASKED, LOCK, PREFIX, TEXT, name_of, needs_unpacker
 from mrcore.errors import BudgetError, InputError
 from mrcore.formats.compressed import HEAD_BYTES, packing_of
-from mrcore.formats.decompression import reader_of, text_reader
+from mrcore.formats.decompression import planned_text, text_reader
 from mrcore.formats.inputs import STREAM
 from mrcore.storage import streams
 from mrcore.storage.files import open_apart, writing
@@ -146,8 +146,7 @@ class Unpacker:
     def _open(self, span: Span, encoding: str) -> Iterator[Reading]:
         if span.packing != STREAM:
             with open_input(span.path, span.state) as packed:
-                read_packed = reader_of(packed, span.state)
-                yield text_reader(read_packed, span.packing, span.path, encoding, is_growing=span.is_growing)
+                yield planned_text(packed, span, encoding)
             return
         stream = streams.take(span.path)
         with contextlib.closing(stream):
