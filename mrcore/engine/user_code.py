@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import os
 import re
+import re
 import signal
 import sys
 import traceback
@@ -84,7 +85,10 @@ class UserErrors:
                     raise _wrapped(error, _said(error), where, record) from error
             case YieldError():
                 place = "" if error.place is None else " at {} line {}, in {}".format(*error.place)
-                unfit = UserCodeError(f"{shown(str(error))}{place}: {where()}")
+                at = where()
+                if str(error).endswith("no place in an order"):  # a value alone is at fault, in whichever task
+                    at = re.sub(r"(?<=\d), map task \d+$", "", at)
+                unfit = UserCodeError(f"{shown(str(error))}{place}: {at}")
                 unfit.record = record()
                 raise unfit from None
             case ValuesReadError():
