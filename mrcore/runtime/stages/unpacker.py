@@ -77,7 +77,6 @@ class Unpacker:
                 self._is_over = True
                 self._changed.notify_all()
             self._thread.join()
-            os.close(self._lock)
             self._clear()
             self._disk.give(sum(self._held.values()))
             if isinstance(error[0], type) and issubclass(error[0], InputError) and self._has_streams:
