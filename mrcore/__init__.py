@@ -27,6 +27,7 @@ _HOMES = {
     "JobHandle": "mrcore.runtime.handle",
     "Client": "mrcore.client.client",
     "from_items": "mrcore.dataflow.sources",
+    "data_file": "mrcore.storage.attachments",
     "listen": "mrcore.dataflow.listening",
     **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.stream_ends"),
     "serve": "mrcore.dataflow.view_ends",
@@ -139,6 +140,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.results import JobResult as JobResult
     from mrcore.runtime.results import JobResults as JobResults
     from mrcore.runtime.results import PipelineResult as PipelineResult
+    from mrcore.storage.attachments import data_file as data_file
     from mrcore.version import __version__ as __version__
     from mrcore.windowing.windows import Sessions as Sessions
     from mrcore.windowing.windows import Sliding as Sliding

@@ -50,6 +50,9 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
     parser.add_argument("job", metavar="JOB.py[:NAME]", help="the job")
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input (default: standard input)")
     add_common(parser, small=0)
+    sent = parser.add_argument_group("sent with the job")
+    sent.add_argument("--env", action="append", metavar="NAME", help="a variable of this environment, for all workers")
+    sent.add_argument("--file", action="append", metavar="FILE", help="a data file: mrcore.data_file(NAME) finds it")
     parser.add_argument("--verify", action="store_true", help="look for values that show a combiner is not associative")
     parser.add_argument("--combiner", choices=("on", "off"), default="on", help="off: map tasks shuffle all values")
 
@@ -62,15 +65,18 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         own_process(arguments)
     start_workers(arguments)
     from mrcore.cli.graph_run import graph_for, perform, report, sink_of
+    from mrcore.storage.attachments import attachments_of, variables_set
 
     if arguments.json and arguments.output is None:
         raise UsageError("--json without a place for the result: add -o PATH")
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
+    attachments = attachments_of(arguments.env, arguments.file)
     with prints_are_notes() as stdout:
-        job = load_job(arguments)
+        with variables_set({} if attachments is None else attachments.variables()):
+            job = load_job(arguments)
         sink = sink_of(arguments, stdout)
-        options = options_of(arguments)._replace(task=job.resources)
+        options = options_of(arguments)._replace(task=job.resources, attachments=attachments)
         graph = graph_for(job.plan, arguments, sink, job.name)
         result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
     report(graph, options, arguments, result)

@@ -21,7 +21,7 @@ NOT_SUBMITTED = (
     "state", *FOLLOW_ONLY,
 )  # fmt: skip
 """Options about the terminal, and those that the service sets or has other operations for."""
-FIELDS = ("output", "reducers", "combiner", "workers", "memory", "paths", "job")
+FIELDS = ("output", "reducers", "combiner", "workers", "memory", "paths", "job", "env", "file")
 """What a submission has as fields."""
 _PATHS = ("PATH", "DIR", "FILE")
 

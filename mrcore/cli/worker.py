@@ -47,6 +47,10 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
     parser.add_argument("--memory", metavar="SIZE", help="for all tasks together (default: half of what is available)")
     parser.add_argument("--dir", metavar="DIR", help="for files (default: ~/.local/state/mrcore/worker)")
     parser.add_argument("--disk", metavar="SIZE", help="what these files may take (default: no limit)")
+    parser.add_argument(
+        "--data-port", type=int, metavar="PORT",
+        help="the only port that it opens (default: $MRCORE_DATA_PORT, or the first free one from 7462)",
+    )  # fmt: skip
     parser.add_argument("--advertise", metavar="HOST[:PORT]", help="where others reach this machine's data port")
     parser.add_argument("--host", metavar="NAME", help="the machine that fails with this worker (default: its name)")
     parser.add_argument("--plain-data", action="store_true", help="send outputs without TLS: for closed networks only")
@@ -63,7 +67,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.config import parse_size
     from mrcore.errors import UsageError
     from mrcore.plan.options import WORKERS_MAX, check_number
-    from mrcore.runtime.agent.start import WorkerPlan, start_worker
+    from mrcore.runtime.agent.start import WorkerPlan, chosen_data_port, start_worker
     from mrcore.runtime.transport.addresses import COORDINATOR_PORT, parse_addresses
     from mrcore.runtime.transport.tls import parse_pin
     from mrcore.runtime.transport.tokens import TokenSource
@@ -91,6 +95,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         parse_pin(arguments.pin) if arguments.pin else None,
         arguments.host or "",
         arguments.plain_data,
+        chosen_data_port(arguments.data_port),
     )
     return serve(
         arguments, lambda note: start_worker(plan, note),

@@ -13,7 +13,10 @@ from mrcore.plan.options import ClusterPlace, EnginePlace, Options, RetryPolicy,
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
+
+    from mrcore.dataflow.arguments import Path
+    from mrcore.storage.attachments import Attachments
 
 
 class Inline(NamedTuple):
@@ -24,11 +27,14 @@ class Inline(NamedTuple):
             available.
         tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
         tmp_limit: bytes that these files may take at a time; by default there is no limit.
+        env, files: see :class:`Local`. This process has the variables while the job's functions run.
     """
 
     memory: int | str | None = None
     tmp: str | bytes | None = None
     tmp_limit: int | str | None = None
+    env: Mapping[str, str] | Sequence[str] | None = None
+    files: Sequence[Path] | None = None
 
 
 class Local(NamedTuple):
@@ -50,6 +56,9 @@ class Local(NamedTuple):
             fit.
         skipped: a file to which the job writes what it left out, as lines of JSON. An output folder always has them in
             ``_skipped.jsonl``, and every result in its attribute ``skipped``.
+        env: environment variables for the job's functions: a dict, or a list of names whose values are taken from this
+            process. Values may be secrets: mrcore shows them nowhere.
+        files: paths of data files that every worker gets, up to 50 MiB together; see :func:`mrcore.data_file`.
     """
 
     workers: int | None = None
@@ -62,6 +71,8 @@ class Local(NamedTuple):
     timeout: float | None = None
     resources: Mapping[str, Any] | None = None
     skipped: str | bytes | None = None
+    env: Mapping[str, str] | Sequence[str] | None = None
+    files: Sequence[Path] | None = None
 
 
 class Cluster(NamedTuple):
@@ -100,6 +111,8 @@ class Cluster(NamedTuple):
     replicas: int = 1
     hedge: bool = True
     verify_tasks: int = 0
+    env: Mapping[str, str] | Sequence[str] | None = None
+    files: Sequence[Path] | None = None
 
 
 class Dask(NamedTuple):
@@ -121,6 +134,8 @@ class Dask(NamedTuple):
     timeout: float | None = None
     resources: Mapping[str, Any] | None = None
     skipped: str | bytes | None = None
+    env: Mapping[str, str] | Sequence[str] | None = None
+    files: Sequence[Path] | None = None
 
 
 class Ray(NamedTuple):
@@ -143,6 +158,8 @@ class Ray(NamedTuple):
     timeout: float | None = None
     resources: Mapping[str, Any] | None = None
     skipped: str | bytes | None = None
+    env: Mapping[str, str] | Sequence[str] | None = None
+    files: Sequence[Path] | None = None
 
 
 Executor = Inline | Local | Cluster | Dask | Ray
@@ -168,7 +185,16 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
         parse_resources(local.resources),
         None if local.skipped is None else os.fsencode(path_of(local.skipped)),
         _place_of(executor),
+        attachments=_attachments_of(local),
     )
+
+
+def _attachments_of(local: Local) -> Attachments | None:
+    if local.env is None and local.files is None:
+        return None
+    from mrcore.storage.attachments import attachments_of
+
+    return attachments_of(local.env, local.files)
 
 
 def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:

@@ -30,7 +30,12 @@ def imported_later(places: Sequence[str]) -> list[str]:
     """
     loaded = [getattr(module, "__file__", None) for module in list(sys.modules.values())]
     files = dict.fromkeys([file for file in loaded if type(file) is str and file.endswith(".py")])
-    own = [file for file in files if not is_installed(file)]
+    return imported_by([file for file in files if not is_installed(file)], places)
+
+
+def imported_by(start: Sequence[str], places: Sequence[str]) -> list[str]:
+    """Returns the further files of the user's that some files import, or these in their turn."""
+    own, files = list(start), dict.fromkeys(start)
     found, seen = list[str](), dict[tuple[str, str], None]()
     for at in range(FILES_MAX):
         if at == len(own):
@@ -44,6 +49,11 @@ def imported_later(places: Sequence[str]) -> list[str]:
             own += new
             found += new
     return found
+
+
+def imported_names(path: str) -> list[str]:
+    """Returns the names that a file imports anywhere, except relative ones and those of Python's own modules."""
+    return [name for folders, name in _imports(path, ()) if not folders]
 
 
 def _imports(path: str, places: Sequence[str]) -> Iterator[tuple[Sequence[str], str]]:

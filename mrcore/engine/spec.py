@@ -79,6 +79,12 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
         return self.size < 0
 
 
+Library = tuple[str, str, str]
+"""A top-level module, the name of its distribution or an empty one, and its version."""
+OTHER_VERSION = "\0other version\0"
+"""Begins a worker's note of a library, before its name, the driver's version and its own, with NUL between them."""
+
+
 class Code(msgspec.Struct, frozen=True, array_like=True):
     """A file with a user's functions, written by :mod:`mrcore.engine.program`."""
 
@@ -88,6 +94,7 @@ class Code(msgspec.Struct, frozen=True, array_like=True):
     places: tuple[bytes, ...]  # the program's sys.path, from which users' modules are imported; empty: there are none
     ceiling: int = 0  # bytes that a worker process may map while it runs the functions; 0: no limit
     memory: int = 0  # bytes that the functions may map, as the user states; 0: the user states nothing
+    libraries: tuple[Library, ...] = ()  # that the functions may import, for workers on other machines
 
 
 class Elements(msgspec.Struct, frozen=True, array_like=True):

@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.engine.environment import TaskEnv, traceparent_of
 from mrcore.engine.interruption import INTERRUPT, uninterrupted
-from mrcore.engine.spec import decode_spec
+from mrcore.engine.spec import OTHER_VERSION, decode_spec
 from mrcore.engine.task import run_task
 from mrcore.errors import (
     BadRecordError,
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from mrcore.engine.record_page import RecordPage
+    from mrcore.engine.spec import Library
     from mrcore.executors.containment import Container
     from mrcore.executors.user_modules import UserModules
     from mrcore.ids import Trace
@@ -97,6 +98,7 @@ class Runner:
         self._modules, self.has_user_code = modules, False
         self._container: Container | None = None
         self._trace = trace
+        self._compared: set[Library] = set()
         self._moved: tuple[int, int] | None = None  # when the output was moved to the driver's folder
 
     def run(self, start: StartAttempt, progress: Callable[[int], None], note: Callable[[str, str], None]) -> Outcome:
@@ -121,7 +123,10 @@ class Runner:
             name = str(start.attempt)
             env.output = env.file(name.encode())
             env.runs = tuple([paths[one.name] for one in sorted(start.inputs, key=_place)])
-            result = run_task(spec, env)
+            try:
+                result = run_task(spec, env)
+            finally:  # another version may be why it has failed
+                self._compare_libraries(() if spec.code is None else spec.code.libraries, note)
             digest = b""
             if start.is_checked:
                 from mrcore.executors.checked_answers import answer_of  # for workers of clusters alone
@@ -181,6 +186,15 @@ class Runner:
             self._container = Container()
             self._env.contain = self._container.contain
         open_standard()  # a function that ran before may have closed them
+
+    def _compare_libraries(self, libraries: tuple[Library, ...], note: Callable[[str, str], None]) -> None:
+        """Tells the driver of libraries that were loaded here since the last attempt, and have another version."""
+        if new := [one for one in libraries if one[0] in sys.modules and one not in self._compared]:
+            from mrcore.engine.libraries import differences
+
+            self._compared.update(new)
+            for difference in differences(new):
+                note("log", OTHER_VERSION + "\0".join(difference))
 
     def forget(self) -> None:
         """Frees the memory that was kept for the next attempt."""

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from mrcore.executors.base import Step
     from mrcore.executors.job_events import Watcher
     from mrcore.ids import Trace
+    from mrcore.storage.attachments import Attachments
     from mrcore.storage.budget import DiskBudget
 
 
@@ -38,13 +39,16 @@ class Inline:
         disk: the budget that their bytes count against.
         skip_bad: how many records of the job may be skipped, each after it has failed twice.
         trace: of the job, if it has one.
+        attachments: of the job; this process has its variables while a task runs.
     """
 
     workers = 0
 
     def __init__(
-        self, folder: bytes, disk: DiskBudget | None = None, *, skip_bad: int = 0, trace: Trace | None = None
-    ) -> None:
+        self, folder: bytes, disk: DiskBudget | None = None, *, skip_bad: int = 0, trace: Trace | None = None,
+        attachments: Attachments | None = None,
+    ) -> None:  # fmt: skip
+        self._variables = {} if attachments is None else attachments.place(folder)
         self._folder, self._disk, self._trace = folder, disk, trace
         self._skips_left = skip_bad
         self._steps = 0
@@ -97,7 +101,7 @@ class Inline:
         env.skip = ()
         while True:
             try:
-                with _input_kept_apart(spec):
+                with _input_kept_apart(spec), self._variables_set():
                     return run_task(spec, env)
             except (UserCodeError, BadRecordError) as error:
                 if error.record is None or not self._skips_left:
@@ -106,6 +110,13 @@ class Inline:
                 if failed[error.record] > 1:
                     env.skip = (*env.skip, error.record)
                     self._skips_left -= 1
+
+    def _variables_set(self) -> contextlib.AbstractContextManager[None]:
+        if not self._variables:
+            return contextlib.nullcontext()
+        from mrcore.storage.attachments import variables_set
+
+        return variables_set(self._variables)
 
     def fetch(self, outputs: Iterable[bytes]) -> None:
         """Does nothing, because all files are in one folder."""

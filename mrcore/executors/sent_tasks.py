@@ -71,6 +71,7 @@ class Sheet(msgspec.Struct, frozen=True):
         host: of the driver.
         folder: of the driver, where workers that see it put the outputs of the tasks; None: outputs stay with them.
         trace: of the job, if it has one.
+        attachments: the blob with the job's variables and data files, and its size.
     """
 
     job: str
@@ -80,6 +81,7 @@ class Sheet(msgspec.Struct, frozen=True):
     modules: tuple[SentModule, ...] = ()
     folder: tuple[bytes, bytes, bytes] | None = None
     trace: Trace | None = None
+    attachments: tuple[str, int] | None = None
 
 
 class SentTask(msgspec.Struct, frozen=True, array_like=True):

@@ -29,7 +29,7 @@ from mrcore.wire.frames import encode_frame
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
 _MODULE = "mrcore.executors.worker"
 _KILLS_MAX = 100
@@ -92,6 +92,7 @@ class WorkerProcess:
         module: what it runs.
         has_stream: whether it reads this process's standard input; only one worker may.
         clone: the line and the process id of a worker that another one has made of itself; None: start a new one.
+        variables: of a new process, beside those of this one.
 
     Attributes:
         pid: of the process.
@@ -105,7 +106,8 @@ class WorkerProcess:
     """
 
     def __init__(
-        self, module: str = _MODULE, *, has_stream: bool = False, clone: tuple[Line, int] | None = None
+        self, module: str = _MODULE, *, has_stream: bool = False, clone: tuple[Line, int] | None = None,
+        variables: Mapping[str, str] | None = None,
     ) -> None:  # fmt: skip
         self._status: int | None = None
         self.jobs = 0
@@ -115,7 +117,7 @@ class WorkerProcess:
         else:
             self._line = Line()
             try:
-                self.pid = self._start(module, has_stream)
+                self.pid = self._start(module, has_stream, variables or {})
             except BaseException:
                 self._line.close()
                 raise
@@ -123,13 +125,13 @@ class WorkerProcess:
         self.control = self._line.control
         self.pidfd = pidfd_open(self.pid)
 
-    def _start(self, module: str, has_stream: bool) -> int:
+    def _start(self, module: str, has_stream: bool, variables: Mapping[str, str]) -> int:
         theirs = self._line.theirs
         return os.posix_spawn(
             sys.executable,
             # -P: the current directory is not searched, so no file in it can pose as a module of ours
             [sys.executable, "-P", "-m", module, *map(str, (*theirs, os.getpid(), int(has_stream)))],
-            _environment() | {MARK_VARIABLE: self._line.mark},
+            _environment(variables) | {MARK_VARIABLE: self._line.mark},
             # Each descriptor is copied onto itself, which clears close-on-exec. Another number could be that of
             # an input such as /dev/fd/3, which the worker inherits.
             file_actions=[
@@ -330,9 +332,9 @@ def _standard_descriptors(has_stream: bool) -> list[tuple[int, ...] | tuple[int,
     return [stdin, (os.POSIX_SPAWN_DUP2, 2, 1)]
 
 
-def _environment() -> dict[str, str]:
-    """Returns our variables, and adds the place of mrcore if it is not where every interpreter looks."""
-    variables = dict(os.environ)
+def _environment(more: Mapping[str, str]) -> dict[str, str]:
+    """Returns our variables and some more, and adds the place of mrcore if it is not where every interpreter looks."""
+    variables = {**os.environ, **more}
     variables.pop("MRCORE_TOKEN", None)  # a user's function may print its environment, and needs no token of a cluster
     variables.setdefault("PYTHONHASHSEED", "0")  # the order of a user's sets is the same in every worker
     for library in ("OMP", "OPENBLAS", "MKL"):  # each worker has a core, and NumPy would start a thread for all others

@@ -8,6 +8,10 @@ from mrcore import config, resources
 from mrcore.engine.skip_limit import SKIPS_MAX, SkipLimit, parse_skip_bad
 from mrcore.errors import BudgetError, UsageError
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.storage.attachments import Attachments
+
 WORKERS_MAX = 1024
 ATTEMPTS_MAX = 1000
 REPLICAS_MAX = 3
@@ -102,6 +106,7 @@ class Options(NamedTuple):
     task: TaskResources = TaskResources()
     skipped: bytes | None = None  # a file that lists what the job left out
     cluster: ClusterPlace | EnginePlace | None = None  # None: this machine runs the job
+    attachments: Attachments | None = None  # variables and data files
 
 
 def check_options(options: Options) -> None:

@@ -93,6 +93,8 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input]) ->
     about |= {"reducers": parts if len(parts) > 1 else parts[0], "split": options.split}
     if any(files.form is not None for files in graph.inputs) or not all(stage.is_native for stage in graph.stages):
         about["skip_bad"] = options.retries.skip_bad
+    if options.attachments is not None and options.attachments.files:
+        about["files"] = options.attachments.checksums()
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     return Identity(__version__, python, _plain(about), stage_digests(graph), input_states(inputs))
 
@@ -252,6 +254,9 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
         before, now = old.get(name), new.get(name)
         if before == now:
             continue
+        if name == "files":
+            names = {*(before or {}).items()} ^ {*(now or {}).items()}
+            return f"the data file {min(names)[0]} is new, gone or changed"
         if name == "reducers" and isinstance(before, list) and isinstance(now, list) and len(before) != len(now):
             return f"the job has {len(now)} results, had {len(before)}"
         what = {"verb": "the job", "name": "the job", "n": "-n"}.get(

@@ -196,9 +196,10 @@ class JobScope:
             if self.control.record is not None:
                 self._begin_record(0)
                 self.control.add(lambda event: self._look_after_record())
-            return self._stack.enter_context(
-                Inline(self.work.path, self.disk, skip_bad=options.retries.skip_bad, trace=self._follow())
-            )
+            return self._stack.enter_context(Inline(
+                self.work.path, self.disk, skip_bad=options.retries.skip_bad, trace=self._follow(),
+                attachments=options.attachments,
+            ))  # fmt: skip
         if (remote := next((one.path for one in self._inputs if find_remote(one.path) is not None), None)) is not None:
             raise InputError(f"input on another machine: {shown(remote)}: run the job there with --executor cluster")
         from mrcore.executors.worker_process import check_not_worker
@@ -206,7 +207,7 @@ class JobScope:
 
         check_not_worker()
         processes = max(1, min(workers, tasks))
-        if not streams:
+        if not streams and options.attachments is None:  # else they would have the wrong variables
             pool = worker_pool()
             pool.loop.soon(lambda: pool.prepare(processes, places))  # they start while this one loads the rest
         from mrcore.runtime.steps.executor import LocalExecutor
@@ -269,7 +270,9 @@ class JobScope:
             is_durable = True
         self._begin_record(workers)
         self._durable = is_durable
-        return JobFiles(self.work.path, self.tmp, self.disk, is_durable, self._sinks.adopt, self._kept)
+        return JobFiles(
+            self.work.path, self.tmp, self.disk, is_durable, self._sinks.adopt, self._kept, self._options.attachments
+        )
 
     def _begin_record(self, workers: int) -> None:
         """Begins the job's record in the history, unless an earlier executor has."""

@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from mrcore.storage.budget import DiskBudget
 
 _NAME = re.compile(r"[0-9a-f]{64}")
+PRIVATE = b"\0mrcore private\0"
+"""Begins a blob that may hold secrets, and is not kept for later jobs."""
 _PART = ".part-"  # between the name of a blob that is being written, and a number
 
 
@@ -140,9 +142,16 @@ class BlobStore:
             self._pins.setdefault(owner, set()).update(names)
 
     def unpin(self, owner: str) -> None:
-        """Lets the blobs of an owner go, as soon as their room is needed. An unknown owner is no error."""
+        """Lets the blobs of an owner go, as soon as their room is needed. Private ones go at once.
+
+        An unknown owner is no error.
+        """
         with self._lock:
-            self._pins.pop(owner, None)
+            for name in sorted(self._pins.pop(owner, set()) & self._sizes.keys()):
+                with contextlib.suppress(OSError):  # then it stays until its room is needed
+                    if read_piece(self._path(name), 0, len(PRIVATE)) == PRIVATE and name not in self.pinned:
+                        os.unlink(self._path(name))
+                        self.give(self._sizes.pop(name))
 
     @property
     def pinned(self) -> set[str]:

@@ -32,6 +32,7 @@ from mrcore.runtime.agent.removal import remove_counted
 from mrcore.runtime.agent.waiting_attempt import WaitingAttempt, missing_in
 from mrcore.runtime.cluster.job_runs import shown_attempt
 from mrcore.runtime.workers.pool import ProcessEnvironment
+from mrcore.storage.attachments import unpack
 from mrcore.storage.files import link_or_copy, writing
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import TEXT_MAX, InputFile, RunningAttempt, clipped
@@ -68,7 +69,8 @@ class JobHere:
         self._make_attempts = make_attempts
         self._attempts: JobAttempts | None = None  # while there are some, and a little longer
         self._idle_since = time.monotonic()
-        self._variables = environment()  # of the worker, whose own do not change
+        self._variables = environment()  # of the worker, and then those of the job
+        self._unpacked = ""  # the blob with these, and with the job's data files
         self._waiting: dict[AttemptId, WaitingAttempt] = {}
         self._times: dict[AttemptId, AttemptTimes] = {}  # of all that have not ended
         self._sheets: dict[AttemptId, KnownSheet] = {}
@@ -207,6 +209,7 @@ class JobHere:
         read = [sheet.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))]
         wanted += [(name_here(one), one.blob, one.size) for one in read if one and one.blob and not state_here(one)]
         wanted += [(b"", one.blob, one.size) for one in sheet.modules if not one.is_here]
+        wanted += [(b"", *sheet.attachments)] if sheet.attachments else []
         waiting.blobs += len(wanted)
         self._place.blobs.pin(os.fsdecode(self.folder), [blob for _, blob, _ in wanted])
         for name, blob, size in wanted:
@@ -309,6 +312,9 @@ class JobHere:
                 span, sheet.inputs.get(span.path), sheet.host, self.folder, self._place.nearest
             ))  # fmt: skip
             spec = with_modules(spec, lambda places: self._own_places(places, waiting))
+            if sheet.attachments and sheet.attachments[0] != self._unpacked:
+                self._variables = environment() | unpack(self._place.blobs.path(sheet.attachments[0]), self.folder)
+                self._unpacked = sheet.attachments[0]
         except MrcoreError as error:
             self._end_waiting(attempt, error)
             return

@@ -19,13 +19,14 @@ class KnownSheet:
     """What a sheet says: see :class:`mrcore.executors.sent_tasks.Sheet`.
 
     Attributes:
-        host, folder, trace, modules: as there.
+        host, folder, trace, modules, attachments: as there.
         files: by the last part of their names.
         inputs: by their paths in spans.
     """
 
     def __init__(self, sheet: Sheet) -> None:
         self.host, self.folder, self.trace = sheet.host, sheet.folder, sheet.trace
+        self.attachments = sheet.attachments
         self.modules: tuple[SentModule, ...] = sheet.modules
         self.files: dict[bytes, SentFile] = {os.path.basename(one.name): one for one in sheet.files}
         self.inputs: dict[bytes, SentInput] = {one.path: one for one in sheet.inputs}

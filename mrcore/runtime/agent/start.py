@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import queue
 import socket
 from typing import NamedTuple
 
-from mrcore.errors import MrcoreError
+from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors.port_tls import dialler_context
 from mrcore.executors.segment_server import SegmentServer
 from mrcore.runtime.agent.claim import claim
@@ -43,6 +44,7 @@ class WorkerPlan(NamedTuple):
     pin: bytes | None
     host: str = ""  # what dies with it; empty: this machine, by its name
     is_plain: bool = False  # its data port speaks without TLS
+    data_port: int | None = None  # None: the usual one, or the next free one
 
 
 class RunningWorker:
@@ -87,7 +89,8 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None]) -> RunningWorker
     towards = resolve(plan.coordinator[0])[0]
     own = own_host(towards)
     here = own if towards.is_loopback else ""
-    server, port = open_data_port(plan.folder, towards.family, here, is_plain=plan.is_plain)
+    number, or_next = plan.data_port or DATA_PORT, plan.data_port is None
+    server, port = open_data_port(plan.folder, towards.family, here, number, is_plain=plan.is_plain, or_next=or_next)
     reached = parse_addresses(plan.advertise, port) if plan.advertise else (Address(own, port),)
     if plan.is_plain:
         note("gives outputs without TLS: whoever hears or changes what the network carries can read or change them")
@@ -107,9 +110,23 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None]) -> RunningWorker
     return RunningWorker(Worker(options, claimed, server, dialler_context(), make_link))
 
 
+def chosen_data_port(given: int | None = None) -> int | None:
+    """Returns the data port that an option or ``$MRCORE_DATA_PORT`` names; None if neither does.
+
+    Raises:
+        UsageError: it is no number of a port.
+    """
+    text = os.environ.get("MRCORE_DATA_PORT", "") if given is None else str(given)
+    if text and not (text.isascii() and text.isdigit() and len(text) <= 5 and 0 < int(text) < 1 << 16):
+        name = "MRCORE_DATA_PORT" if given is None else "--data-port"
+        raise UsageError(f"invalid {name}: {text!r}: write a port from 1 to 65535")
+    return int(text) if text else None
+
+
 def open_data_port(
-    folder: bytes, family: int, host: str, number: int = DATA_PORT, *, is_plain: bool = False
-) -> tuple[SegmentServer, int]:
+    folder: bytes, family: int, host: str, number: int = DATA_PORT, *, is_plain: bool = False,
+    or_next: bool | None = None,
+) -> tuple[SegmentServer, int]:  # fmt: skip
     """Returns a data port, and its number.
 
     Args:
@@ -118,8 +135,9 @@ def open_data_port(
         host: where it listens; empty: everywhere.
         number: that it should have.
         is_plain: without TLS.
+        or_next: see :func:`mrcore.runtime.transport.listener.open_endpoint`.
     """
-    listening = open_endpoint(Endpoint(family, (host, number)))
+    listening = open_endpoint(Endpoint(family, (host, number)), or_next=or_next)
     port: int = listening.getsockname()[1]
     listening.setblocking(True)
     if is_plain:

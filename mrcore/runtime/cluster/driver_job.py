@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from mrcore.engine.spec import OTHER_VERSION
 from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
 from mrcore.executors.base import error_of
 from mrcore.executors.job_events import Noted, WorkerBegan
@@ -45,6 +46,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.steps.step_tasks import StepTasks
     from mrcore.runtime.workers.event_loop import EventLoop
     from mrcore.scheduler.records import Record
+
+WARNINGS_MAX = 100
 
 
 class Cluster(NamedTuple):
@@ -111,6 +114,7 @@ class DriverJob:
         self._ledgers: dict[str, Ledger] = {}
         self._outdated: dict[str, None] = {}  # steps of whose records some may have come while there was no connection
         self._reports = AttemptReports(watcher, self._tasks, shown_attempt)
+        self._warned: set[str] = set()  # workers' notes of libraries
         self._workers: set[str] = set()
         self._latest: dict[tuple[str, int, int], AttemptId] = {}  # by task, the attempt that began last
         self._blobs: dict[str, bytes] = {}  # by name, the path of the file
@@ -250,7 +254,7 @@ class DriverJob:
                 is_twin = message.is_speculative
                 self._reports.begin(message.attempt, message.worker, message.stamp, is_speculative=is_twin)
             case wire.WorkerSaid():
-                self._hear(FROM_WORKER.decode(message.message), message.stamp)
+                self._hear(FROM_WORKER.decode(message.message), message.worker, message.stamp)
             case wire.OutputAt():
                 if message.output in self._wanted:
                     self._arriving.fetch(self._cluster.led(message))
@@ -278,8 +282,10 @@ class DriverJob:
         self._waits[what] = reason
         self._watcher.say(Noted("waits", next(filter(None, self._waits.values()), "")))
 
-    def _hear(self, message: object, stamp: int) -> None:
+    def _hear(self, message: object, worker: str, stamp: int) -> None:
         match message:
+            case said.AttemptNoted() if message.text.startswith(OTHER_VERSION):
+                self._warn_of_library(message, worker, stamp)
             case said.AttemptNoted():
                 self._watcher.say(Noted(message.kind.value, message.text, shown_attempt(message.attempt), stamp))
             case said.AttemptFailed() | said.AttemptFinished():
@@ -288,6 +294,17 @@ class DriverJob:
             case said.Heartbeat():
                 for one in message.running:
                     self._reports.count(one.attempt, one.progress_bytes)
+
+    def _warn_of_library(self, note: said.AttemptNoted, worker: str, stamp: int) -> None:
+        """Warns once for each other version of a library, and names the first worker that has it."""
+        from mrcore.engine.libraries import warning
+
+        if note.text in self._warned or len(self._warned) == WARNINGS_MAX:
+            return
+        self._warned.add(note.text)
+        name, ours, theirs, *_ = (*note.text.removeprefix(OTHER_VERSION).split("\0"), "", "")
+        text = warning(name, ours, theirs, f"worker {worker}")
+        self._watcher.say(Noted("log", text, shown_attempt(note.attempt), stamp))
 
     # ---- books ------------------------------------------------------------------------------------
 

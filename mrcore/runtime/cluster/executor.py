@@ -91,8 +91,9 @@ class ClusterExecutor:
         if cluster.verify_tasks:  # with less memory, a task writes other files
             memory_bytes = memory_bytes or CHECKED_BYTES
         self._packer = TaskPacker(
-            self._runs.job, place.folder, memory_bytes, int(cpu * 1000), hedge=cluster.hedge, trace=self._record.trace
-        )
+            self._runs.job, place.folder, memory_bytes, int(cpu * 1000), hedge=cluster.hedge, trace=self._record.trace,
+            attachments=place.attachments,
+        )  # fmt: skip
         self._opened: queue.SimpleQueue[JobOpened | MrcoreError] = queue.SimpleQueue()
         self._steps, self._next_look = 0, 0.0
         self._left: dict[str, int] = {}  # by step, how many of its outputs were not removed

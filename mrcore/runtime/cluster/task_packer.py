@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import TaskSpec
     from mrcore.ids import Trace
+    from mrcore.storage.attachments import Attachments
     from mrcore.storage.marked_folder import MarkedFolder
 
 SHIPPED_BYTES = 64 << 20
@@ -48,14 +49,17 @@ class TaskPacker:
         memory_bytes, cpu_milli: what an attempt takes.
         hedge: whether workers ask others for outputs that are late.
         trace: of the job, if it has one.
+        attachments: what is sent with the job.
 
     Attributes:
         here: names of outputs that the driver has fetched, so that they are files of its own.
     """
 
     def __init__(
-        self, job: str, folder: bytes, memory_bytes: int, cpu_milli: int, *, hedge: bool, trace: Trace | None = None
-    ) -> None:
+        self, job: str, folder: bytes, memory_bytes: int, cpu_milli: int, *, hedge: bool, trace: Trace | None = None,
+        attachments: Attachments | None = None,
+    ) -> None:  # fmt: skip
+        self._attachments, self._packed = attachments, b""  # and the file with their blob
         self._job, self._folder, self._trace = job, folder, trace
         self._memory_bytes, self._cpu_milli, self._hedge = memory_bytes, cpu_milli, hedge
         self.here: set[str] = set()
@@ -86,7 +90,11 @@ class TaskPacker:
         places = next((spec.code.places for spec in specs if spec.code is not None), ())
         modules = modules_of(places, self._name_and_size)
         folder = None if stays else self._marked_folder()
-        sheet = Sheet(self._job, os.uname().nodename, tuple(files), self._inputs(specs), modules, folder, self._trace)
+        attached = self._attached()
+        sheet = Sheet(
+            self._job, os.uname().nodename, tuple(files), self._inputs(specs), modules, folder, self._trace,
+            attached and (attached.name, attached.size),
+        )  # fmt: skip
         sheet_blob, sheet_path = self._write(encode_sheet(sheet))
         sent = [
             SentTask((sheet_blob.name, sheet_blob.size), encode_spec(spec), runs, run_count, self._hedge)
@@ -98,6 +106,7 @@ class TaskPacker:
         further = [TaskBlob(one.blob, one.size) for one in files]
         further += [TaskBlob(one.blob, one.size) for one in sheet.inputs if one.blob]
         further += [TaskBlob(one.blob, one.size) for one in modules]
+        further += [attached] if attached else []
         if runs is not None:
             read[runs] = None
         sizes = tuple([sum(max(0, span.stop - span.start) for span in spec.spans) for spec in specs])
@@ -107,6 +116,15 @@ class TaskPacker:
         )  # fmt: skip
         payload = Payload((tasks_blob,), tuple(dict.fromkeys([sheet_blob, *further])))
         return stage, payload, paths
+
+    def _attached(self) -> TaskBlob | None:
+        """Returns the blob with the job's variables and data files, if it has any."""
+        if self._attachments is None:
+            return None
+        if self._packed not in self._sent:
+            self._packed = self._attachments.pack(self._folder)
+            self._sent[self._packed] = None
+        return self._blob_of(self._packed)
 
     def _marked_folder(self) -> MarkedFolder:
         """Returns the folder as workers can recognize it."""

@@ -21,10 +21,10 @@ from mrcore.errors import MrcoreError
 from mrcore.executors.port_tls import dialler_context
 from mrcore.runtime.agent.claim import claim
 from mrcore.runtime.agent.coordinator_link import CoordinatorLink
-from mrcore.runtime.agent.start import RunningWorker, open_data_port
+from mrcore.runtime.agent.start import RunningWorker, chosen_data_port, open_data_port
 from mrcore.runtime.agent.worker import Worker, WorkerOptions
 from mrcore.runtime.foreign.slot_gate import SlotGate
-from mrcore.runtime.transport.addresses import Address, resolve
+from mrcore.runtime.transport.addresses import DATA_PORT, Address, resolve
 from mrcore.runtime.transport.certificates import own_certificate
 from mrcore.runtime.transport.listener import Listener, Security, coordinator_greeting
 from mrcore.runtime.transport.tcp import TcpConnection
@@ -90,7 +90,7 @@ class _DriversPort:
         greeting = coordinator_greeting("driver", TokenSource(os.path.join(folder, b"token")))
         self._listener = Listener(
             (address,), Security(own_certificate(folder)), greeting, loop.watch, self._admit,
-            lambda text: None,
+            lambda text: None, or_next=True,
         )  # fmt: skip
         self.port = int(self._listener.addresses[0].rpartition(":")[2])
 
@@ -153,12 +153,13 @@ def _start(plan: AgentPlan, folder: bytes, engine: _EngineEnd, note: Callable[[s
     write_secret(os.path.join(folder, b"token"), plan.tokens.encode())
     everywhere = "::" if endpoint.family == socket.AF_INET6 else "0.0.0.0"
     host = endpoint.place[0] if endpoint.is_loopback else everywhere
-    server, data_port = open_data_port(folder, endpoint.family, host)
+    first = chosen_data_port()  # each job and each worker of the engine has an agent, so ports may be in use
+    server, data_port = open_data_port(folder, endpoint.family, host, first or DATA_PORT, or_next=True)
     ports = list[_DriversPort]()
 
     def make_link(loop: EventLoop, facts: Facts, owner: LinkOwner) -> SlotGate:
         def dial(connected: Callable[[Known], None], fail: Callable[[MrcoreError], None]) -> _DriversPort:
-            ports.append(_DriversPort(loop, Address(host, 0), folder, connected))
+            ports.append(_DriversPort(loop, Address(host, first or 0), folder, connected))
             return ports[0]
 
         def link_of(gate: LinkOwner) -> CoordinatorLink:

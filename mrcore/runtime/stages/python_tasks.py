@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 from typing import Any
 
 import msgspec
@@ -90,9 +91,14 @@ class PythonTasks:
             for number, source in enumerate(graph.stages[index].sources):
                 if isinstance(source.read, Objects):
                     self._write_items((index, number), source.read.items, sent)
-        limits = {"ceiling": sizing.ceiling, "memory": options.task.memory or 0}
+        limits: dict[str, Any] = {"ceiling": sizing.ceiling, "memory": options.task.memory or 0}
         has_users = calls_users_code(graph)
         around = surroundings() if has_users else ([], {})
+        if has_users and options.cluster is not None:
+            from mrcore.engine.libraries import imported_libraries
+
+            files = [*around[1], *[file.path for file, _ in around[0]]]
+            limits["libraries"] = imported_libraries(files, sys.path, of_main=True)
         written: dict[bytes, tuple[Program, Code]] = {}  # the rounds of a loop have the same functions
         for index in python:
             programs = list(enumerate(programs_of(graph, index)))

@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from mrcore.executors.job_events import JobEvent
     from mrcore.ids import AttemptId
     from mrcore.plan.options import RetryPolicy
+    from mrcore.storage.attachments import Attachments
     from mrcore.storage.budget import DiskBudget
     from mrcore.storage.disk import Disk
 
@@ -79,6 +80,7 @@ class JobFiles(NamedTuple):
         adopt: returns the path of a final output that an interrupted commit of the job had moved to its place, or
             None; called with the name of the step and the task.
         kept: numbers of the steps of an earlier run that this one resumes; None: all.
+        attachments: the variables and data files of the job.
     """
 
     folder: bytes
@@ -87,6 +89,7 @@ class JobFiles(NamedTuple):
     durable: bool = False
     adopt: Callable[[str, int], bytes | None] = lambda step, task: None
     kept: Collection[int] | None = None
+    attachments: Attachments | None = None
 
 
 class _Relay(Watcher):
@@ -118,7 +121,7 @@ class LocalExecutor:
         self.workers = workers
         self._place, self._retries, self._record = place, retries, record or RecordKeeper()
         self._memory_bytes, self._cpu = memory_bytes, cpu
-        self._variables = environment()
+        self._variables = environment() | ({} if place.attachments is None else place.attachments.place(place.folder))
         self._pool = worker_pool()
         self._outputs = SharedFolder(place.folder, place.disk)
         self._token = os.urandom(32)

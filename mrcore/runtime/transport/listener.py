@@ -109,7 +109,7 @@ class Listener:
     def __init__(
         self, addresses: Sequence[Address], security: Security, begin: Callable[[bytes, int], Exchange],
         watch: Callable[..., None], admit: Callable[[Known], None], note: Callable[[str], None], *,
-        strangers_max: int = STRANGERS_MAX, lease_s: float = LEASE_S,
+        strangers_max: int = STRANGERS_MAX, lease_s: float = LEASE_S, or_next: bool | None = None,
     ) -> None:  # fmt: skip
         self._certificate = security.certificate
         self._begin, self._watch, self._admit, self._note = begin, watch, admit, note
@@ -121,7 +121,7 @@ class Listener:
         endpoints = [_checked(address, security) for address in addresses]
         try:
             for endpoint in endpoints:
-                self._sockets.append(open_endpoint(endpoint))
+                self._sockets.append(open_endpoint(endpoint, or_next=or_next))
         except BaseException:
             self.close()
             raise
@@ -261,10 +261,15 @@ def _checked(address: Address, security: Security) -> Endpoint:
     return endpoint
 
 
-def open_endpoint(endpoint: Endpoint) -> socket.socket:
-    """Listens at an endpoint. If another worker has the port for data, takes the next free one."""
+def open_endpoint(endpoint: Endpoint, *, or_next: bool | None = None) -> socket.socket:
+    """Listens at an endpoint.
+
+    Args:
+        or_next: if its port is in use, take the next free one; None: only for the usual data port.
+    """
     host, port, *more = endpoint.place
-    for number in range(port, port + (_PORTS_TRIED if port == DATA_PORT else 1)):
+    or_next = port == DATA_PORT if or_next is None else or_next
+    for number in range(port, min(port + (_PORTS_TRIED if or_next else 1), 1 << 16)):
         try:
             listening = listen_at(Endpoint(endpoint.family, (host, number, *more)))  # type: ignore[arg-type]
         except OSError as error:

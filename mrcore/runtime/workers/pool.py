@@ -198,7 +198,7 @@ class WorkerPool:
                     return idle.process
                 idle.process.close()
                 return self.take(wanted, fresh=fresh)
-        return WorkerProcess(has_stream=fresh)
+        return WorkerProcess(has_stream=fresh, variables=wanted.variables)
 
     def give(self, process: WorkerProcess, found: ProcessEnvironment, *, reusable: bool) -> None:
         """Takes back a process that has finished its job, or is about to."""
