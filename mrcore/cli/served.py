@@ -38,7 +38,9 @@ class ServedJob:
     def run(self, requests: Requests) -> int:
         """Returns the exit status."""
         from mrcore.cli.main import main
+        from mrcore.storage.output_owners import Submitter, act_for
 
+        act_for(Submitter(self._order.owner, self._order.is_admin))
         os.environ["TRACEPARENT"] = self._order.traceparent  # not that of the service's own start
         status = main(self._order.words, requests, self._perform)
         self._finish(status)

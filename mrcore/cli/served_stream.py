@@ -35,7 +35,9 @@ class ServedStream:
     def run(self, requests: Requests) -> int:
         """Returns the exit status."""
         from mrcore.cli.main import main
+        from mrcore.storage.output_owners import Submitter, act_for
 
+        act_for(Submitter(self._order.owner, self._order.is_admin))
         threading.Thread(target=self._shorten_log, name="mrcore-log", daemon=True).start()
         status = main(self._order.words, requests, self._perform)
         with contextlib.suppress(OSError):  # then its record says how it has ended

@@ -11,8 +11,10 @@ import re
 from mrcore.config import parse_size, show_size
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.service.allowed import Allowed, is_under
+from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.service.settings import is_text
+from mrcore.storage.output_guard import is_job_running, job_is_running
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
     from mrcore.service.bundles import Bundles
     from mrcore.service.messages import Submission, Value
     from mrcore.service.settings import Option, Settings
+    from mrcore.storage.output_owners import Submitter
 
 FIELDS = {"output": "output", "reducers": "reducers", "combiner": "combiner", "workers": "resources.workers",
           "memory": "resources.memory"}  # fmt: skip
@@ -35,7 +38,7 @@ class CommandLines:
     def __init__(self, settings: Settings, bundles: Bundles) -> None:
         self._settings, self._bundles, self.allowed = settings, bundles, Allowed(settings.roots)
 
-    def of(self, job: Submission) -> tuple[list[str], int]:
+    def of(self, job: Submission, who: Submitter) -> tuple[list[str], int]:
         """Returns the words of a job's command, and the bytes of memory that it takes of this machine."""
         settings = self._settings
         known = settings.grammar.verbs.get(job.verb)
@@ -47,7 +50,7 @@ class CommandLines:
         is_local = executor == "local"
         try:
             memory = self._memory(job, is_local=is_local)
-            words = [job.verb, *self._options(job.options, known), *self._fields(job, is_local=is_local)]
+            words = [job.verb, *self._options(job.options, known), *self._fields(job, who, is_local=is_local)]
             words += [f"--memory={memory}"] if memory else []
             words += [] if is_local else ["--executor=cluster", *settings.cluster]
             words += self._places(job, known, is_local=is_local)
@@ -86,9 +89,9 @@ class CommandLines:
             elif flag and name != "executor":
                 yield from [f"{flag}={one}" for one in (value if isinstance(value, list) else [value])]
 
-    def _fields(self, job: Submission, *, is_local: bool) -> Iterator[str]:
+    def _fields(self, job: Submission, who: Submitter, *, is_local: bool) -> Iterator[str]:
         if job.output is not None:
-            yield f"--output={self._output(job, job.output, is_local=is_local)}"
+            yield f"--output={self._output(job, who, job.output, is_local=is_local)}"
         if job.reducers is not None:
             yield f"--reducers={job.reducers}"
         if job.resources.workers is not None:
@@ -100,11 +103,18 @@ class CommandLines:
                 raise UsageError(f"{job.verb} without a combiner: its kernels count as they read: leave that out")
             yield "--combiner=off"
 
-    def _output(self, job: Submission, given: str, *, is_local: bool) -> str:
+    def _output(self, job: Submission, who: Submitter, given: str, *, is_local: bool) -> str:
+        replaces = bool(job.options.get("overwrite") or job.options.get("resume"))
         if not is_local and _DATASET.fullmatch(given):
+            if replaces:  # else only the cluster knows whether the name is free
+                check_place(who, given)
             return given
         path = self.allowed.resolve_output(given)
-        if not job.options.get("overwrite") and not job.options.get("resume") and _has_content(path):
+        check_place(who, path, replaces=replaces)
+        if not replaces and is_job_running(os.fsencode(path)):  # with those options, it may be over when this one runs
+            error = job_is_running(os.fsencode(given), "output", "the option overwrite")
+            raise Refusal(409, "output_exists", str(error))
+        if not replaces and _has_content(path):
             remedy = "name another one, or replace it with the option overwrite"
             raise Refusal(409, "output_exists", f"output exists: {given}: {remedy}")
         return path + "/" * given.endswith("/")  # which says that a name such as counts.txt means a folder

@@ -22,6 +22,7 @@ from mrcore.service.refusal import Refusal, no_job
 from mrcore.service.times import time_text
 from mrcore.storage.history_files import is_locked, new_id, remove_record
 from mrcore.storage.history_reader import RUNNING, StoredJob, job_by_id
+from mrcore.storage.output_owners import Submitter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -85,10 +86,10 @@ class JobDesk:
             raise Refusal(429, "queue_full", detail, {"Retry-After": "10"})
         self._coming += 1
         try:
-            words, memory = await asyncio.to_thread(self._lines.of, submission)
+            words, memory = await asyncio.to_thread(self._lines.of, submission, Submitter(who.name, who.may("admin")))
             order = JobOrder(
                 self._new_id(), who.name, time_text(), submission, words, self._settings.roots, memory, resumes,
-                who.traceparent,
+                who.traceparent, who.may("admin"),
             )  # fmt: skip
             row = await asyncio.shield(self._accept(who, order, key, digest))  # even if its caller goes
         except Refusal:

@@ -16,6 +16,7 @@ class JobOrder(msgspec.Struct, frozen=True):
         memory: bytes that it takes of the service's machine.
         resumes: the ID of the job whose work it goes on with.
         traceparent: the header of the request, which names the span above the job's.
+        is_admin: whether the job may replace the outputs of others.
     """
 
     id: str
@@ -27,6 +28,7 @@ class JobOrder(msgspec.Struct, frozen=True):
     memory: int
     resumes: str | None = None
     traceparent: str = ""
+    is_admin: bool = False
 
     def about(self) -> dict[str, object]:
         """Returns what the record of the job begins with."""

@@ -13,6 +13,7 @@ from mrcore.service.gate import Gate
 from mrcore.service.job_desk import JobDesk
 from mrcore.service.job_meters import JobMeters
 from mrcore.service.job_watch import JobWatch
+from mrcore.service.output_checks import recover_owners
 from mrcore.service.stream_desk import StreamDesk
 from mrcore.service.upkeep import Upkeep
 from mrcore.service.view_shelf import ViewShelf
@@ -40,6 +41,7 @@ class Service:
 
     def __init__(self, settings: Settings, folder: str, database: Database, note: Callable[[str], None]) -> None:
         self.settings, self.folder, self.database, self.note = settings, folder, database, note
+        recover_owners(note)
         self.access, self.bundles, self.changes = Access(database), Bundles(folder), Changes()
         self.commands, self.meters, self.tables = Commands(), JobMeters(), AttemptTables()
         self.gate = Gate(settings, folder, database, self.access)

@@ -25,6 +25,7 @@ from mrcore.service.stream_messages import ALIVE, NewStream, Stream, StreamDetai
 from mrcore.service.stream_reading import all_streams, brief, find_stream, mark_of
 from mrcore.service.stream_restarts import StreamRestarts
 from mrcore.service.times import time_text
+from mrcore.storage.output_owners import Submitter
 from mrcore.storage.stream_records import find_record, forget_record, record_by_id, stream_id
 
 TYPE_CHECKING = False
@@ -104,7 +105,8 @@ class StreamDesk:
         """Starts a stream that has crashed. Its paths and options are judged anew. The caller holds ``_changing``."""
 
         def renew() -> StreamOrder:
-            words = self._lines.of_stream(last.submission, self._state_of(last.submission, folder.id))
+            state = self._state_of(last.submission, folder.id)
+            words = self._lines.of_stream(last.submission, state, Submitter(last.owner, last.is_admin))
             fields = {"started": time_text(), "roots": self._settings.roots, "previous": _mark(last.state)}
             self._check_room(folder.id, counts_waiting=False)
             return msgspec.structs.replace(last, words=words, **fields)
@@ -146,7 +148,7 @@ class StreamDesk:
             if old.state == "drained" and os.path.isdir(state):
                 raise Refusal(409, "drained", f"stream {old.id} has ended for good: name another state and output")
         self._check_room(folder.id)
-        words, settings = self._lines.of_stream(new, state), self._settings
+        words, settings = self._lines.of_stream(new, state, Submitter(owner, who.may("admin"))), self._settings
         most = settings.restarts_max if new.max_restarts is None else new.max_restarts
         order = StreamOrder(owner, time_text(), new, state, words, settings.roots, _mark(state), who.may("admin"), most)
         return folder, order

@@ -7,6 +7,7 @@ from mrcore.errors import UsageError
 from mrcore.service.allowed import is_under
 from mrcore.service.command_line import WORDS_BYTES_MAX, CommandLines
 from mrcore.service.messages import Submission
+from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import bad_request
 
 TYPE_CHECKING = False
@@ -14,12 +15,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from mrcore.service.stream_messages import NewStream
+    from mrcore.storage.output_owners import Submitter
 
 
 class StreamLines(CommandLines):
     """See the module."""
 
-    def of_stream(self, new: NewStream, state: str) -> list[str]:
+    def of_stream(self, new: NewStream, state: str, who: Submitter) -> list[str]:
         """Returns the words of a stream's command.
 
         Args:
@@ -33,6 +35,9 @@ class StreamLines(CommandLines):
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
                 raise UsageError("the command has a NUL in it, or more than 1 MiB: name a folder instead of its files")
             grammar.check(words)
+            check_place(who, state, "state")
+            if new.output is not None:
+                check_place(who, self.allowed.resolve_output(new.output), "output")
         except UsageError as error:
             raise bad_request(str(error)) from error
         return words

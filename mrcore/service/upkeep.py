@@ -14,9 +14,11 @@ import time
 
 import msgspec
 
+from mrcore.errors import MrcoreError
 from mrcore.service.job_index import put_job
 from mrcore.service.job_order import JobOrder
 from mrcore.service.job_reading import job_of, order_of
+from mrcore.service.output_checks import service_owners
 from mrcore.service.refusal import Refusal
 from mrcore.service.stream_reading import bundles_of_streams
 from mrcore.service.times import time_text
@@ -69,7 +71,7 @@ class Upkeep:
                 if time.monotonic() >= sweep_at:
                     sweep_at = time.monotonic() + min(SWEEP_S, max(1.0, self._settings.keep_s / 10))
                     await self._sweep()
-            except (Refusal, OSError) as error:  # the next round tries again
+            except (Refusal, OSError, MrcoreError) as error:  # the next round tries again
                 if str(error) != self._trouble:
                     self._note(f"the list of jobs may be out of date: {error}")
                 self._trouble = str(error)
@@ -114,7 +116,7 @@ class Upkeep:
             self._changes.tell(identity, "deleted", {"id": identity})
 
     async def _sweep(self) -> None:
-        """Removes old jobs, keys, sessions, lines of the audit log, and bundles."""
+        """Removes old jobs, keys, sessions, lines of the audit log, bundles, and owners of outputs that are gone."""
         old = await self._database.read(self._old_jobs)
         for at in range(0, len(old), BATCH):
             await self._forget(await asyncio.to_thread(_remove_records, old[at : at + BATCH]))
@@ -127,6 +129,7 @@ class Upkeep:
         await self._database.write(forget)
         age_s = max(BUNDLES_LEAST_S, self._settings.keep_s)  # so that a job in the history can be resumed
         await asyncio.to_thread(self._bundles.sweep, age_s, await self._database.read(_needed_bundles))
+        await asyncio.to_thread(service_owners().prune)
 
     def _old_jobs(self, db: sqlite3.Connection) -> list[str]:
         since, keep = time_text(max(0.0, time.time() - self._settings.keep_s)), self._settings.keep_jobs

@@ -27,6 +27,7 @@ from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.storage.files import is_file_locked, publish, sync_file, writing
 from mrcore.storage.folder_lock import lock_folder, taking_turn
 from mrcore.storage.key_file import write_key_file
+from mrcore.storage.output_guard import check_output, claim_output
 from mrcore.storage.removal import remove_tree
 from mrcore.views.documents import (
     CURRENT,
@@ -89,6 +90,7 @@ class NewVersion:
         self.work = os.path.join(folder, _WORK)
 
     def __enter__(self) -> NewVersion:
+        check_output(self._folder, "view")
         with writing(self._folder):
             os.makedirs(self._folder, exist_ok=True)
         lock = lock_folder(self._folder)
@@ -96,6 +98,7 @@ class NewVersion:
             raise OutputExistsError(f"another job writes this view: {shown(self._folder)}: wait for it, or end it")
         with contextlib.ExitStack() as opened:
             opened.callback(os.close, lock)
+            claim_output(self._folder)
             opened.callback(remove_tree, self.work, ignore_errors=True)
             with self._turns():
                 self._check()

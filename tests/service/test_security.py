@@ -25,6 +25,7 @@ from mrcore.service.command_line import CommandLines
 from mrcore.service.messages import SCOPES, Submission
 from mrcore.service.refusal import Refusal
 from mrcore.service.settings import Settings
+from mrcore.storage.output_owners import Submitter
 from tests.service.running_service import HELD, wait_for
 
 JOB = {"verb": "wordcount", "inputs": ["text"]}
@@ -193,7 +194,7 @@ def test_the_name_of_a_dataset_leads_to_no_file(tmp_path, field):
     lines = CommandLines(Settings(grammar(), (str(tmp_path),), 1 << 30, cluster=("--coordinator=head",)), None)
 
     def words_of(path):
-        return lines.of(Submission(**JOB | {field: [path] if field == "inputs" else path}))[0]
+        return lines.of(Submission(**JOB | {field: [path] if field == "inputs" else path}), Submitter("ann", False))[0]
 
     assert any(word.endswith("cluster:a") and "/" not in word for word in words_of("cluster:a"))
     with pytest.raises(Refusal, match="not allowed"):

@@ -5,6 +5,7 @@ What tasks have written stays on the workers that ran them, if they belong to th
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 
@@ -13,6 +14,7 @@ from mrcore.plan.options import ClusterPlace
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.single import Unresumed
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
+from mrcore.storage.output_guard import claim_dataset
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.workdir import WorkDir, temporary
 
@@ -72,7 +74,13 @@ class DatasetSink(Unresumed):
         self._writer = DatasetWriter(
             cluster_at(place), self._name, place.replicas, self._note, replaces=self._overwrite
         )  # fmt: skip
-        self._writer.__enter__()
+        if self._overwrite:
+            claim_dataset(self.path, is_new=False)
+        with contextlib.ExitStack() as undo:
+            undo.enter_context(self._writer)  # which refuses a name that is taken
+            if not self._overwrite:
+                claim_dataset(self.path, is_new=True)
+            undo.pop_all()
         self._parts, self._work = [], temporary(tmp)
         return self._work
 

@@ -22,6 +22,7 @@ from mrcore.formats.inputs import (
     OUTPUT_MARKER,
     OUTPUT_RECEIPT,
     OUTPUT_SKIPPED,
+    OUTPUT_STREAM,
     OUTPUT_WORK,
 )
 from mrcore.runtime.sinks.part_names import with_names
@@ -31,6 +32,7 @@ from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.files import write_error, writing
 from mrcore.storage.locks import lock_file
 from mrcore.storage.manifest import FORMAT, PART, Part, read_parts, version_of
+from mrcore.storage.output_guard import check_output, claim_output, is_job_running, job_is_running
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.partfile import PartWriter, copy_part
 from mrcore.storage.removal import list_names, remove_empty
@@ -131,7 +133,17 @@ class DirectorySink:
     def open(self, tmp: bytes) -> WorkDir:
         """Makes the directory and ``_work`` in it; see :class:`mrcore.runtime.sinks.base.Sink`."""
         self.resumed, self._made, self._parts = False, [], []  # a job that runs again opens it again
+        check_output(self.path)
         self._check_kind()
+        work = self._open_work()
+        try:
+            claim_output(self.path)
+        except BaseException:
+            (work.keep if self.resumed else work.remove)()
+            raise
+        return work
+
+    def _open_work(self) -> WorkDir:
         with writing(self.path):
             self._make(self.path)
             present = list_names(self.path)
@@ -168,6 +180,8 @@ class DirectorySink:
 
     def _exists(self, present: list[bytes]) -> OutputExistsError:
         words = self.spelling
+        if is_job_running(self.path):
+            return job_is_running(self.path, words.output, words.overwrite)
         if OUTPUT_WORK in present:
             how = f"go on with it with {words.resume}, or begin anew with {words.overwrite}"
             return OutputExistsError(f"an unfinished job's output: {shown(self.path)}: {how}")
@@ -274,7 +288,7 @@ class DirectorySink:
                 raise BlockingIOError
         except (BlockingIOError, FileNotFoundError):
             os.close(lock)
-            raise OutputExistsError(f"another job writes there: {shown(self.path)}: wait until it ends") from None
+            raise job_is_running(self.path, self.spelling.output, self.spelling.overwrite) from None
         except OSError as error:
             os.close(lock)
             raise write_error(self.path, error) from error
@@ -377,6 +391,8 @@ class DirectorySink:
         """Moves an earlier output away: first the marker, last the manifest, because it lists which files are ours."""
         with writing(self.path):
             present = list_names(self.path)
+            if OUTPUT_STREAM in present:  # a stream has found the directory empty at the same moment
+                check_output(self.path)
             self._check_in_the_way(present)
         parts = [os.fsencode(name) for name in sorted(self._known)]
         wanted = (*_BESIDE, *parts, OUTPUT_MANIFEST)

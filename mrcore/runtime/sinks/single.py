@@ -16,8 +16,9 @@ import stat
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
-from mrcore.storage.files import publish, sync_directory, write_error, writing
+from mrcore.storage.files import is_file_locked, publish, sync_directory, write_error, writing
 from mrcore.storage.locks import lock_file, try_lock
+from mrcore.storage.output_guard import check_output, claim_output, job_is_running
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.work_files import foreign
@@ -92,6 +93,7 @@ class FileSink(Unresumed):
                 os.close(self._fd)
                 self._fd = -1
                 raise self._taken()
+            claim_output(self.path)
             return temporary(tmp)
         except BaseException:
             self.abandon()
@@ -103,10 +105,13 @@ class FileSink(Unresumed):
 
     def _check_target(self) -> None:
         words = self.spelling
+        check_output(self.path)
         if os.path.isdir(self.path):
             how = f"leave {words.single} away, or name a file" if words.single else "name a file"
             raise OutputExistsError(f"output is a directory: {shown(self.path)}: {how}")
         if os.path.lexists(self.path) and not self._overwrite:
+            if is_file_locked(self._temporary):
+                raise self._taken()
             how = f"name another file, or replace it with {words.overwrite}"
             raise OutputExistsError(f"output exists: {shown(self.path)}: {how}")
         if os.path.lexists(self.path) and not os.path.isfile(self.path):  # a rename would destroy the device
@@ -141,7 +146,7 @@ class FileSink(Unresumed):
             os.close(left)
 
     def _taken(self) -> OutputExistsError:
-        return OutputExistsError(f"another job writes there: {shown(self.path)}: wait until it ends")
+        return job_is_running(self.path, self.spelling.output, self.spelling.overwrite)
 
     def take(self, part: TaskResult) -> None:
         """Appends the part."""

@@ -21,15 +21,16 @@ import functools
 import os
 from typing import NamedTuple
 
-from mrcore.errors import InputError, OutputExistsError, UsageError, shown
+from mrcore.errors import UsageError, shown
 from mrcore.formats.epoch_folders import epochs_of
-from mrcore.formats.inputs import OUTPUT_MARKER, OUTPUT_STAGED, OUTPUT_STREAM
+from mrcore.formats.inputs import OUTPUT_MARKER, OUTPUT_STAGED
 from mrcore.runtime.streams.merged_epochs import EpochMerger, check_retract, mend
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.partfile import file_check, write_back
 from mrcore.storage.remote_files import dataset_of
 from mrcore.storage.removal import list_names, remove_empty, remove_tree
-from mrcore.storage.small_files import NEW, read_own_file, replace_file
+from mrcore.storage.small_files import replace_file
+from mrcore.storage.stream_marker import StreamMarker
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ class OutputFolder:
         merger: returns what merges epochs; None: nobody does.
 
     Raises:
-        OutputExistsError: the folder has other files, or cannot be written.
+        OutputExistsError: the folder has other files or another running stream, or cannot be written.
         UsageError: it is a dataset of a cluster.
     """
 
@@ -84,32 +85,18 @@ class OutputFolder:
         if dataset_of(path) is not None:
             raise UsageError(f"a stream into a dataset, which never changes: {shown(path)}: name a directory")
         self.path, self.staged, self._sync = path, os.path.join(path, OUTPUT_STAGED), sync
-        with writing(path):
-            os.makedirs(path, exist_ok=True)
-            names = list_names(path)
-        names = [name for name in names if name != OUTPUT_STREAM + NEW]  # whoever wrote this died at once
-        if names and self._owner() != stream:
-            raise OutputExistsError(
-                f"output exists: {shown(path)}: name another directory, or the state of the stream that wrote it"
-            )
-        self.is_finished: bool | None = OUTPUT_MARKER in names
-        with writing(path):
-            if not names:
-                replace_file(os.path.join(path, OUTPUT_STREAM), stream.encode(), sync=False)
-            if OUTPUT_STAGED in names:  # by a run that died; its epochs are made again
-                remove_tree(self.staged)
-            os.mkdir(self.staged)
-        mend(path)
-        self._merger = None if merger is None or self.is_finished else merger()
+        self._marker = StreamMarker(path, stream, sync=sync != "none")
+        with contextlib.ExitStack() as undo:
+            undo.callback(self._marker.close)
+            self.is_finished: bool | None = OUTPUT_MARKER in self._marker.names
+            with writing(path):
+                if OUTPUT_STAGED in self._marker.names:  # by a run that died; its epochs are made again
+                    remove_tree(self.staged)
+                os.mkdir(self.staged)
+            mend(path)
+            self._merger = None if merger is None or self.is_finished else merger()
+            undo.pop_all()
         self._unsynced = collections.deque[bytes]()
-
-    def _owner(self) -> str:
-        """Returns the id of the stream whose output this is; empty: it is none's."""
-        try:
-            found = read_own_file(os.path.join(self.path, OUTPUT_STREAM))
-        except InputError:
-            return ""
-        return (found or b"").decode("utf-8", "replace")
 
     def publish(self, epoch: int, outputs: Iterable[Output], watermark: int) -> None:
         """Shows the staged rows of an epoch. If readers see all of them already, nothing changes."""
@@ -169,10 +156,11 @@ class OutputFolder:
 
     def leave(self) -> None:
         """Removes what was not published."""
-        if self._merger is not None:
-            self._merger.leave()
-        with contextlib.suppress(OSError):
-            remove_tree(self.staged)
+        with contextlib.closing(self._marker):
+            if self._merger is not None:
+                self._merger.leave()
+            with contextlib.suppress(OSError):
+                remove_tree(self.staged)
 
     def _is_whole(self, folder: bytes, outputs: Iterable[Output]) -> bool:
         """Whether readers see all rows of an epoch. They do not if the power has failed before these were durable."""

@@ -28,6 +28,7 @@ from mrcore.runtime.streams.stream_inputs import inputs_of
 from mrcore.runtime.streams.upgrade import fit_state
 from mrcore.runtime.streams.worker_processes import WorkerProcesses
 from mrcore.runtime.streams.worker_template import WorkerTemplate
+from mrcore.storage.output_guard import Kind, check_output, claim_output
 from mrcore.streaming.operator_choice import is_shared
 from mrcore.streaming.sources.followed import Followed
 from mrcore.streaming.sources.listing import covers
@@ -109,9 +110,14 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
     check_place(plan.state)
     wanted = _identity_of(plan)
     _check_apart(plan, [os.fsdecode(one.path) for one in wanted.paths])
+    places = _places_of(plan)
+    for path, kind in places:
+        check_output(path, kind, [own for own, _ in places])
     with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
         identity = fit_state(plan, wanted, _recover)
         with StateFolder(plan.state, identity, plan.sync) as state, _opened(plan, state) as (loop, output):
+            for path, _ in places:
+                claim_output(path)
             if plan.code.functions is not None and (digest := getattr(state.program, "functions", "")):
                 store_functions(plan.state, digest, plan.code.functions)
             is_drained = _run(loop, control, output, began)
@@ -120,6 +126,14 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
         counters["workers_lost"] = loop.losses
     outputs = tuple([path for end in plan.ends for path in end.paths])
     return StreamResult(outputs, counters, loop.epochs, loop.rows_out, is_drained)
+
+
+def _places_of(plan: StreamPlan) -> list[tuple[bytes, Kind]]:
+    """Returns the folders that a stream writes."""
+    places: list[tuple[bytes, Kind]] = [(plan.state, "state")]
+    for end in plan.ends:
+        places += [(os.fsencode(path), "output" if isinstance(end, FolderEnd) else "view") for path in end.paths]
+    return places
 
 
 def _identity_of(plan: StreamPlan) -> Identity:

@@ -1,0 +1,71 @@
+"""Refuses at submission the outputs and states that the process of the job or stream would refuse later."""
+
+from __future__ import annotations
+
+import os
+
+from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError
+from mrcore.service.job_reading import order_of, output_of
+from mrcore.service.refusal import Refusal
+from mrcore.service.stream_folder import StreamFolder, served_ids
+from mrcore.storage.history_files import served_folder, service_folder, swept_ids
+from mrcore.storage.history_reader import job_by_id
+from mrcore.storage.output_guard import Kind, check_streams
+from mrcore.storage.output_owners import DATASET, Owners
+from mrcore.storage.stream_records import record_by_id
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from mrcore.storage.output_owners import Submitter
+
+
+def check_place(who: Submitter, path: str, kind: Kind | None = None, *, replaces: bool = True) -> None:
+    """Raises Refusal if a submitter may not write at a path without links, or into a dataset.
+
+    Args:
+        kind: what a stream keeps there; None: it is the output of a job.
+        replaces: whether the submission asks to replace or continue what is there.
+    """
+    place, answer = os.fsencode(path), (403, "not_owner") if replaces else (409, "output_exists")
+    try:
+        service_owners().check(place, who)
+        answer = 409, "output_exists"
+        if not place.startswith(DATASET):
+            check_streams(place, kind)
+    except OutputExistsError as error:
+        raise Refusal(*answer, str(error)) from error
+    except MrcoreError as error:
+        raise Refusal(503, "unavailable", str(error)) from error
+
+
+def service_owners() -> Owners:
+    """Returns the table of this service."""
+    return Owners(os.fsdecode(service_folder()))
+
+
+def recover_owners(note: Callable[[str], None]) -> None:
+    """Makes the table from the records if its file is missing or damaged."""
+    owners = service_owners()
+    try:
+        owners.fill_once(_recorded_places)
+    except CorruptionError:
+        note("the owners of outputs were damaged, and are read again from the records of streams and jobs")
+        os.unlink(owners.path)
+        owners.fill_once(_recorded_places)
+
+
+def _recorded_places() -> Iterator[tuple[bytes, str]]:
+    """Yields places with their owners: those of streams, and then those of jobs from the newest on."""
+    for identity in served_ids():
+        order, record = StreamFolder(identity).order(), record_by_id(identity)
+        if order is not None and record is not None:
+            outputs = [one for one in (record.output, *record.output.split(", ")) if os.path.isabs(one)]
+            yield from [(os.fsencode(os.path.realpath(path)), order.owner) for path in (order.state, *outputs)]
+    for job in map(job_by_id, sorted(swept_ids(served_folder()), reverse=True)):
+        if job is None or (accepted := order_of(job)) is None or (output := output_of(job)) is None:
+            continue
+        if job.state == "succeeded" or ("cwd" in job.about and os.path.isdir(os.path.join(output, "_work"))):
+            place = os.fsencode(output)
+            yield place if place.startswith(DATASET) else os.path.realpath(place), accepted.owner

@@ -1,0 +1,160 @@
+"""Which submitter of the service owns which output or state: ``owners.db``, described in ``docs/formats/service.md``.
+
+The process of a job or stream records a place when it has made it, so places that its code names count too, and of two
+that race, one fails. The owner of a folder owns all that is in it. A row outlives the record of its job, and counts for
+as long as there is something at its path.
+
+The file is apart from the service's database, because jobs go on without the service and its database.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from typing import NamedTuple
+
+from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, shown
+from mrcore.storage.history_files import service_folder
+from mrcore.storage.removal import is_leftover
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import sqlite3
+    from collections.abc import Callable, Iterable, Iterator
+
+NAME, VERSION = b"owners.db", 1
+SUBMITTER_VARIABLE = "MRCORE_SUBMITTER"
+DATASET = b"cluster:"
+BUSY_S = 60.0
+PRUNED_ABOVE = 100_000
+"""Rows of places that are gone stay until there are so many, because a file system may be away only for a while."""
+
+
+class Submitter(NamedTuple):
+    """For whom a process runs. An admin may write anywhere, but takes nothing over."""
+
+    name: str
+    is_admin: bool
+
+
+def act_for(who: Submitter) -> None:
+    """Makes the outputs of this process and its children those of a submitter."""
+    os.environ[SUBMITTER_VARIABLE] = json.dumps([os.fsdecode(service_folder()), *who])
+
+
+def current_submitter() -> Submitter | None:
+    """Returns the argument of :func:`act_for`; None: the service has not started this process."""
+    return Submitter(*json.loads(value)[1:]) if (value := os.environ.get(SUBMITTER_VARIABLE)) else None
+
+
+class Owners:
+    """The table. A place is a path without links, or ``cluster:NAME``. Methods raise MrcoreError if SQLite fails.
+
+    Args:
+        folder: the state of the service; by default, of the one that has started this process.
+    """
+
+    def __init__(self, folder: str | None = None) -> None:
+        self.path = os.path.join(os.fsencode(folder or json.loads(os.environ[SUBMITTER_VARIABLE])[0]), NAME)
+
+    def check(self, place: bytes, who: Submitter) -> None:
+        """Raises OutputExistsError if a place is another submitter's, or lies in or above such a one."""
+        with self._transaction() as db:
+            other = _other_owner(db, place, who.name)
+        if other is not None and not who.is_admin:
+            raise _not_yours(place, *other)
+
+    def claim(self, place: bytes, who: Submitter, *, is_new: bool = False) -> None:
+        """Does the same, and records the owner. ``is_new``: the caller knows that nothing was there."""
+        with self._transaction() as db:
+            other = None if is_new else _other_owner(db, place, who.name)
+            if other is None and (is_new or _owner_of(db, place) is None):
+                db.execute("INSERT OR REPLACE INTO owners VALUES (?, ?)", (place, who.name))
+        if other is not None and not who.is_admin:
+            raise _not_yours(place, *other)
+
+    def fill_once(self, find: Callable[[], Iterable[tuple[bytes, str]]]) -> None:
+        """Adds places with their owners if the file is new. Of two with one path, the first counts."""
+        with self._transaction() as db:
+            if db.execute("PRAGMA user_version").fetchone()[0]:
+                return
+        rows = [row for row in find() if _exists(row[0])]
+        with self._transaction() as db:
+            db.executemany("INSERT OR IGNORE INTO owners VALUES (?, ?)", rows)
+            db.execute(f"PRAGMA user_version = {VERSION}")
+
+    def prune(self) -> None:
+        """Removes the rows of places that are gone, if there are many rows."""
+        with self._transaction() as db:
+            places = [place for (place,) in db.execute("SELECT place FROM owners")]
+        if len(places) > PRUNED_ABOVE and (gone := [place for place in places if not _exists(place)]):
+            with self._transaction() as db:
+                for place in gone:
+                    _counts(db, place)
+
+    @contextlib.contextmanager
+    def _transaction(self) -> Iterator[sqlite3.Connection]:
+        import sqlite3  # which jobs outside of the service do not load
+
+        try:
+            if not os.path.exists(self.path):  # SQLite would let others read it
+                with contextlib.suppress(FileExistsError):
+                    os.close(os.open(self.path, os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
+            with contextlib.closing(sqlite3.connect(self.path, BUSY_S, isolation_level=None)) as db:
+                db.execute("BEGIN IMMEDIATE")
+                db.execute("CREATE TABLE IF NOT EXISTS owners (place BLOB PRIMARY KEY, owner TEXT NOT NULL)")
+                yield db
+                db.execute("COMMIT")
+        except (OSError, sqlite3.OperationalError) as error:
+            raise MrcoreError(f"cannot use {shown(self.path)}: {error}: tell the admin of the service") from error
+        except sqlite3.DatabaseError as error:
+            remedy = "start 'mrcore serve' again, which replaces it"
+            raise CorruptionError(f"damaged: {shown(self.path)}: {error}: {remedy}") from error
+
+
+def _other_owner(db: sqlite3.Connection, place: bytes, name: str) -> tuple[bytes, str] | None:
+    """Returns a place of another submitter that is in the way, and its owner."""
+    found = _owner_of(db, place)
+    if found is not None and found[1] != name:
+        return found
+    if found is not None and found[0] == place:  # release 0.9.0 may have let others write below it
+        return None
+    below = "SELECT place, owner FROM owners WHERE place > ? AND place < ? AND owner != ?"
+    rows = db.execute(below, (place + b"/", place + b"0", name)).fetchall()  # "0" follows "/"
+    return next((row for row in rows if _counts(db, row[0])), None)
+
+
+def _owner_of(db: sqlite3.Connection, place: bytes) -> tuple[bytes, str] | None:
+    """Returns the row of a place, or of the nearest folder above it that has one."""
+    while place.strip(b"/"):
+        row = db.execute("SELECT owner FROM owners WHERE place = ?", (place,)).fetchone()
+        if row is not None and _counts(db, place):
+            return place, row[0]
+        place = os.path.dirname(place)
+    return None
+
+
+def _counts(db: sqlite3.Connection, place: bytes) -> bool:
+    """Removes the row of a place that is gone, which would count again when somebody else makes it."""
+    if not (exists := _exists(place)):
+        db.execute("DELETE FROM owners WHERE place = ?", (place,))
+    return exists
+
+
+def _exists(place: bytes) -> bool:
+    """Whether there is a file, the hidden file that a job will rename to it, or a folder with content."""
+    folder, name = os.path.split(place)
+    try:
+        with os.scandir(place) as entries:
+            return not all(is_leftover(entry.name) for entry in entries)
+    except FileNotFoundError:
+        hidden = os.path.join(folder, b"." + name + b".mrcore")
+        return place.startswith(DATASET) or os.path.lexists(hidden) or os.path.lexists(place)
+    except OSError:
+        return True
+
+
+def _not_yours(place: bytes, theirs: bytes, owner: str) -> OutputExistsError:
+    where = shown(place) if place == theirs else f"{shown(place)} overlaps with {shown(theirs)}"
+    return OutputExistsError(f"the output or state belongs to {owner}: {where}: name another place, or ask an admin")
