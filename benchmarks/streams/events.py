@@ -110,10 +110,6 @@ class Generated:
         """Returns the only partition."""
         return GeneratedFile(self._events, self._names)
 
-    def take_skipped(self) -> int:
-        """None ever is."""
-        return 0
-
 
 class GeneratedFile:
     """The only partition; see :class:`mrcore.streaming.followed_file.FollowedFile`.
@@ -122,7 +118,8 @@ class GeneratedFile:
         names: of the columns that the program needs. The others are made, too, but nobody looks at them.
     """
 
-    position = None
+    position = lines = None
+    unreadable = 0
     is_at_end = False  # as far as the stream knows, there is always more
 
     def __init__(self, events: Events, names: list[str]) -> None:
@@ -133,6 +130,11 @@ class GeneratedFile:
             for index, name in enumerate(NAMES)
         ]
         self._read = events.reader(addresses)
+
+    @property
+    def rows(self) -> int:
+        """How many events were read."""
+        return self.records
 
     def take_size(self) -> int:
         """Returns 0: no bytes are read."""

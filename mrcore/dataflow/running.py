@@ -48,7 +48,7 @@ class RunOptions(TypedDict, total=False):
     compression: str
     all_files: bool
     max_attempts: int | None
-    skip_bad: int | None
+    skip_bad: int | str | None
     speculation: str | None
     timeout: float | None
     resources: Mapping[str, Any] | None
@@ -75,7 +75,7 @@ def run(
     compression: str = "auto",
     all_files: bool = False,
     max_attempts: int | None = None,
-    skip_bad: int | None = None,
+    skip_bad: int | str | None = None,
     speculation: str | None = None,
     timeout: float | None = None,
     resources: Mapping[str, Any] | None = None,
@@ -85,7 +85,7 @@ def run(
     job: Any, inputs: Any = None, output: Path | None = None, *, reducers: int | None = None,
     executor: Executor | None = None, split: int | str | None = None, single: bool = False, overwrite: bool = False,
     resume: bool = False, verify: bool = False, compression: str = "auto", max_attempts: int | None = None,
-    skip_bad: int | None = None, speculation: str | None = None, timeout: float | None = None,
+    skip_bad: int | str | None = None, speculation: str | None = None, timeout: float | None = None,
     resources: Mapping[str, Any] | None = None, output_compression: str = "auto", all_files: bool = False,
 ) -> Any:  # fmt: skip
     """Runs a job to its end: a class with ``map`` and ``reduce``, or several ends of datasets together.

@@ -47,6 +47,10 @@ class StreamOptions(TypedDict, total=False):
             names the file; with ``skip`` it goes on, and ``files_lost`` counts it.
         upgrade: go on although stateless steps, functions or ``disorder`` have changed, or inputs were removed.
             Positions, open windows and the output stay. A change that the state cannot survive is still refused.
+        skip_bad: how many bad rows may be skipped: a number since the stream began, or a rate such as ``"1%"`` of the
+            last rows of each file. A row is bad if it cannot be parsed, or if an expression or a function fails on it.
+        skipped: the dead-letter file, to which each such row is appended once; by default ``skipped.jsonl`` in the
+            state.
     """
 
     sync: str
@@ -55,6 +59,8 @@ class StreamOptions(TypedDict, total=False):
     compact: int | str
     on_gap: str
     upgrade: bool
+    skip_bad: int | str
+    skipped: str | os.PathLike[str]
 
 
 def stream_to(

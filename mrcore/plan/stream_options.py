@@ -10,10 +10,12 @@ Messages name an option as Python has it, as in ``on_gap='skip'``; :func:`as_fla
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 from typing import Any, NamedTuple
 
 from mrcore.config import parse_size
+from mrcore.engine.skip_limit import SkipLimit, number_or_text, parse_skip_bad
 from mrcore.errors import MrcoreError, UsageError
 
 TYPE_CHECKING = False
@@ -29,6 +31,7 @@ class StreamSettings(NamedTuple):
     Attributes:
         epoch, snapshot: microseconds. None: the user has not chosen one.
         compact: bytes. 0: files are not merged.
+        skipped: an absolute path. None: the dead-letter file is in the state.
     """
 
     sync: str = "interval"
@@ -37,6 +40,8 @@ class StreamSettings(NamedTuple):
     compact: int = 0
     on_gap: str = "fail"
     upgrade: bool = False
+    skip_bad: SkipLimit = SkipLimit()
+    skipped: bytes | None = None
 
 
 class Option(NamedTuple):
@@ -70,6 +75,16 @@ def _compact(value: object) -> int:
     return size
 
 
+def _skip_bad(value: object) -> SkipLimit:
+    return parse_skip_bad(number_or_text(value) if isinstance(value, str) else value)
+
+
+def _skipped(value: object) -> bytes:
+    if not isinstance(value, str | bytes | os.PathLike) or not os.fspath(value):
+        raise UsageError(f"skipped={value!r}: write the path of a file")
+    return os.path.abspath(os.fsencode(value))
+
+
 OPTIONS = {
     "sync": Option(
         "what a power failure may take: nothing, a second (default), or more", choices=("epoch", "interval", "none")
@@ -81,6 +96,8 @@ OPTIONS = {
     "compact": Option("merge files of old epochs, up to this size", "SIZE", _compact),
     "on_gap": Option("if input was deleted before it was read (default: fail)", choices=("fail", "skip")),
     "upgrade": Option("go on with changed steps, or with fewer inputs"),
+    "skip_bad": Option("bad rows that may be skipped: a number in all, or a percentage", "N", _skip_bad),
+    "skipped": Option("append them to this file (default: skipped.jsonl in the state)", "FILE", _skipped),
 }
 
 

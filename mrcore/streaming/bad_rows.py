@@ -8,8 +8,9 @@ To skip a row, an operator must take rows one by one, and hold back what it make
 takes time, so a stream without ``skip_bad`` is not. When one of its operators fails, it goes back to the last snapshot,
 and reads the same rows again with care.
 
-A rate applies to the last 50,000 to 100,000 rows of a partition, and so depends on nothing but these rows. A replay
-decides nothing: it skips what the journal says (:class:`mrcore.epochs.records.Skips`).
+A rate applies to the last 50,000 to 100,000 rows of a partition, and so depends on nothing but these rows. It counts
+1,000 good rows more, because the share in the first rows says little. A replay decides nothing: it skips what the
+journal says (:class:`mrcore.epochs.records.Skips`).
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from mrcore.engine.skip_limit import SKIPS_MAX, SkipLimit
+from mrcore.engine.skip_limit import ROWS_MIN, SKIPS_MAX, SkipLimit
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.engine.user_code import shown_value
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
@@ -198,7 +199,7 @@ class BadRows:
         bad, rows = 1 + in_block + in_previous, 1 + number - max(0, block - 1) * BLOCK_ROWS
         if not limit:
             return "To skip such rows, start the stream again with skip_bad=100 or with a rate, such as skip_bad='1%'"
-        if limit.per_million and bad > limit.allowed_among(rows):
+        if limit.per_million and bad > limit.allowed_among(ROWS_MIN + rows):
             more = SkipLimit(per_million=min(1_000_000, 10 * limit.per_million))
             return (
                 f"{bad:,} of the last {rows:,} rows are bad, which is more than skip_bad={limit} allows. To go on, "

@@ -28,7 +28,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from mrcore.engine.program import Program
+    from mrcore.engine.program import Program, Step
     from mrcore.engine.spec import KeyExtraction, RowSource
 
 WORDS_MAX = 100
@@ -62,21 +62,22 @@ class ElementInput:
     Args:
         sink: takes what the functions make.
         memory: bytes; an element may take a part of them.
+        last: steps behind the functions that belong to the sink.
 
     Attributes:
         ctx: of the functions.
     """
 
-    def __init__(self, reading: Reading, sink: Sink, memory: int) -> None:
+    def __init__(self, reading: Reading, sink: Sink, memory: int, last: tuple[Step, ...] = ()) -> None:
         self.ctx, self._memory = Context(0, "map", lambda kind, text: None), memory
-        self._reading, self._sink = reading, sink
+        self._reading, self._sink, self._last = reading, sink, last
         self._name, self._passing = "", -1  # the number of the element whose results go on, if they were held back
         self._names = () if reading.source is None else tuple([column.name for column in reading.source.columns])
         self._made: list[Any] = []
         self._rest: Chain | None = None  # takes what was held back; None: nothing is
         self._feed: Any
         self._keys: KeyFeed | None = None
-        self._connect(Chain(record_steps(reading.program, self.ctx), sink, self.ctx))
+        self._connect(Chain((*record_steps(reading.program, self.ctx), *last), sink, self.ctx))
 
     def _connect(self, chain: Chain) -> None:
         """Makes what feeds a chain."""
@@ -137,11 +138,10 @@ class ElementInput:
     def _hold_back(self) -> Chain:
         """Ends the chain with a list, and returns what takes the elements in it."""
         steps = record_steps(self._reading.program, self.ctx)
-        count = len(steps) - (type(self._sink) is Sink)  # such a sink takes nothing, so the last step is the real one
         yields = self._reading.program.batches or any(kind in ("flat_map", "map_record") for kind, _ in steps)
         hold = (lambda made: self._made.append(_copied(made))) if yields else self._made.append
-        self._connect(Chain((*steps[:count], ("filter", hold)), Sink(), self.ctx))
-        return Chain(steps[count:], self._sink, self.ctx)
+        self._connect(Chain((*steps, ("filter", hold)), Sink(), self.ctx))
+        return Chain(self._last, self._sink, self.ctx)
 
     def _take_carefully(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
         rest = self._rest = self._rest or self._hold_back()

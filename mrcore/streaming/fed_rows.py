@@ -74,10 +74,9 @@ class FedRows:
             [column.type for column in columns],
             lambda index, value: feeding.convert(columns[index], value), self._flush,
         )  # fmt: skip
-        program, encode = feeding.reading.program, feeding.encode
-        if encode is not None:
-            program = program._replace(steps=(*program.steps, ("map", lambda row: encode(row, self._base + sink.rows))))
-        self._input = ElementInput(feeding.reading._replace(program=program), sink, memory)
+        encode = feeding.encode
+        last = () if encode is None else (("map", lambda row: encode(row, self._base + sink.rows)),)
+        self._input = ElementInput(feeding.reading, sink, memory, last)
         # Rows are ordered by their numbers. Where a function makes several of one, all later numbers move up.
         self._surplus = 0
         self._base = 0  # plus the rows that the sink has taken: the partition and the number of the next row

@@ -9,17 +9,27 @@ import math
 import os
 from typing import Generic, NamedTuple, TypeVar
 
+import msgspec
+
 from mrcore.errors import InputError, shown
+from mrcore.streaming import bad_rows
+from mrcore.streaming.sources.identity import Position
 from mrcore.streaming.sources.lineage import End
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
+    from mrcore.engine.skipped_rows import SkippedRow
+    from mrcore.errors import MrcoreError
     from mrcore.streaming.sources.base import Growing
-    from mrcore.streaming.sources.identity import Position
 
 B = TypeVar("B")
+_TOO_LONG = "a row that is too long for the memory of the stream, or a quote that is never closed"
+
+
+class Halted(Exception):
+    """A read has stopped before a row that may not be skipped; see :mod:`mrcore.streaming.bad_rows`."""
 
 
 class Opened(NamedTuple):
@@ -45,6 +55,7 @@ class FollowedFile(Generic[B]):
     Attributes:
         records: number of records so far.
         lines: number of lines so far, if records are bytes of text; else None.
+        unreadable, jumps: as of :class:`mrcore.epochs.records.Skips`.
         is_finished: whether nothing will come any more.
         is_at_end: whether the last read is known to have taken all that was there.
         complete: returns a batch with what the file itself does not have.
@@ -58,6 +69,10 @@ class FollowedFile(Generic[B]):
         self.complete: Callable[[B], B] = lambda batch: batch
         self._taken = 0
         self.lines: int | None = None
+        self.unreadable, self.jumps = 0, list[tuple[bytes, int]]()
+        self._jumps_ahead: list[tuple[Position, int]] = []  # of the epoch that is read again; the next one is the last
+        self._long: tuple[MrcoreError, int] | None = None  # the tail is too long: its error, and how far it has no end
+        self._before_tail: tuple[Position | None, int] | None = None  # while it is taken: position and rows before it
 
     def take_size(self) -> int:
         """Returns how many bytes were read since the last call; of a compressed file, those that it unpacks to."""
@@ -77,7 +92,28 @@ class FollowedFile(Generic[B]):
     @property
     def position(self) -> Position | None:
         """Behind the last record that was read; None: there is no file yet."""
-        return self._lineage.position(self._offset)
+        return self._lineage.position(self._offset) if self._before_tail is None else self._before_tail[0]
+
+    @property
+    def can_halt(self) -> bool:
+        """Whether :attr:`position` is right after a read has stopped before a row. Amid a tail, nobody knows it."""
+        return self._before_tail is None or self._before_tail[1] == self.records + self.unreadable
+
+    def locate(self, index: int) -> tuple[SkippedRow, int]:
+        """Returns the letter for a row of the last batch, and how many rows the partition has before it.
+
+        Args:
+            index: of the row; in text, of the first byte of the line. It must not be less than in the call before.
+        """
+        raise NotImplementedError
+
+    def go_back(self, index: int) -> None:
+        """Counts the rows of the last batch from an index on as unread. Nothing may be read afterwards."""
+        raise NotImplementedError
+
+    def replay(self, jumps: Iterable[tuple[bytes, int]]) -> None:
+        """Has the next reads skip the lines that were skipped when the same epoch was read first."""
+        self._jumps_ahead = [(msgspec.msgpack.decode(place, type=Position), end) for place, end in jumps][::-1]
 
     @property
     def beginning(self) -> Position | None:
@@ -93,29 +129,34 @@ class FollowedFile(Generic[B]):
         """
         while not self.is_finished:
             before, stop = self._offset, -1 if until is None else self._offset_of(until)
-            records = self.records
+            records, unreadable = self.records, self.unreadable
             if before != stop:
-                yield from map(self.complete, self._take(stop))
+                yield from map(self.complete, self._take_or_jump(stop))
                 self._taken += self._size_since(before)
-            if self._offset > before and self.records == records and not 0 <= stop <= self._offset:
-                continue  # a window of empty lines or faulty rows is not the end
+            is_done = 0 <= stop <= self._offset
+            if self._offset > before and (records, unreadable) == (self.records, self.unreadable) and not is_done:
+                continue  # a window of empty lines is not the end
             if self._offset > before or before == stop:
                 return
             lineage = self._lineage
             fd = os.dup(lineage.fd) if self._tail else -1  # because the lineage may close it
             file = Opened(fd, lineage.path, lineage.packing)
+            before_tail = (self.position, self.records + self.unreadable) if self._tail else None
             try:
                 end = self._lineage.end(self._end, now_s)
                 if end is End.WAIT:
                     return
                 if end is not End.TRUNCATED and self._tail:  # the file is complete: its last line needs no end
-                    self._taken += len(self._tail)
-                    yield from map(self.complete, self._take_tail(file))
+                    self._taken, self._before_tail = self._taken + len(self._tail), before_tail
+                    if self._long is None:
+                        yield from map(self.complete, self._take_tail(file))
+                    else:
+                        self._skip_line(file.path, self._tail, _TOO_LONG, self._long[0])
             finally:
                 if fd >= 0:
                     os.close(fd)
             self.is_finished = end is End.FINISHED
-            self._offset, self._tail = 0, b""
+            self._offset, self._tail, self._long, self._before_tail = 0, b"", None, None
             self._begin_file()
 
     def finish(self, position: Position | None) -> None:
@@ -138,7 +179,48 @@ class FollowedFile(Generic[B]):
     @property
     def _end(self) -> int:
         """The offset behind all that was there at the last read."""
-        return self._offset + len(self._tail)
+        return self._offset + len(self._tail) if self._long is None else self._long[1]
+
+    def _take_or_jump(self, stop: int) -> Iterator[B]:
+        """Does what :meth:`_take` does, unless a line has to be skipped first."""
+        jump = self._offset_of(self._jumps_ahead[-1][0]) if self._jumps_ahead else -1
+        if jump == self._offset:
+            self._offset, self._tail = self._jumps_ahead.pop()[1], b""
+            self.unreadable += 1
+        elif self._long is not None:
+            self._find_end_of_line(*self._long)
+        else:
+            return self._take(jump if jump > self._offset else stop)
+        return iter(())
+
+    def _skip_long_line(self, text: bytearray, error: MrcoreError) -> None:
+        """Skips the line at the offset, of whose row a full buffer has the beginning, as soon as it has an end."""
+        bad, end = bad_rows.current(), text.find(b"\n") + 1
+        self._tail = bytes(text[: min(end or len(text), bad_rows.TEXT_BYTES)])
+        if end or not (bad.skips_unreadable or bad.is_replaying):
+            self._jump(self._offset + end, self._tail, _TOO_LONG, error)
+        else:
+            self._find_end_of_line(error, self._offset + len(text))
+
+    def _find_end_of_line(self, error: MrcoreError, at: int) -> None:
+        buffer = bytearray(bad_rows.TEXT_BYTES)
+        while held := self._lineage.read_into(buffer, at):
+            if end := buffer.find(b"\n", 0, held) + 1:
+                self._jump(at + end, self._tail, _TOO_LONG, error)
+                return
+            at += held
+        self._long = error, at
+
+    def _jump(self, end: int, text: bytes, reason: str, error: MrcoreError) -> None:
+        """Skips the text up to an offset, and notes that for a replay, which might decide otherwise."""
+        self._skip_line(self._lineage.path, text, reason, error)
+        if not bad_rows.current().is_replaying:
+            self.jumps.append((msgspec.msgpack.encode(self.position), end))
+        self._offset, self._tail, self._long = end, b"", None
+
+    def _skip_line(self, path: bytes, text: bytes, reason: str, error: MrcoreError) -> None:
+        if not bad_rows.current().skip_unreadable(bad_rows.row_at(path, self._offset, text, "", reason), lambda: error):
+            raise Halted
 
     def _offset_of(self, position: Position) -> int:
         """Returns the offset of a position in the present file; -1: it is in another one."""

@@ -5,14 +5,18 @@ A row counts when its line has ended. So a writer may be in the middle of a row,
 
 from __future__ import annotations
 
+import time
+
 from mrcore.engine.csv_rows import WINDOW, CsvRows, fault_end
 from mrcore.engine.json_rows import JsonRows
 from mrcore.engine.row_reader import ROW_SHARE, mended
+from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.engine.spec import RowSource
-from mrcore.errors import BudgetError, shown
+from mrcore.errors import BadRecordError, BudgetError, shown
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.kernels.csv import CsvReader
-from mrcore.streaming.followed_file import FollowedFile, Opened
+from mrcore.streaming import bad_rows
+from mrcore.streaming.followed_file import FollowedFile, Halted, Opened
 from mrcore.streaming.packed_text import head_of, piece_of
 
 TYPE_CHECKING = False
@@ -23,23 +27,25 @@ if TYPE_CHECKING:
     from mrcore.streaming.sources.base import Growing
     from mrcore.streaming.sources.identity import Position
 
+QUOTE_S = 2.0
+"""With ``skip_bad``, a quote is a stray one if it stays open for so long although a sound row follows its line."""
+QUOTE_LINES = 100
+"""So many lines behind it are tried."""
+
 
 class RowFormat:
     """Finds the rows in the text of a format. The partitions of a worker share one, and its buffer.
 
     Args:
-        source: the form of the files, the columns to read, and how many faulty rows may be left out.
+        source: the form of the files, and the columns to read.
         memory: bytes that a row may make it hold.
-
-    Attributes:
-        skipped: number of rows that were left out.
     """
 
     def __init__(self, source: RowSource, memory: int) -> None:
         assert isinstance(source.form, Csv | JsonLines)
         self.form, self._source, self._memory = source.form, source, memory
         self._files = JsonRows(source, memory) if isinstance(source.form, JsonLines) else CsvRows(source, source.form)
-        self.columns, self.skipped = self._files.columns, 0
+        self.columns = self._files.columns
         self.buffer = bytearray(WINDOW)
 
     def open(self, file: Opened) -> tuple[TextReader, int] | None:
@@ -62,23 +68,21 @@ class RowFormat:
         """Returns what the faulty row at which a reader stopped stands for; no bytes if it is a fault."""
         return bytearray(mended(self._files, reader, self.buffer[reader.next : end]))
 
-    def grow(self, path: bytes, at: int) -> None:
-        """Makes room for a row that is larger than the buffer."""
+    def grow(self) -> bool:
+        """Makes room for a row that is larger than the buffer. Returns False if the memory does not allow that."""
         if len(self.buffer) > self._memory // ROW_SHARE:
-            raise BudgetError(
-                f"a row of {len(self.buffer):,} bytes or more: {shown(path)}, byte {at}: is a quote never closed? "
-                "If not, raise the memory of the stream"
-            )
+            return False
         self.buffer += bytes(len(self.buffer))
+        return True
 
-    def skip(self, file: Opened, reader: TextReader, at: int, held: int, *, final: bool) -> int:
-        """Returns the offset in the buffer behind a faulty row that may be left out; 0: its end is not there yet."""
-        if self.skipped >= self._source.skips:
-            with piece_of(file, self._source, at, at + held) as (fd, span):
-                raise self._files.error(fd, span, reader, at)
-        behind = fault_end(reader, self.buffer, held, final=final)
-        self.skipped += behind > 0
-        return behind
+    def fault_of(self, reader: TextReader) -> tuple[str, str]:
+        """Returns the column with the fault at which a reader has stopped, if there is one, and what the fault is."""
+        return self._files.fault_of(reader)
+
+    def error(self, file: Opened, reader: TextReader, at: int, held: int) -> BadRecordError:
+        """Returns the error for that fault. The reader's text has so many bytes, and begins at an offset."""
+        with piece_of(file, self._source, at, at + held) as (fd, span):
+            return self._files.error(fd, span, reader, at)
 
 
 class FollowedRows(FollowedFile["Columns"]):
@@ -88,9 +92,21 @@ class FollowedRows(FollowedFile["Columns"]):
         super().__init__(lineage, position, records)
         self._text = text
         self._opened: tuple[TextReader, int] | None = None
+        self._batch: tuple[bytes, bytearray, int, int]  # its file, its text, the offset of that, and its first record
+        self._waits = -1, 0.0  # the offset of a row that is not complete, and since when
+
+    def locate(self, index: int) -> tuple[SkippedRow, int]:
+        """See :class:`mrcore.streaming.followed_file.FollowedFile`, as for the other method."""
+        assert self._opened is not None
+        reader, (path, text, base, first) = self._opened[0], self._batch
+        start, stop = (*reader.starts(0), reader.next)[index : index + 2]
+        return bad_rows.row_at(path, base + start, text[start:stop]), first + self.unreadable + index
+
+    def go_back(self, index: int) -> None:
+        self._offset, self.records = self.locate(index)[0].at, self._batch[3] + index
 
     def _begin_file(self) -> None:
-        self._opened = None
+        self._opened, self._waits = None, (-1, 0.0)
 
     def _take_tail(self, file: Opened) -> Iterator[Columns]:
         self._text.buffer[: len(self._tail)] = self._tail
@@ -109,6 +125,8 @@ class FollowedRows(FollowedFile["Columns"]):
         self.is_at_end = stop < 0 and held < len(text.buffer) and not lineage.packing
         before = self._offset
         self._tail = b""
+        if 0 <= stop <= before:
+            return
         if self._opened is not None:
             last = held if stop < 0 else min(held, stop - self._offset)
             yield from self._parse(file, held, last, final=False)
@@ -120,9 +138,32 @@ class FollowedRows(FollowedFile["Columns"]):
                 yield from self._parse(file, end - done, last - done, final=True, may_go_on=True)
         if self._offset == before and held < len(text.buffer):
             self._tail = bytes(text.buffer[:held])
-        elif self._offset == before:
-            text.grow(file.path, self._offset)
+            if isinstance(text.form, Csv) and b"\n" in self._tail:
+                self._skip_stray_quote(file)
+        elif self._offset == before and text.grow():
             yield from self._take(stop)
+        elif self._offset == before:
+            error = BudgetError(
+                f"a row of {len(text.buffer):,} bytes or more: {shown(file.path)}, byte {before}: is a quote never "
+                "closed? If not, raise the memory of the stream"
+            )
+            self._skip_long_line(text.buffer, error)
+            del text.buffer[WINDOW:]
+
+    def _skip_stray_quote(self, file: Opened) -> None:
+        """Skips the first line of the tail, if a quote in it has been open for too long."""
+        if self._opened is None or not bad_rows.current().skips_unreadable:
+            return
+        if self._waits[0] != self._offset:
+            self._waits = self._offset, time.monotonic()
+        reader, tail = self._opened[0], self._tail
+        if time.monotonic() - self._waits[1] < QUOTE_S:
+            return
+        lines = tail.split(b"\n", 1 + QUOTE_LINES)[:-1]
+        if any(_is_row(reader, line + b"\n") for line in lines[1:]):
+            reason, self._tail = "a quote that is never closed", b""
+            error = BadRecordError(f"{reason}: {shown(file.path)}, byte {self._offset}: {shown(lines[0][:80])}")
+            self._jump(self._offset + len(lines[0]) + 1, lines[0], reason, error)
 
     def _parse(self, file: Opened, held: int, last: int, *, final: bool, may_go_on: bool = False) -> Iterator[Columns]:
         """Yields the rows in the first bytes of the buffer, which stand at the present offset of the file.
@@ -139,22 +180,50 @@ class FollowedRows(FollowedFile["Columns"]):
             reader.set_growing(may_go_on)
         reader.begin(text.buffer)
         while True:
-            for rows in text.read(file, reader, text.buffer, held, last, final):
-                self.records += rows
-                yield text.columns
+            yield from self._batches(file, text.buffer, self._offset, held, last, final=final)
             if not reader.fault or (may_go_on and reader.fault == "open quote"):
                 break
             start, behind = reader.next, fault_end(reader, text.buffer, held, final=final)
-            if behind and (row := text.mended(reader, behind)):
-                reader.begin(row)
-                for rows in text.read(file, reader, row, len(row), len(row), True):
-                    self.records += rows
-                    yield text.columns
-                if reader.fault:
-                    text.skip(file, reader, self._offset + start, len(row), final=True)
-            elif not (behind := text.skip(file, reader, self._offset, held, final=final)):
+            if not behind:  # the end of the faulty row is not there yet
                 break
+            if row := text.mended(reader, behind):
+                reader.begin(row)
+                yield from self._batches(file, row, self._offset + start, len(row), len(row), final=True)
+                if reader.fault:
+                    self._skip(file, start, behind, self._offset + start, len(row))
+            else:
+                self._skip(file, start, behind, self._offset, held)
             reader.begin(text.buffer, behind)
         done = reader.next
         reader.end()
         self._offset += done
+
+    def _batches(
+        self, file: Opened, text: bytearray, base: int, held: int, last: int, *, final: bool
+    ) -> Iterator[Columns]:  # fmt: skip
+        """Yields the rows of a text that begins at an offset of the file, up to a fault."""
+        assert self._opened is not None
+        for rows in self._text.read(file, self._opened[0], text, held, last, final):
+            self._batch = file.path, text, base, self.records
+            self.records += rows
+            yield self._text.columns
+
+    def _skip(self, file: Opened, start: int, stop: int, base: int, held: int) -> None:
+        """Skips the faulty row in a range of the buffer. The reader's text has so many bytes from an offset on.
+
+        Raises:
+            Halted: it may not be skipped.
+        """
+        assert self._opened is not None
+        text, reader = self._text, self._opened[0]
+        row = bad_rows.row_at(file.path, self._offset + start, text.buffer[start:stop], *text.fault_of(reader))
+        if not bad_rows.current().skip_unreadable(row, lambda: text.error(file, reader, base, held)):
+            self._offset += start
+            raise Halted
+
+
+def _is_row(reader: TextReader, line: bytes) -> bool:
+    reader.begin(line)
+    found = reader.read(len(line), len(line), True) > 0
+    reader.end()
+    return found

@@ -6,15 +6,19 @@ the file, behind which it must not have changed, and the number of rows that wer
 
 from __future__ import annotations
 
+import functools
 import os
 
 import msgspec
 
+from mrcore.engine.parquet_rows import BadValue
+from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.errors import InputError, shown
 from mrcore.formats.arrow_ipc import open_table
 from mrcore.formats.row_form import Columnar
 from mrcore.formats.table_ends import has_table_end
-from mrcore.streaming.followed_file import FollowedFile, Opened
+from mrcore.streaming import bad_rows
+from mrcore.streaming.followed_file import FollowedFile, Halted, Opened
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -48,6 +52,26 @@ class FollowedTables(FollowedFile["Columns"]):
         self._is_read = self._size > 0 and (position is None or position.inner < 0)  # whether no rows are left in it
         self._offset = position.inner if self._size and position is not None and not self._is_read else 0
         self._batches: Batches | None = None  # of the row group that is being read
+        self._last: tuple[bytes, Batch, int]  # the file and the record batch of the last rows, and its first row
+        self._rows = 0  # of the last batch of columns
+
+    def locate(self, index: int) -> tuple[SkippedRow, int]:
+        """See :class:`mrcore.streaming.followed_file.FollowedFile`, as for the other method."""
+        index -= self._rows
+        return self._row_at(self._offset + index), self.records + self.unreadable + index
+
+    def go_back(self, index: int) -> None:
+        self._offset, self.records = self._offset + index - self._rows, self.records + index - self._rows
+        self._is_read = False
+
+    def _row_at(self, number: int, column: str = "", reason: str = "") -> SkippedRow:
+        """Returns the letter for a row of the file that is in the last record batch."""
+        path, batch, first = self._last
+        try:
+            text = bad_rows.text_of(batch.slice(number - first, 1).to_pylist()[0])
+        except (ValueError, OverflowError):  # Python has no such value either
+            text = b""
+        return SkippedRow(path, number, -1, number, "row", column, reason, text)
 
     @property
     def is_costly_to_leave(self) -> bool:
@@ -57,6 +81,8 @@ class FollowedTables(FollowedFile["Columns"]):
     @property
     def position(self) -> Position | None:
         """Behind the last row that was read; None: there is no file yet."""
+        if self._before_tail is not None:
+            return self._before_tail[0]
         place = self._lineage.position(self._size)
         if place is None or self._lineage.fd < 0 or not self._size or self._is_read:
             return place
@@ -102,15 +128,34 @@ class FollowedTables(FollowedFile["Columns"]):
                 skipped = max(0, self._offset - first)
                 wanted = batch.num_rows if stop < 0 else min(batch.num_rows, stop - first)
                 if wanted > skipped:
-                    rows = batch.slice(skipped, wanted - skipped)
-                    for columns in self._reader.take(table, rows, first + skipped, file.path):
-                        self.records += columns.rows
-                        self._offset += columns.rows
-                        yield columns
+                    self._last = file.path, batch, first
+                    yield from self._read_rows(table, first + wanted)
                     if wanted < batch.num_rows:
                         self._batches = None
                     return
             self._batches = None
+
+    def _read_rows(self, table: ParquetFile | ArrowFile, stop: int) -> Iterator[Columns]:
+        """Yields the rows of the last record batch before a row of the file, around those with a bad value."""
+        (path, batch, first), failed, said = self._last, None, ""
+        while self._offset < stop:
+            if failed is not None and failed.row == self._offset:
+                row = self._row_at(failed.row, failed.column, failed.reason)
+                if not bad_rows.current().skip_unreadable(row, functools.partial(InputError, said)):
+                    raise Halted
+                self._offset, failed = self._offset + 1, None
+                continue
+            rows = batch.slice(self._offset - first, (stop if failed is None else failed.row) - self._offset)
+            try:
+                for columns in self._reader.take(table, rows, self._offset, path):
+                    self._rows = columns.rows
+                    self.records += columns.rows
+                    self._offset += columns.rows
+                    yield columns
+            except InputError as error:
+                if not isinstance(error.__cause__, BadValue):
+                    raise
+                failed, said = error.__cause__, str(error)
 
     def _row_group(self, file: Opened) -> Batches:
         """Yields the record batches of the row group that has the next row, each with the number of its first row."""

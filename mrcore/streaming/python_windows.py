@@ -86,9 +86,7 @@ class PythonWindows(ByEventTime):
         super().__init__(PartitionClock(functions.disorder, functions.future))
         self._untimed = self._repeated = 0
         self._seen: dict[str, SeenIds] = {}  # by the name of the partition
-        program = functions.reading.program
-        program = program._replace(steps=(*program.steps, ("filter", self._take)))  # which takes all, and keeps none
-        self._input = ElementInput(functions.reading._replace(program=program), Sink(), memory)
+        self._input = ElementInput(functions.reading, Sink(), memory, (("filter", self._take),))  # which keeps none
         self._partition, self._number, self._made = "", 0, 0
 
     @property

@@ -27,9 +27,6 @@ class Reading(Protocol):
     def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedFile[Any]:
         """Begins to read a partition; see :class:`mrcore.streaming.followed_file.FollowedFile`."""
 
-    def take_skipped(self) -> int:
-        """Returns how many faulty records were left out since the last call."""
-
 
 class _Rows:
     def __init__(self, form: RowFormat) -> None:
@@ -38,10 +35,6 @@ class _Rows:
     def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedRows:
         return FollowedRows(lineage, self._form, position, records)
 
-    def take_skipped(self) -> int:
-        skipped, self._form.skipped = self._form.skipped, 0
-        return skipped
-
 
 class _Tables:
     def __init__(self, source: RowSource) -> None:
@@ -49,9 +42,6 @@ class _Tables:
 
     def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedTables:
         return FollowedTables(lineage, self._source, self._reader, position, records)
-
-    def take_skipped(self) -> int:
-        return 0
 
 
 class _InFolders:
@@ -65,9 +55,6 @@ class _InFolders:
         file.complete = lambda columns: self._folders.program_of(lineage.path).run(columns)
         return file
 
-    def take_skipped(self) -> int:
-        return self._rows.take_skipped()
-
 
 class _Text:
     def __init__(self, buffer: TextBuffer) -> None:
@@ -75,9 +62,6 @@ class _Text:
 
     def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedText:
         return FollowedText(lineage, self._buffer, position, records)
-
-    def take_skipped(self) -> int:
-        return 0
 
 
 def reading_of(program: StreamProgram, memory: int) -> Reading:

@@ -7,6 +7,8 @@ for it (:mod:`mrcore.streaming.exchange`). It keeps nothing that the journal and
 from __future__ import annotations
 
 import collections
+import contextlib
+import copy
 import functools
 import gc
 import itertools
@@ -17,11 +19,14 @@ from typing import Any
 
 import msgspec
 
+from mrcore.engine.failing_rows import FailingRows
 from mrcore.epochs.events import Assign, Close, Cut, CutDone, Progress, Read, Reported, Restore, Seal, Sealed, Staged
-from mrcore.epochs.records import Output, PartitionCut
+from mrcore.epochs.records import Output, PartitionCut, Skips
 from mrcore.errors import MrcoreError
 from mrcore.findings import Findings
+from mrcore.streaming.bad_rows import BadRows, History, Skipping, expression_error, is_of_row
 from mrcore.streaming.exchange import Laid, Merge
+from mrcore.streaming.followed_file import Halted
 from mrcore.streaming.moved_keys import move_keys
 from mrcore.streaming.operator_choice import operator_of
 from mrcore.streaming.partition_time import PartitionTime, StreamClock, Timekeeper
@@ -52,7 +57,7 @@ if TYPE_CHECKING:
 SLICES_S = 0.0005
 """How long slices of a snapshot are written before rows are read again: the last slice may take a millisecond more."""
 COUNT_S = 1.0
-"""An epoch of that age ends if it has late, untimed or future-dated rows, so that these get reported."""
+"""An epoch of that age ends if it has late, untimed, future-dated or skipped rows, so that these get reported."""
 
 
 class Settings(msgspec.Struct, frozen=True):
@@ -77,6 +82,7 @@ class Settings(msgspec.Struct, frozen=True):
     workers: int = 1
     begun: bytes = b""
     clock: StreamClock | None = None
+    skipping: Skipping = Skipping()
 
 
 class _Partition:
@@ -93,6 +99,7 @@ class _Partition:
         self.time, self.state = PartitionTime(keeper, cut, file), cut.state
         if file.lines is not None:
             file.lines = cut.lines or 0
+        self.history, file.unreadable = History(cut.skips), cut.skips.unreadable if cut.skips else 0
         self.empty_s, self.silence_us = 0.0, 0
         self.is_new = True
 
@@ -107,8 +114,8 @@ class _Partition:
 
     def take_cut(self) -> PartitionCut | None:
         """Returns how far it has been read; None: as far as at the last cut."""
-        future = self.time.take_future()
-        if not self.is_new and (self.file.records, self.state) == (self.cut.rows, self.cut.state):
+        future, skips = self.time.take_future(), self._take_skips()
+        if not self.is_new and not self.is_ahead_of(self.cut) and self.state == self.cut.state:
             return None
         place = self.file.position
         if place is not None and self.is_new:
@@ -116,9 +123,25 @@ class _Partition:
         position = b"" if place is None else msgspec.msgpack.encode(place)
         self.is_new, self.cut = False, PartitionCut(
             self.cut.name, self.cut.number, position, self.time.times, self.file.records, self.state,
-            self.time.watermark, lines=self.file.lines, filtered=self.time.filtered, future=future,
+            self.time.watermark, lines=self.file.lines, filtered=self.time.filtered, future=future, skips=skips,
         )  # fmt: skip
         return self.cut
+
+    def _take_skips(self) -> Skips | None:
+        file, history = self.file, self.history
+        if not file.unreadable and not any(history.recent):
+            return None
+        skips = Skips(file.unreadable, history.recent, tuple(history.failed), tuple(file.jumps))
+        history.failed, file.jumps = [], []
+        return skips
+
+    def is_ahead_of(self, cut: PartitionCut) -> bool:
+        """Whether rows behind a cut were read or skipped."""
+        return self.file.records > cut.rows or self.file.unreadable > (cut.skips.unreadable if cut.skips else 0)
+
+    def is_behind(self, cut: PartitionCut) -> bool:
+        """Whether rows before a cut are yet to be read or skipped."""
+        return self.file.records < cut.rows or self.file.unreadable < (cut.skips.unreadable if cut.skips else 0)
 
 
 class _Writing:
@@ -177,6 +200,8 @@ class StreamWorker:
         self._keeper = Timekeeper(settings.clock, () if source is None else source.columns, settings.idle_us)
         self._counters, self._counted_s = collections.Counter[str](), time.monotonic()  # of the epoch, so far
         self._filtered_us = 0
+        self._source, self._bad = source, BadRows(settings.skipping, settings.number)
+        self._unclean: tuple[str, int] | None = None
 
     def read(self) -> Reported:
         """Reads what is there, at most a piece of one partition: the one that is most behind in time.
@@ -184,18 +209,18 @@ class StreamWorker:
         Partitions that are idle come before, all of them. The process may have been stopped while rows have come to
         them, and those of others would make these late.
         """
-        found, is_at_end = list[_Partition](), False
+        found, is_at_end, self._bad.is_replaying = list[_Partition](), False, False
         waiting = [one for one in self._partitions.values() if not one.file.is_finished]
         if len(waiting) > 1:
             waiting.sort(key=lambda one: (one.state != "idle", not one.file.is_costly_to_leave, one.time.watermark))
         for partition in waiting:
-            if found and partition.state != "idle":
+            if self._bad.error or (found and partition.state != "idle"):
                 break
             if self._read(partition, time.time()):
                 found.append(partition)
         else:
             is_at_end = bool(found) and all(one.file.is_at_end for one in found)
-        has_found = bool(found)
+        has_found = bool(found or self._bad.error)  # the input has not ended
         now_s = time.monotonic()
         self._empty_s = 0.0 if has_found else self._empty_s or now_s
         silence = self._silence_us = 0 if has_found else 1 + int(1e6 * (now_s - self._empty_s))
@@ -208,12 +233,17 @@ class StreamWorker:
             quiet = [max(one.silence_us, one.time.dropping_us(now_s)) for one in waiting]
             self._filtered_us = min(quiet, default=0)
         due = TIME_MIN if self._has_counted(now_s) else self._operator.due
-        return Reported(self._settings.number, progress, due, silence, self._has_rows, is_at_end, self._filtered_us)
+        return Reported(
+            self._settings.number, progress, due, silence, self._has_rows, is_at_end, self._filtered_us,
+            self._bad.error, self._unclean,
+        )  # fmt: skip
 
     def _has_counted(self, now_s: float) -> bool:
         """Whether the epoch is to end because of its counters; see :data:`COUNT_S`."""
-        if not (self._has_rows and self._keeper.has_time and now_s - self._counted_s >= COUNT_S):
+        if not self._has_rows or now_s - self._counted_s < COUNT_S:
             return False
+        if self._bad.count or not self._keeper.has_time:  # other streams have epochs at their own pace
+            return self._bad.count > 0 and (self._keeper.has_time or self._operator.is_passing)
         self._counters.update(self._operator.counters())
         return any(name != "rows_repeated" for name in self._counters)
 
@@ -228,6 +258,8 @@ class StreamWorker:
     def close(self) -> None:
         """Removes what was prepared, and rows of an epoch that has not ended."""
         self._ahead.close()
+        with contextlib.suppress(MrcoreError):  # nobody needs these letters
+            self._bad.take_count()
         if self._operator.passed is not None:
             self._operator.passed.close()
 
@@ -245,14 +277,15 @@ class StreamWorker:
             case Restore():
                 self._restore(action)
             case Cut(_, epoch, until):
+                self._bad.is_replaying = until is not None
                 for cut in until or ():
                     self._read_again(self._partitions[cut.name], cut)
                 return self._cut(epoch)
             case Close():
-                with self._findings:
+                with self._findings, self._bad:
                     return self._close(action)
             case Merge(_, epoch, parts):
-                with self._findings:
+                with self._findings, self._bad:
                     return self._stage(epoch, [(part, self._exchange.read(pieces)) for part, pieces in parts])
             case Seal(_, epoch, is_urgent):
                 self._watch.turn(SNAPSHOT)
@@ -317,19 +350,29 @@ class StreamWorker:
         watch.turn(SOURCE)
         partition.time.begin_read(operator, None if now_s == math.inf else now_s)
         operator.source, rows = partition.cut.name, file.rows
-        before = first = file.records
-        with self._findings:
+        before, bad = file.records + file.unreadable, self._bad
+        bad.file, bad.history, bad.first = file, partition.history, file.records
+        with self._findings, bad:
             self._findings.file = partition.cut.name
-            for batch in file.read(now_s, until):
-                watch.turn(OPERATOR)
-                operator.take(batch, partition.cut.number, first)
-                partition.time.note_batch(operator, batch)
-                watch.turn(SOURCE)
-                first = file.records
+            try:
+                for batch in file.read(now_s, until):
+                    watch.turn(OPERATOR)
+                    self._take(partition, batch)
+                    if bad.error:
+                        break
+                    partition.time.note_batch(operator, batch)
+                    watch.turn(SOURCE)
+                    bad.first = file.records
+            except Halted:
+                assert bad.error is not None
             self._findings.file = ""
+        if bad.error and not self._unclean and not file.can_halt:
+            raise bad.error
         watch.rows += file.rows - rows
         watch.size += file.take_size()
-        if file.records == before:
+        if file.records + file.unreadable == before:
+            if bad.error:
+                return False
             was = partition.state
             partition.note_empty(time.monotonic())
             if self._believe_last(partition) or partition.state != was:
@@ -341,6 +384,41 @@ class StreamWorker:
         partition.empty_s, partition.silence_us, partition.state = 0.0, 0, "idle" if is_idle else "active"
         self._changed[partition.cut.name] = partition
         return True
+
+    def _take(self, partition: _Partition, batch: Any) -> None:
+        """Gives a batch to the operator. If a row ends the stream, that is the error of the bad rows."""
+        bad, name, retry = self._bad, partition.cut.name, self._settings.skipping.retry
+        if bad.is_careful:
+            self._take_carefully(batch, partition.cut.number)
+            if retry and retry.partition == name and partition.file.records >= retry.records:
+                bad.error = bad.error or retry.error  # it has not failed again
+            return
+        try:
+            self._operator.take(batch, partition.cut.number, bad.first)
+        except MrcoreError as error:
+            if bad.is_replaying or not is_of_row(error):
+                raise
+            # A copy has no traceback, which would keep this worker's memory.
+            bad.error, self._unclean = copy.copy(error), (name, partition.file.records)
+
+    def _take_carefully(self, batch: Any, number: int) -> None:
+        """Gives the operator the rows around those on which an expression fails."""
+        bad, failing, start = self._bad, self._failing, 0
+        if failing is None:
+            self._operator.take(batch, number, bad.first)
+            return
+        for at, reason in (*failing.find(batch), (batch.rows, "")):
+            if at > start:
+                self._operator.take(failing.rows_of(batch, start, at), number, bad.first + start)
+            if bad.error or not reason or not bad.skip_failed(at, expression_error(reason), reason):
+                return
+            start = at + 1
+
+    @functools.cached_property
+    def _failing(self) -> FailingRows | None:
+        """Finds the rows on which the steps of the source fail; None: there cannot be any."""
+        found = self._source and FailingRows(self._source.columns, self._source.steps)
+        return found if found and found.is_possible else None
 
     def _believe_last(self, partition: _Partition) -> bool:
         """Lets the last row of a silent partition move time, although it is far ahead of those before it.
@@ -359,12 +437,15 @@ class StreamWorker:
         """Reads a partition up to where it was cut before."""
         until = msgspec.msgpack.decode(cut.position, type=Position) if cut.position else None
         partition.time.replay(cut)
-        while partition.file.records < cut.rows:
+        partition.history.replay(cut.skips)
+        partition.file.replay(() if cut.skips is None else cut.skips.jumps)
+        while partition.is_behind(cut):
             if not self._read(partition, math.inf, until):
                 raise MrcoreError(
                     f"the input has fewer rows than it had: {cut.name}: {partition.file.rows:,} of "
                     f"{cut.rows_read:,}: begin anew with another state and another output"
                 )
+        partition.history.replay(None)
         partition.state = cut.state
         if cut.state in ("idle", "finished"):
             partition.time.times, partition.time.watermark = cut.times, cut.watermark
@@ -378,16 +459,15 @@ class StreamWorker:
         self._partitions = {name: one for name, one in self._partitions.items() if one.state != "finished"}
         counters, self._counters, self._counted_s = self._counters, collections.Counter(), time.monotonic()
         counters.update(self._operator.counters())
-        if skipped := self._reading.take_skipped():
-            counters["records_skipped"] = skipped
         self._changed, self._has_rows = {}, False
         counted = self._counted(counters.items())
         return CutDone(self._settings.number, epoch, tuple(cuts), self._silence_us, *counted, self._filtered_us)
 
     def _counted(self, counters: Iterable[tuple[str, int]]) -> tuple[tuple[tuple[str, int], ...], tuple[Finding, ...]]:
-        """Returns counters, with those of the findings since the last call, and these findings."""
+        """Returns counters, with those of skipped rows and of findings since the last call, and these findings."""
         found = self._findings.take()
-        return (*counters, *[(one.kind.counter, one.count) for one in found if one.count]), found
+        of_findings = [(one.kind.counter, one.count) for one in found if one.count]
+        return (*counters, *self._bad.take_count(), *of_findings), found
 
     def _close(self, action: Close) -> Laid | Staged:
         self._keeper.closed = action.watermark  # the floor of all partitions, of which only some are behind it

@@ -40,6 +40,7 @@ from mrcore.epochs.events import (
 from mrcore.epochs.ledger import Ledger
 from mrcore.errors import UsageError
 from mrcore.runtime.streams.catching_up import CatchingUp
+from mrcore.streaming.bad_rows import Retry
 from mrcore.streaming.sources.cut import Cut, cut_of
 from mrcore.streaming.sources.followed import Followed
 from mrcore.streaming.stopwatch import IDLE, JOURNAL, SINK, SNAPSHOT, SOURCE
@@ -51,10 +52,12 @@ if TYPE_CHECKING:
     from mrcore.epochs.events import Action, Event
     from mrcore.epochs.options import Options
     from mrcore.epochs.records import PartitionCut
+    from mrcore.errors import MrcoreError
     from mrcore.runtime.streams.epoch_sinks import EpochSinks
     from mrcore.runtime.streams.meter import Meter
     from mrcore.runtime.streams.reports import Reports
     from mrcore.runtime.streams.state_folder import StateFolder
+    from mrcore.storage.dead_letters import DeadLetters
     from mrcore.streaming.sources.base import Growing, Source
     from mrcore.streaming.worker import Action as WorkerAction
 
@@ -106,19 +109,23 @@ class StreamLoop:
         options, workers: as of :class:`mrcore.epochs.ledger.Ledger`.
         open_source: returns what the stream reads, from what it knew at the last snapshot. Each death of a worker takes
             a new one.
-        start_workers: starts workers for a source. The function returns the lineage of a partition, by its name.
+        start_workers: starts workers for a source. The function returns the lineage of a partition, by its name. They
+            may get a failure to find again.
         meter: counts where the time goes.
         reports: tells the operator about the input.
+        letters: takes the rows that workers skip.
     """
 
     def __init__(
         self, options: Options, workers: int, open_source: Callable[[bytes], Source],
-        start_workers: Callable[[Source, Callable[[str], Growing]], Workers], state: StateFolder, output: EpochSinks,
-        meter: Meter, reports: Reports,
+        start_workers: Callable[[Source, Callable[[str], Growing], Retry | None], Workers], state: StateFolder,
+        output: EpochSinks, meter: Meter, reports: Reports, letters: DeadLetters,
     ) -> None:  # fmt: skip
         self.meter, self._turn = meter, meter.watch.turn
         self._open_source, self._start_workers = open_source, start_workers
-        self._state, self._output = state, output
+        self._state, self._output, self._letters = state, output, letters
+        self._error: MrcoreError | None = None  # of a bad row: it ends the stream when the rows before it are published
+        self._retry: Retry | None = None
         self._lineages: dict[str, Growing] = {}
         self._found = state.snapshot.found
         self._marked = self._found, tuple[str, ...]()  # what sources and outputs know, for the snapshot being written
@@ -182,11 +189,13 @@ class StreamLoop:
     def run(self) -> bool:
         """Runs the stream to its end. Returns whether it was drained."""
         try:
-            self._workers = self._start_workers(self.source, self._lineage)
+            self._workers = self._start_workers(self.source, self._lineage, None)
             try:
                 self._do(self.ledger.begin(_now_us()))  # which reads again what an earlier run has read
                 while not self.ledger.has_ended:
                     self._go_on()
+                if (error := self._error or (self._retry and self._retry.error)) is not None:
+                    raise error
             finally:
                 self._workers.close()
                 self._reports.tell_totals(self.counters)
@@ -202,9 +211,13 @@ class StreamLoop:
     def _go_on(self) -> None:
         if not self.ledger.is_replaying:
             self._look()
-        if self._state.look_after(self._output.sync):
+            if self.ledger.has_ended:
+                return
+        if self._state.look_after(self._sync):
             self._do(self._handle(Compacted()))
         for event in self._hear():
+            if isinstance(event, Reported) and event.error is not None and self._fail(event, event.error):
+                return  # the other events are of workers that have ended
             self.losses += isinstance(event, Lost)
             self._do(self._handle(event))
             if isinstance(event, Reported) and any(one.state == "finished" for one in event.progress):
@@ -215,6 +228,22 @@ class StreamLoop:
             behind.has_asked = True
             self._want(CutWanted())
         self._wait()
+
+    def _fail(self, report: Reported, error: MrcoreError) -> bool:
+        """Has the rows before a bad one published. Returns whether that takes new workers, which are careful."""
+        if report.unclean is not None:
+            self._retry = Retry(*report.unclean, error)
+            self._do(self._handle(Lost(report.worker)))
+            return True
+        if self._error is None:
+            self._error = error
+            self._do(self._handle(CutWanted()))
+        return False
+
+    def _sync(self) -> None:
+        """Makes durable what was published."""
+        self._letters.sync()
+        self._output.sync()
 
     def _handle(self, event: Event) -> list[Action]:
         if self._catching_up is not None:
@@ -285,6 +314,7 @@ class StreamLoop:
         """Does one thing. Returns the worker's answer, if it has one."""
         match action:
             case WriteJournal(record):
+                self._letters.append(record.epoch, self.ledger.counters.get("records_skipped", 0))
                 self._state.append(record)
             case Retract(epoch):
                 self._output.retract(epoch)
@@ -293,6 +323,10 @@ class StreamLoop:
                 if epoch > self._published:  # else a worker has died, and it comes once more
                     self._published, self.epochs = epoch, self.epochs + 1
                     self.rows_out += sum(one.rows for one in outputs if not one.end)
+            case TellCut() if self._error is not None:
+                raise self._error
+            case Compact() if self._error is not None:  # the source may have gone on behind the bad row
+                pass
             case TellCut(epoch, partitions):
                 self._answer_cuts(epoch, partitions)
             case Mark(epoch):
@@ -300,7 +334,7 @@ class StreamLoop:
                 self._state.mark(self._marked[1])
             case Compact(snapshot):
                 self._found, kept = self._marked
-                self._state.compact(msgspec.structs.replace(snapshot, found=self._found, kept=kept), self._output.sync)
+                self._state.compact(msgspec.structs.replace(snapshot, found=self._found, kept=kept), self._sync)
             case End(is_drained):
                 self._is_drained = is_drained
             case Restart():
@@ -324,8 +358,9 @@ class StreamLoop:
         positions = [cut.position for cut in partitions if cut.state != "finished"]
         cut = cut_of(epoch, self.source.complete(), positions, self.ledger.future)
         cut = msgspec.structs.replace(cut, watermark=self.ledger.watermark, time=int(1e6 * time.time()))
+        cut = msgspec.structs.replace(cut, skipped=self._letters.count)
         if views := self._output.views.values():
-            self._state.sync(self._output.sync)  # else a later run might cut this epoch elsewhere
+            self._state.sync(self._sync)  # else a later run might cut this epoch elsewhere
             folders = [view.cut(epoch, cut.watermark) for view in views]
             cut = msgspec.structs.replace(cut, stream=self._state.id, views=tuple(filter(None, folders)))
         while self._cuts:
@@ -337,11 +372,11 @@ class StreamLoop:
         self.source.close()
         self._output.clear()
         self._state.go_back()
-        self._lineages, self._looked_s = {}, -math.inf
+        self._lineages, self._looked_s, self._error = {}, -math.inf, None
         self.source, self._lost_before = self._open_source(self._found), self.ledger.counters.get(_LOST, 0)
         if self._drains:
             self.source.finish()
-        self._workers = self._start_workers(self.source, self._lineage)
+        self._workers = self._start_workers(self.source, self._lineage, self._retry)
 
 
 def _too_late() -> UsageError:

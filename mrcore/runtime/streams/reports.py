@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 
 from mrcore.engine.untimed import LATE, UNTIMED
+from mrcore.errors import shown
 from mrcore.findings import Kind
 from mrcore.notes import note
 from mrcore.plan.stream_options import as_flags
@@ -27,7 +28,7 @@ KINDS = (
         "their windows stay open until that time; check the writer's clock and unit=, or raise "
         "with_time(..., max_ahead=)",
     ),
-    Kind("records_skipped", "malformed rows that were skipped", "'mrcore stream show' names the file that has them"),
+    Kind("records_skipped", "malformed rows that were skipped", ""),
     Kind("files_lost", "files that were gone before they were read", "keep rotated files longer, or read faster"),
     Kind("lines_refused", "lines of senders that were refused", "check the format and the length of their lines"),
     Kind("lines_cut_off", "lines of senders that a closed connection cut off", "end each line with a newline"),
@@ -40,10 +41,12 @@ class Reports:
     Args:
         totals: the counters with which it begins.
         is_command: whether notes name flags instead of arguments.
+        letters: the dead-letter file.
     """
 
-    def __init__(self, totals: Mapping[str, int], *, is_command: bool = False) -> None:
+    def __init__(self, totals: Mapping[str, int], *, is_command: bool = False, letters: bytes = b"") -> None:
         self._told, self._is_command = dict(totals), is_command
+        self._letters = f"see {shown(letters)}"
         self._told_s: dict[str, float] = {}
         self._found: dict[Kind, None] = {}
 
@@ -61,13 +64,13 @@ class Reports:
             if total > told and now_s - self._told_s.get(kind.counter, -math.inf) >= INTERVAL_S:
                 self._told[kind.counter], self._told_s[kind.counter] = total, now_s
                 count = f"{total - told:,} more, {total:,} so far" if told else f"{total:,} so far"
-                self._note(f"{kind.what}: {count}: {kind.advice}")
+                self._note(f"{kind.what}: {count}: {kind.advice or self._letters}")
 
     def tell_totals(self, totals: Mapping[str, int]) -> None:
         """Prints all counters that are not zero, at the end of the run."""
         for kind in KINDS:
             if total := totals.get(kind.counter, 0):
-                advice = "" if kind.counter in self._told_s else f": {kind.advice}"
+                advice = "" if kind.counter in self._told_s else f": {kind.advice or self._letters}"
                 self._note(f"{kind.what}: {total:,} in all{advice}")
 
     def _note(self, text: str) -> None:

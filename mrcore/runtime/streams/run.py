@@ -28,7 +28,9 @@ from mrcore.runtime.streams.stream_inputs import inputs_of
 from mrcore.runtime.streams.upgrade import fit_state
 from mrcore.runtime.streams.worker_processes import WorkerProcesses
 from mrcore.runtime.streams.worker_template import WorkerTemplate
+from mrcore.storage.dead_letters import DeadLetters
 from mrcore.storage.output_guard import Kind, check_output, claim_output
+from mrcore.streaming.bad_rows import Skipping
 from mrcore.streaming.operator_choice import is_shared
 from mrcore.streaming.sources.followed import Followed
 from mrcore.streaming.sources.listing import covers
@@ -42,6 +44,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.streams.epoch_sinks import StreamEnd
     from mrcore.runtime.streams.loop import Workers
     from mrcore.runtime.streams.served_end import ServedSink
+    from mrcore.streaming.bad_rows import Retry
     from mrcore.streaming.program import StreamProgram
     from mrcore.streaming.sources.base import Source
 
@@ -161,9 +164,16 @@ def _opened(plan: StreamPlan, state: StateFolder) -> Iterator[tuple[StreamLoop, 
             opened.callback(template.close)
         open_source = functools.partial(_open_source, plan, state)
         meter = Meter(plan.workers)
-        start_workers = functools.partial(_start_workers, template, plan, state, output, meter)
-        reports = Reports(dict(state.records[-1].counters if state.records else ()), is_command=plan.is_command)
-        loop = StreamLoop(plan.options, plan.workers, open_source, start_workers, state, output, meter, reports)
+        last = state.records[-1] if state.records else state.snapshot
+        totals = dict(last.counters)
+        letters = DeadLetters(
+            plan.settings.skipped, state.path, state.id, last.epoch, totals.get("records_skipped", 0),
+            syncs=plan.sync == "epoch",
+        )  # fmt: skip
+        opened.callback(letters.clear)
+        start = functools.partial(_start_workers, template, plan, state, output, meter, letters)
+        reports = Reports(totals, is_command=plan.is_command, letters=letters.path)
+        loop = StreamLoop(plan.options, plan.workers, open_source, start, state, output, meter, reports, letters)
         opened.callback(lambda: loop.source.close())  # the last one
         yield loop, output
 
@@ -184,6 +194,8 @@ def _check_apart(plan: StreamPlan, inputs: Sequence[str]) -> None:
         OutputExistsError: its state or output lies in its input.
     """
     places = [("state", os.fsdecode(plan.state)), *[("output", path) for end in plan.ends for path in end.paths]]
+    if plan.settings.skipped is not None:
+        places.append(("dead-letter file", os.fsdecode(plan.settings.skipped)))
     for what, place in places:
         for path in inputs if plan.code.listener is None else ():
             if covers(os.fsencode(path), os.fsencode(place), plan.code.paths):
@@ -208,12 +220,15 @@ def _run(loop: StreamLoop, control: StreamControl, output: EpochSinks, began: Be
 
 def _start_workers(
     template: WorkerTemplate | None, plan: StreamPlan, state: StateFolder, output: EpochSinks, meter: Meter,
-    source: Source, lineage_of: Callable[[str], Any],
+    letters: DeadLetters, source: Source, lineage_of: Callable[[str], Any], retry: Retry | None,
 ) -> Workers:  # fmt: skip
     """Starts the workers of a source."""
     memory, count = plan.memory // plan.workers, plan.workers
+    code, limit = plan.code, plan.settings.skip_bad
+    letters.begin(count, is_counted=limit.rows > 0)
+    skipping = Skipping(limit, state.path, code.listener is not None, letters.count > 0, retry)
     settings = [
-        Settings(number, state.runs, output.staged, memory, plan.code.idle_us, count, clock=plan.code.clock)
+        Settings(number, state.runs, output.staged, memory, code.idle_us, count, clock=code.clock, skipping=skipping)
         for number in range(count)
     ]
     if template is not None and isinstance(source, Followed):
