@@ -132,6 +132,9 @@ class RowPipeline:
         Raises:
             OverflowError: an int left its range; the text names the expression.
         """
+        if len(self._stages) == 1 and not first and type(only := self._stages[0]) is RowProgram:
+            yield only.run(columns)  # the steps before the clock of a stream, for which the loop below is slow
+            return
         left = [iter((columns,))]  # the batches that each stage has yet to get
         while left:
             batch, at = next(left[-1], None), first + len(left) - 1
