@@ -7,6 +7,7 @@ into the record.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import sys
@@ -58,10 +59,29 @@ class ServedJob:
                 with reading(os.fsencode(cwd)):
                     os.chdir(cwd)
             self._check_inputs(arguments)
+            if self._order.submission.verb == "run":
+                self._prepare_code(arguments.job)
             return perform(arguments, closed)
         except BaseException as error:
             self._error = error
             raise
+
+    def _prepare_code(self, job: str) -> None:
+        """Sets the job's variables, and warns of libraries that have another version here than at the submitter."""
+        import msgspec
+
+        from mrcore.cli.output import write_note
+        from mrcore.engine.libraries import LIBRARIES_FILE, LIBRARIES_MAX, differences, warning
+        from mrcore.engine.spec import Library
+        from mrcore.service.job_variables import load_variables
+        from mrcore.storage.small_files import read_beginning
+
+        os.environ.update(load_variables(self._order.variables))
+        path = os.path.join(os.path.dirname(job.partition(".py:")[0]), LIBRARIES_FILE)
+        with contextlib.suppress(msgspec.DecodeError):  # another client may have made the bundle
+            sent = msgspec.json.decode(read_beginning(os.fsencode(path), 1 << 20) or b"[]", type=list[Library])
+            for difference in dict.fromkeys(differences(sent[:LIBRARIES_MAX])):
+                write_note(warning(*difference, f"the service's machine {os.uname().nodename}"))
 
     def _check_inputs(self, arguments: argparse.Namespace) -> None:
         """Refuses files that a link in a folder or a pattern has brought in from outside the roots."""
@@ -95,11 +115,14 @@ class ServedJob:
         os.killpg(0, signal.SIGKILL)
 
     def _finish(self, status: int) -> None:
+        from mrcore.service.job_variables import remove_variables
+
         error = self._error
         text = str(error) if isinstance(error, Exception) else f"it ended with status {status}: see its log"
         with self._ending:
             if not status:
                 self._record.finish("succeeded")
+                remove_variables(self._order.variables)  # nobody will resume the job
             elif self._record.cancel_wanted():
                 self._record.finish("cancelled", "cancelled: on request")
             elif isinstance(error, KeyboardInterrupt):

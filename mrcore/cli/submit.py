@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 
 from mrcore.cli.output import check_open, write_note, write_out
 from mrcore.cli.parser import below
 from mrcore.cli.submitted_verbs import FIELDS, NOT_SUBMITTED, add_verbs, named_actions
-from mrcore.errors import UsageError
+from mrcore.errors import MrcoreError, UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.client.handle import ServedHandle
 
 _ABOUT = """\
 Sends a job to 'mrcore serve', and prints its ID. The verbs and their options are those of the command.
@@ -71,19 +76,31 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         options=_options_of(arguments, is_local=client.is_local), arguments=getattr(arguments, "job_arguments", ()),
         reducers=arguments.reducers, combiner=getattr(arguments, "combiner", "on") == "on", priority=arguments.priority,
         workers=arguments.workers, memory=arguments.memory, name=arguments.name, on_server=arguments.on_server,
-        key=arguments.key,
+        key=arguments.key, env=getattr(arguments, "env", None), files=getattr(arguments, "file", None),
     )  # fmt: skip
     if not arguments.wait:
         write_out(_json_of(handle.detail()) if arguments.json else handle.id)
         return 0
     if not arguments.quiet:
         write_note(f"mrcore: job {handle.id}: {handle.url}")
-    watch(handle, shows=not arguments.quiet and arguments.progress != "off", always=arguments.progress == "on")
+    try:
+        watch(handle, shows=not arguments.quiet and arguments.progress != "off", always=arguments.progress == "on")
+    except MrcoreError:
+        _repeat_warnings(handle, arguments)
+        raise
+    _repeat_warnings(handle, arguments)
     if arguments.json:
         write_out(_json_of(handle.detail()))
     elif output is None:
         print_output(handle)
     return 0
+
+
+def _repeat_warnings(handle: ServedHandle, arguments: argparse.Namespace) -> None:
+    if arguments.action == "run":
+        with contextlib.suppress(MrcoreError):  # the job's own result counts
+            for line in handle.warnings():
+                write_note(line)
 
 
 def _options_of(arguments: argparse.Namespace, *, is_local: bool) -> dict[str, object]:

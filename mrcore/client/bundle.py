@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import io
+import json
 import os
 import sys
 import zipfile
 
+from mrcore.engine.libraries import LIBRARIES_FILE, imported_libraries
+from mrcore.engine.module_files import checks_of_modules
 from mrcore.errors import InputError, UsageError, shown
+from mrcore.storage.attachments import read_data_file
 from mrcore.storage.source_file import read_source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from mrcore.engine.spec import Library
+
 BYTES_MAX = 64 << 20
+DATA_FOLDER = "data-files"
 OBJECT_FILE = "submitted_object.py:job"
 _LOADER = b'''\
 import os
@@ -27,8 +34,11 @@ def job(inputs):
 '''
 
 
-def bundle_of_file(given: str) -> tuple[bytes, str]:
+def bundle_of_file(given: str, data_files: Mapping[str, str] = {}) -> tuple[bytes, str]:
     """Returns the zip of ``JOB.py[:NAME]`` with the modules and packages beside it, and the job's name in there.
+
+    Args:
+        data_files: paths by name. The zip has them in :data:`DATA_FOLDER`.
 
     Raises:
         InputError: a file cannot be read.
@@ -39,10 +49,11 @@ def bundle_of_file(given: str) -> tuple[bytes, str]:
         raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
     folder, file = os.path.split(os.path.realpath(path))  # modules are beside the file, not beside a link to it
     file = file if file.endswith(".py") else os.path.basename(path)
-    return _zip(folder, {file: read_source(os.fsencode(path))}), file + colon + name
+    others = _others(data_files, imported_libraries([os.path.realpath(path)], [folder], of_main=False))
+    return _zip(folder, {file: read_source(os.fsencode(path)), **others}), file + colon + name
 
 
-def bundle_of_object(job: object) -> bytes:
+def bundle_of_object(job: object, data_files: Mapping[str, str] = {}) -> bytes:
     """Returns the zip of a job or dataset in this program, with the modules and packages beside the program.
 
     Raises:
@@ -58,7 +69,14 @@ def bundle_of_object(job: object) -> bytes:
         raise SerializationError(f"the job cannot be pickled: {error}: submit it as a file") from error
     main = getattr(sys.modules["__main__"], "__file__", None)
     folder = os.path.dirname(os.path.realpath(main)) if main and not _is_tool(main) else os.getcwd()
-    return _zip(folder, {OBJECT_FILE.partition(":")[0]: _LOADER, "submitted_object.pickle": pickled})
+    others = _others(data_files, imported_libraries([*checks_of_modules()], [folder], of_main=True))
+    return _zip(folder, {OBJECT_FILE.partition(":")[0]: _LOADER, "submitted_object.pickle": pickled, **others})
+
+
+def _others(data_files: Mapping[str, str], libraries: tuple[Library, ...]) -> dict[str, bytes]:
+    """Returns what a zip has beside code: the data files, and the versions of the libraries that the code imports."""
+    found = {f"{DATA_FOLDER}/{name}": read_data_file(path) for name, path in data_files.items()}
+    return found | ({LIBRARIES_FILE: json.dumps(libraries).encode()} if libraries else {})
 
 
 def _is_tool(path: str) -> bool:
@@ -73,7 +91,7 @@ def _zip(folder: str, files: Mapping[str, bytes]) -> bytes:
             found[name] = read_source(os.fsencode(os.path.join(folder, name)))
             size += len(found[name])
     if size > BYTES_MAX:
-        raise UsageError(f"more than 64 MiB of code: {shown(folder)}: give the job a folder of its own")
+        raise UsageError(f"more than 64 MiB of code and data files: {shown(folder)}: give the job a folder of its own")
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as archive:  # not compressed: it is little, and no ratio can look like a bomb
         for name, content in sorted(found.items()):

@@ -10,12 +10,13 @@ from urllib.parse import quote
 
 import msgspec
 
-from mrcore.client.bundle import OBJECT_FILE, bundle_of_file, bundle_of_object
+from mrcore.client.bundle import DATA_FOLDER, OBJECT_FILE, bundle_of_file, bundle_of_object
 from mrcore.client.handle import ServedHandle
 from mrcore.client.requests import Requests
 from mrcore.errors import UsageError
 from mrcore.runtime.trace.context import current_parent
 from mrcore.service.messages import Blob, Job, JobPage, Resources, Submission
+from mrcore.storage.attachments import files_of, variables_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,7 +57,8 @@ class Client:
         self, job: object, inputs: Path | Sequence[Path] = (), output: Path | None = None, *,
         options: Mapping[str, object] = {}, arguments: Sequence[str] = (), reducers: int | None = None,
         combiner: bool = True, priority: int = 0, workers: int | None = None, memory: str | None = None, name: str = "",
-        on_server: bool = False, key: str | None = None,
+        on_server: bool = False, key: str | None = None, env: Mapping[str, str] | Sequence[str] | None = None,
+        files: Sequence[Path] | None = None,
     ) -> ServedHandle:  # fmt: skip
         """Returns the handle of a job as soon as the service has it on its disk. It then runs exactly once.
 
@@ -72,18 +74,23 @@ class Client:
             workers, memory: what it takes of the service's machine.
             on_server: the file is under the service's ``--jobs-dir``.
             key: a submission that has the same key as an earlier one of yours gives the job of then.
+            env, files: variables and data files of this machine for a job in Python; see :class:`mrcore.Local`.
 
         Raises:
             UsageError, InputError, OutputExistsError, AuthenticationError: the service refuses the job.
             MrcoreError: it cannot be reached, or its queue is full.
         """
-        verb, file, bundle = self._code(job, on_server=on_server)
+        variables, data_files = variables_of(env), files_of(files)
+        verb, file, bundle = self._code(job, data_files, on_server=on_server)
+        if data_files and bundle is None:
+            raise UsageError("data files travel with the code of a job: submit a JOB.py of this machine with them")
         paths = [inputs] if isinstance(inputs, str | bytes | os.PathLike) else inputs
         name = name or (getattr(job, "__name__", type(job).__name__) if file == OBJECT_FILE else "")
         submission = Submission(
             verb, [self._path(one) for one in paths], None if output is None else self._path(output),
             dict(options), file, bundle, list(arguments), reducers, combiner, priority,  # type: ignore[arg-type]
-            Resources(workers, memory), name, os.getcwd() if bundle and self.is_local else None,
+            Resources(workers, memory), name, os.getcwd() if bundle and self.is_local else None, variables,
+            [f"{DATA_FOLDER}/{name}" for name in data_files],
         )  # fmt: skip
         try:
             body = msgspec.json.encode(submission, enc_hook=os.fspath)
@@ -95,7 +102,7 @@ class Client:
             headers["traceparent"] = f"00-{parent[0]}-{parent[1]}-{parent[2]:02d}"
         return ServedHandle(self._requests, self._requests.send("POST", "jobs", Job, body, headers).id)
 
-    def _code(self, job: object, *, on_server: bool) -> tuple[str, str | None, str | None]:
+    def _code(self, job: object, files: Mapping[str, str], *, on_server: bool) -> tuple[str, str | None, str | None]:
         """Returns the verb, the file and the bundle of a job. It sends the bundle."""
         if isinstance(job, str | os.PathLike):
             given = os.fspath(job)
@@ -103,9 +110,9 @@ class Client:
                 return given, None, None
             if on_server:
                 return "run", given, None
-            packed, file = bundle_of_file(given)
+            packed, file = bundle_of_file(given, files)
         else:
-            packed, file = bundle_of_object(self._checked(job)), OBJECT_FILE
+            packed, file = bundle_of_object(self._checked(job), files), OBJECT_FILE
         blob = self._requests.send("POST", "blobs", Blob, packed, {"Content-Type": "application/octet-stream"})
         return "run", file, blob.blob
 

@@ -224,6 +224,13 @@ class ServedHandle(JobHandle[Any]):
         more = "" if task is None else f"&task={quote(task)}"
         return self._requests.pieces(f"{self._path}/logs?failed={str(failed).lower()}{more}")
 
+    def warnings(self) -> list[str]:
+        """Returns the job's warnings so far, such as of a library that has another version where the job runs."""
+        from mrcore.engine.libraries import WARNING
+
+        lines = _lines(self._requests.pieces(f"{self._path}/logs?worker=driver"))
+        return [line.decode(errors="replace").rstrip("\n") for line in lines if line.startswith(WARNING.encode())]
+
     def trace(self, form: str = "chrome") -> Iterator[bytes]:
         """Yields the bytes of its trace: ``chrome``, ``perfetto`` or ``otlp``."""
         return self._requests.pieces(f"{self._path}/trace?format={quote(form)}")

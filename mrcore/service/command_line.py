@@ -14,6 +14,7 @@ from mrcore.service.allowed import Allowed, is_under
 from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.service.settings import is_text
+from mrcore.storage.attachments import files_of, variables_of
 from mrcore.storage.output_guard import is_job_running, job_is_running
 
 TYPE_CHECKING = False
@@ -127,12 +128,36 @@ class CommandLines:
             raise UsageError(f"{job.verb} needs a number: write it as the option {names}")
         if job.verb != "run" and (job.file or job.bundle or job.arguments):
             raise UsageError(f"{job.verb} has no file, bundle or arguments: leave them out, or write the verb run")
+        if (job.env and job.verb != "run") or (job.files and job.bundle is None):
+            raise UsageError("env without the verb run, or files without a bundle: leave them out")
         if job.cwd is not None and (job.bundle is None or "\0" in job.cwd):  # code could go to any folder by itself
             raise UsageError("cwd without a bundle, or with a NUL: leave it out")
         if job.verb != "run" and not job.inputs:
             raise UsageError("no input: name files or folders as inputs")
         inputs = [one if not is_local and _DATASET.fullmatch(one) else self.allowed.resolve(one) for one in job.inputs]
-        return [self.job_file(job), *inputs, "--", *job.arguments] if job.verb == "run" else [*words, *inputs]
+        if job.verb != "run":
+            return [*words, *inputs]
+        file = self.job_file(job)
+        return [*self._attachments(job), file, *inputs, "--", *job.arguments]
+
+    def _attachments(self, job: Submission) -> list[str]:
+        """Returns the options for the variables and data files of a job in Python."""
+        if job.env:
+            self.check_bundles()  # variables such as LD_PRELOAD would run any code
+        paths = []
+        for name in job.files:
+            folder = os.path.realpath(self._bundle_folder(job))
+            path = "" if "\0" in name else os.path.realpath(os.path.join(folder, name))
+            if not path or not is_under(path, folder) or not os.path.isfile(path):
+                raise UsageError(f"no data file {name!r} in the bundle: write its path from the top")
+            paths.append(path)
+        names, files = variables_of(job.env), files_of(paths)
+        return [*[f"--env={name}" for name in names], *[f"--file={path}" for path in files.values()]]
+
+    def _bundle_folder(self, job: Submission) -> str:
+        assert job.bundle is not None
+        self.check_bundles()
+        return self._bundles.unpack(job.bundle, (job.file or "").partition(":")[0])
 
     def job_file(self, job: Submission) -> str:
         """Returns ``/PATH/JOB.py[:NAME]`` of a job in Python. It unpacks the bundle."""
@@ -140,8 +165,7 @@ class CommandLines:
         if not file.endswith(".py") or "\0" in file:
             raise bad_request("no file of a job: write JOB.py or JOB.py:NAME as file, or another verb than run")
         if job.bundle is not None:
-            self.check_bundles()
-            folder, where = self._bundles.unpack(job.bundle, file), "the bundle"
+            folder, where = self._bundle_folder(job), "the bundle"
         elif self._settings.jobs_dir:
             folder, where = self._settings.jobs_dir, "--jobs-dir"
         else:

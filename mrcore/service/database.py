@@ -154,7 +154,7 @@ class Database:
     """
 
     def __init__(self, folder: str, fail: Callable[[str], None]) -> None:
-        self._path, self._fail = os.path.join(folder, NAME), fail
+        self.folder, self._path, self._fail = folder, os.path.join(folder, NAME), fail
         self._writer, self._quick, self._slow = connect(folder), connect(folder), connect(folder)
         self._inode = os.stat(self._path).st_ino
         self._writes: queue.SimpleQueue[_Write | None] = queue.SimpleQueue()

@@ -17,6 +17,7 @@ from mrcore.service.access import audit
 from mrcore.service.job_index import decode_job, drop_job, put_job
 from mrcore.service.job_order import JobOrder
 from mrcore.service.job_reading import detail_of, job_of, order_of, output_of, queued_detail, queued_job
+from mrcore.service.job_variables import load_variables, remove_variables, save_variables, variables_path
 from mrcore.service.messages import LIVE, Job, JobDetail, Submission
 from mrcore.service.refusal import Refusal, no_job
 from mrcore.service.times import time_text
@@ -77,7 +78,8 @@ class JobDesk:
 
     async def submit(self, who: Caller, submission: Submission, key: str | None, resumes: str | None = None) -> Job:
         """Returns a job when it is durable. For a key that this token has sent before, it returns the job of then."""
-        digest = hashlib.sha256(msgspec.json.encode(resumes or submission, order="sorted")).digest()
+        public = msgspec.structs.replace(submission, env=dict.fromkeys(submission.env, ""))
+        digest = hashlib.sha256(msgspec.json.encode(resumes or public, order="sorted")).digest()
         known = "SELECT digest, id FROM keys WHERE owner = ? AND key = ?"
         if (row := self._database.row(known, who.name, key)) is not None:
             return self._repeat(row, digest)
@@ -88,9 +90,12 @@ class JobDesk:
         try:
             words, memory = await asyncio.to_thread(self._lines.of, submission, Submitter(who.name, who.may("admin")))
             order = JobOrder(
-                self._new_id(), who.name, time_text(), submission, words, self._settings.roots, memory, resumes,
+                self._new_id(), who.name, time_text(), public, words, self._settings.roots, memory, resumes,
                 who.traceparent, who.may("admin"),
             )  # fmt: skip
+            if submission.env:
+                order = msgspec.structs.replace(order, variables=variables_path(self._database.folder, order.id))
+                await asyncio.to_thread(save_variables, order.variables, submission.env)
             row = await asyncio.shield(self._accept(who, order, key, digest))  # even if its caller goes
         except Refusal:
             if (row := self._database.row(known, who.name, key)) is None:  # else its twin has made the output by now
@@ -167,7 +172,10 @@ class JobDesk:
             raise Refusal(409, "not_resumable", f"job {identity} is {state}: there is nothing to resume")
         if (order := order_of(record)) is None:
             raise Refusal(409, "not_served", f"job {identity} was not submitted here: run it again with --resume")
-        again = order.submission
+        try:
+            again = msgspec.structs.replace(order.submission, env=load_variables(order.variables))
+        except MrcoreError as error:
+            raise Refusal(409, "not_resumable", f"the variables of job {identity} are gone: submit it again") from error
         can_resume = "resume" in self._settings.grammar.verbs.get(again.verb, ())
         if can_resume and again.output is not None and not again.options.get("single"):
             options = dict(again.options)
@@ -188,6 +196,7 @@ class JobDesk:
         if record is not None:
             await _remove(record)
         await self._database.write(lambda db: drop_job(db, identity))
+        remove_variables(variables_path(self._database.folder, job.id))
         self._changes.tell(identity, "deleted", {"id": identity})
 
     def _check_owner(self, who: Caller, identity: str) -> Job:

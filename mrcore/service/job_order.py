@@ -17,6 +17,7 @@ class JobOrder(msgspec.Struct, frozen=True):
         resumes: the ID of the job whose work it goes on with.
         traceparent: the header of the request, which names the span above the job's.
         is_admin: whether the job may replace the outputs of others.
+        variables: the file with the values of the submission's variables, which has only their names here.
     """
 
     id: str
@@ -29,6 +30,7 @@ class JobOrder(msgspec.Struct, frozen=True):
     resumes: str | None = None
     traceparent: str = ""
     is_admin: bool = False
+    variables: str = ""
 
     def about(self) -> dict[str, object]:
         """Returns what the record of the job begins with."""

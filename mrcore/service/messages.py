@@ -51,6 +51,8 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
         priority: of one token's waiting jobs, the one with the highest starts first.
         name: for people; by default the file or the verb.
         cwd: from where relative paths in the code of a bundle count; by default the first root.
+        env: environment variables for a job in Python. The service shows their names, and never their values.
+        files: data files for all workers, by their paths in the bundle.
     """
 
     verb: Annotated[str, Meta(max_length=32)] = "run"
@@ -66,6 +68,8 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
     resources: Resources = Resources()
     name: Annotated[str, Meta(max_length=200)] = ""
     cwd: Path | None = None
+    env: Annotated[dict[str, str], Meta(max_length=1000)] = {}
+    files: Annotated[list[Path], Meta(max_length=100)] = []
 
 
 class PhaseCount(Struct, frozen=True):

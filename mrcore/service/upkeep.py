@@ -18,6 +18,7 @@ from mrcore.errors import MrcoreError
 from mrcore.service.job_index import put_job
 from mrcore.service.job_order import JobOrder
 from mrcore.service.job_reading import job_of, order_of
+from mrcore.service.job_variables import sweep_variables
 from mrcore.service.output_checks import service_owners
 from mrcore.service.refusal import Refusal
 from mrcore.service.stream_reading import bundles_of_streams
@@ -128,6 +129,10 @@ class Upkeep:
 
         await self._database.write(forget)
         age_s = max(BUNDLES_LEAST_S, self._settings.keep_s)  # so that a job in the history can be resumed
+        unfinished = "SELECT 1 FROM jobs WHERE id = ? AND state != 'succeeded'"
+        await self._database.read(lambda db: sweep_variables(
+            self._database.folder, lambda identity: db.execute(unfinished, (identity,)).fetchone() is not None
+        ))  # fmt: skip
         await asyncio.to_thread(self._bundles.sweep, age_s, await self._database.read(_needed_bundles))
         await asyncio.to_thread(service_owners().prune)
 

@@ -1,0 +1,57 @@
+"""Keeps the values of the environment variables of submitted jobs apart from the database, the records and the API.
+
+Each job has a file that only the service's user may read. It stays as long as the job may run or be resumed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+
+import msgspec
+
+from mrcore.storage.files import reading
+from mrcore.storage.secret_files import write_secret
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+_YOUNG_S = 60  # the job of a younger file may not be in the database yet
+
+
+def variables_path(state: str, identity: str) -> str:
+    """Returns the path of a job's file in the state folder of the service."""
+    return os.path.join(state, "variables", identity)
+
+
+def save_variables(path: str, variables: Mapping[str, str]) -> None:
+    """Writes the file of a job durably."""
+    write_secret(os.fsencode(path), msgspec.json.encode(variables))
+
+
+def load_variables(path: str) -> dict[str, str]:
+    """Returns the variables in a file; none if the path is empty.
+
+    Raises:
+        InputError: the file is gone.
+    """
+    if not path:
+        return {}
+    with reading(os.fsencode(path)), open(path, "rb") as file:
+        return msgspec.json.decode(file.read(), type=dict[str, str])
+
+
+def remove_variables(path: str) -> None:
+    """Removes the file of a job, if there is one."""
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(path)
+
+
+def sweep_variables(state: str, is_needed: Callable[[str], bool]) -> None:
+    """Removes the files of all jobs for whose ID ``is_needed`` is false."""
+    with contextlib.suppress(FileNotFoundError), os.scandir(variables_path(state, "")) as entries:
+        for entry in entries:
+            if time.time() - entry.stat().st_mtime > _YOUNG_S and not is_needed(entry.name):
+                remove_variables(entry.path)
