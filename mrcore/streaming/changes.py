@@ -10,7 +10,7 @@ from mrcore.streaming.sorted_runs import RunsInMemory, run_in_memory, run_of, sp
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from typing_extensions import Buffer
 
@@ -33,8 +33,14 @@ class Changes(RunsInMemory):
 
     def __init__(self, memory: int, folder: bytes, states: States | None = None, *, kind: str = "") -> None:
         super().__init__()
-        self._memory, self._path, self._states = memory, spill_path(folder), states
+        self._memory, self._states = memory, states
+        self._path = spill_path(folder) + b".changes"  # a caller may be writing the file of the plain name
         self._kind = kind or ("sum" if states is None else "states")
+
+    def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
+        """Takes a run."""
+        super().segment(partition, blocks, count)
+        self.fit()
 
     def add(self, block: bytes) -> None:
         """Takes a block of sorted records as a run."""

@@ -7,6 +7,7 @@ not fit in memory goes to files that have no name once they are written: after a
 from __future__ import annotations
 
 import functools
+import itertools
 import os
 from bisect import bisect_right
 from typing import NamedTuple
@@ -78,11 +79,17 @@ class KeptGroups:
 
     def add(self, blocks: Iterable[Buffer]) -> None:
         """Adds groups, sorted by key. If they were there before, both are parts of them."""
-        if run := [_Chunk(first_key(block), bytes(block)) for block in blocks if len(memoryview(block))]:
+        run, left = list[_Chunk](), filter(None, map(bytes, blocks))
+        room = self._memory - sum(len(chunk.records) for one in self._held for chunk in one)
+        for block in left:
+            run.append(_Chunk(first_key(block), block))
+            room -= len(block)
+            if room < 0:
+                self._file(itertools.chain([chunk.records for chunk in run], left))
+                return
+        if run:
             self._held.append(run)
-        if sum(len(chunk.records) for run in self._held for chunk in run) > self._memory:
-            self._file()
-        elif len(self._held) > RUNS_MAX:
+        if len(self._held) > RUNS_MAX:
             runs, self._held = [self._read(run, b"", None) for run in self._held], []
             self.add([bytes(block) for block in self._merge(runs)])
 
@@ -119,11 +126,11 @@ class KeptGroups:
                 if begin < (end := len(block) if high is None else find_key(block, high)):
                     yield block[begin:end]
 
-    def _file(self) -> None:
-        """Moves all runs into a file, and with them those that are in files if these are many."""
+    def _file(self, new: Iterator[bytes]) -> None:
+        """Moves a new run and those in memory into a file, with those in files if these are many."""
         kept = self._filed if len(self._filed) < RUNS_MAX else []
         runs = [self._read(run, self._border, None) for run in (*self._held, *([] if kept else self._filed))]
-        starts, merge, written = list[bytes](), self._merge(runs), 0
+        starts, merge, written = list[bytes](), self._merge([*runs, new]), 0
         with RunWriter(self._path, 1, kind="states", sync=False) as writer:
             for chunk in _chunks(merge):
                 before, written = written, merge.records_out

@@ -33,6 +33,10 @@ from mrcore.streaming.window_changes import WindowChanges
 
 Functions = FunctionsBehind | FedFunctions | RowFunctions | GroupFunctions | PairFunctions | PassedFunctions
 
+LEAST_BYTES, RESERVED_BYTES = 8 << 20, 16 << 20
+"""An operator gets half of a worker's memory. In a budget below 160 MiB, the other half is too little for Python, the
+readers and the merges, so the operator takes less: 20 MiB of 64."""
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.streaming.operators import Operator
@@ -78,6 +82,7 @@ def _once(program: StreamProgram) -> Clock | None:
 def _operator_of(
     program: StreamProgram, functions: Functions | None, memory: int, folder: bytes
 ) -> Operator:  # fmt: skip
+    whole, memory = memory, min(memory, max(LEAST_BYTES, (memory - RESERVED_BYTES) * 5 // 4))
     if isinstance(program, NativeProgram | SessionProgram):
         behind = functions if isinstance(functions, FunctionsBehind) else None
         assert behind is not None or not program.functions
@@ -97,12 +102,12 @@ def _operator_of(
         feeding = functions.feeding_of(program.native)
         feeding = feeding._replace(reading=feeding.reading._replace(source=program.source))
         native = replace(program.native, output=replace(program.output, beside=None))
-        return FedRows(operator_of(native, feeding.behind, memory, folder), feeding, native.source.columns, memory)
+        return FedRows(operator_of(native, feeding.behind, whole, folder), feeding, native.source.columns, whole)
     if isinstance(functions, GroupFunctions):
         assert isinstance(program, PythonProgram) and program.source is not None
         return PythonGroups(functions, program.source, memory, folder)
     assert isinstance(functions, RowFunctions) and isinstance(program, PythonProgram)
-    return PythonWindows(functions, memory)
+    return PythonWindows(functions, whole)
 
 
 def is_shared(program: StreamProgram) -> bool:

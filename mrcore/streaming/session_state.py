@@ -8,6 +8,7 @@ takes as long as there are open sessions, and none is begun before one of them c
 from __future__ import annotations
 
 import functools
+import os
 
 from mrcore.engine.group_layout import Result, layout_of
 from mrcore.engine.grouper import Grouper, GroupScheme, least_memory
@@ -19,7 +20,8 @@ from mrcore.kernels.merge import Merge
 from mrcore.kernels.radix import SortBuffer, bytes_min
 from mrcore.kernels.sessions import PANES, KeptSessions
 from mrcore.storage.runfile import BLOCK_SIZE
-from mrcore.streaming.sorted_runs import RunsInMemory, RunsWithin
+from mrcore.streaming.changes import Changes
+from mrcore.streaming.sorted_runs import RunsWithin
 from mrcore.windowing.times import DURATION_MAX, TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
@@ -56,7 +58,7 @@ class SessionState:
         )  # fmt: skip
         self._shown, self._reader = _reader_of(program)
         self._runs: list[SortedRun] = []
-        self._new = RunsInMemory()
+        self._new = Changes(share, os.path.dirname(spill), self._states)
         self._is_clean = True  # whether the grouper is empty
         self._border = TIME_LEAST  # that of the last look
         self._late = 0
@@ -94,7 +96,8 @@ class SessionState:
         border = min(max(watermark + 1, self._border), TIME_MAX)
         self._writer.look(self._border, border, early=early)
         self._border = border
-        staying, due = RunsWithin(self._runs_max, self._spill), RunsInMemory()
+        staying = RunsWithin(self._runs_max, self._spill)
+        due = Changes(self._runs_max, os.path.dirname(self._spill), self._shown)
         for block in self._merge([*[run.take(None) for run in self._runs], *closed]):
             self._read(functools.partial(self._writer.read, block), staying, due)
         self._read(self._writer.finish, staying, due)
@@ -106,7 +109,7 @@ class SessionState:
             yield from self._reader.read(records)
         yield from self._reader.finish()
 
-    def _read(self, read: Callable[[SortBuffer], bool], staying: RunsWithin, due: RunsInMemory) -> None:
+    def _read(self, read: Callable[[SortBuffer], bool], staying: RunsWithin, due: Changes) -> None:
         """Gives pieces to the writer, as often as one of its sort buffers becomes full."""
         try:
             while not read(self._due):
@@ -134,14 +137,14 @@ class SessionState:
         if not self._is_clean:
             self._grouper.finish()
             self._is_clean = True
-        runs, self._new.runs[:] = [*self._new.runs], []
+        runs, self._new.runs = self._new.runs, []
         return runs
 
     def _merge(self, runs: list[Iterable[Buffer]]) -> Merge:
         return Merge(runs, "records", kind="states", states=self._states)
 
 
-def _empty(buffer: SortBuffer, runs: RunsInMemory | RunsWithin) -> None:
+def _empty(buffer: SortBuffer, runs: Changes | RunsWithin) -> None:
     while buffer.begin_run():
         runs.segment(0, buffer.blocks(0, BLOCK_SIZE), lambda: buffer.records)
     buffer.clear()

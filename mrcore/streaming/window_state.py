@@ -77,12 +77,12 @@ class WindowState:
             by = [grouping.index_of(name) for name in grouping.by[2:]]
             is_counted = len(by) == 1 and grouping.type_of(grouping.by[2]) not in UNCOUNTED
             self.panes = PaneTables(by, self.states, lattice, memory * 3 // 4, is_counted=is_counted)
-            memory //= 4
-        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory, least_memory(1)), overlap))
+        tables = memory * 5 // 8 if self.panes is None else memory // 4
+        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(tables, least_memory(1)), overlap))
         keys = [grouping.type_of(name) for name in grouping.by]
         self._reader = GroupReader(keys, self.states, layout.results, apart=has_series)
         self._runs: list[SortedRun] = []
-        self._runs_max = memory  # bytes of them in memory
+        self._runs_max = memory // 4  # bytes of them in memory
         self._table = RunsInMemory()
         self._is_clean = True  # whether the grouper is empty
         self._restored: RunFile | None = None  # the last one
