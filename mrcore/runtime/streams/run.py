@@ -116,11 +116,15 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
     places = _places_of(plan)
     for path, kind in places:
         check_output(path, kind, [own for own, _ in places])
+    if (letters := plan.settings.skipped) is not None:
+        check_output(letters, None, [own for own, _ in places])
     with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
         identity = fit_state(plan, wanted, _recover)
         with StateFolder(plan.state, identity, plan.sync) as state, _opened(plan, state) as (loop, output):
             for path, _ in places:
                 claim_output(path)
+            if letters is not None:
+                claim_output(letters)
             if plan.code.functions is not None and (digest := getattr(state.program, "functions", "")):
                 store_functions(plan.state, digest, plan.code.functions)
             is_drained = _run(loop, control, output, began)
