@@ -142,6 +142,11 @@ class PartitionTime:
             return future_rows, True
         return future_rows, is_blind and (was_idle or now_s - self._blind_s >= FILTERED_IDLE_S)
 
+    @property
+    def is_dropping(self) -> bool:
+        """Whether the last rows were read to the end of the file, and none of them could move the watermark."""
+        return self._dropping_s > 0
+
     def dropping_us(self, now_s: float) -> int:
         """Returns for how long the partition has only got rows that cannot move its watermark."""
         return int(1e6 * (now_s - self._dropping_s)) if self._dropping_s else 0

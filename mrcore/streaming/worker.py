@@ -207,17 +207,19 @@ class StreamWorker:
         """Reads what is there, at most a piece of one partition: the one that is most behind in time.
 
         Partitions that are idle come before, all of them. The process may have been stopped while rows have come to
-        them, and those of others would make these late.
+        them, and those of others would make these late. One whose new rows were all dropped does not count as that
+        piece: it stays behind, so the others would never be read.
         """
         found, is_at_end, self._bad.is_replaying = list[_Partition](), False, False
-        waiting = [one for one in self._partitions.values() if not one.file.is_finished]
+        has_piece, waiting = False, [one for one in self._partitions.values() if not one.file.is_finished]
         if len(waiting) > 1:
             waiting.sort(key=lambda one: (one.state != "idle", not one.file.is_costly_to_leave, one.time.watermark))
         for partition in waiting:
-            if self._bad.error or (found and partition.state != "idle"):
+            if self._bad.error or (has_piece and partition.state != "idle"):
                 break
             if self._read(partition, time.time()):
                 found.append(partition)
+                has_piece |= not partition.time.is_dropping
         else:
             is_at_end = bool(found) and all(one.file.is_at_end for one in found)
         has_found = bool(found or self._bad.error)  # the input has not ended

@@ -7,6 +7,7 @@ from killed_streams import lines_of
 from watched_streams import SCHEMA, append, counts, crash, cut_behind, start, totals, until
 
 import mrcore as mr
+from mrcore.streaming.worker import StreamWorker
 
 FILTERS = {
     "where": lambda rows: rows.where(mr.col("user") != "dropped"),
@@ -69,6 +70,28 @@ def test_a_log_whose_dropped_rows_have_no_known_times_becomes_idle(tmp_path, idl
     times = itertools.count(32)
     until(lambda: append(tmp_path / "b.csv", (next(times), "dropped")) or totals(tmp_path) == {"ann": 30, "bob": 2})
     assert stream.drain().counters == {}
+
+
+@pytest.mark.parametrize("name", ["where", "flat_map"])
+def test_a_log_that_has_new_dropped_rows_at_each_read_leaves_time_for_the_others(tmp_path, monkeypatch, name):
+    append(tmp_path / "a.csv", (0, "ann"), (1, "ann"))
+    append(tmp_path / "b.csv", (0, "dropped"))
+    read, times = StreamWorker.read, itertools.count()
+    stream = start(program(tmp_path, name), tmp_path)
+    cut_behind(stream, 3)
+
+    def write_and_read(worker):
+        at = next(times)
+        append(tmp_path / "b.csv", (at, "dropped"))
+        if at == 5:
+            append(tmp_path / "a.csv", (30, "bob"))
+        return read(worker)
+
+    monkeypatch.setattr(StreamWorker, "read", write_and_read)
+    try:
+        until(lambda: totals(tmp_path) == {"ann": 2})
+    finally:
+        stream.stop()
 
 
 def test_with_idle_time_goes_on_while_only_dropped_rows_come(tmp_path):
