@@ -83,14 +83,12 @@ def memory_limits() -> list[MemoryLimit]:
 
 def file_system_type(path: str | bytes) -> str:
     """Returns the type of the file system of a path, such as ``ext4``, ``nfs4`` or ``fuse.sshfs``; empty: unknown."""
-    inside, found, longest = os.fsdecode(os.path.realpath(path)).rstrip("/") + "/", "", -1
-    for line in _read(MOUNTS).splitlines():
-        _, mount, kind = [*line.split(" ", 3), "", ""][:3]
-        for escaped in " \t\n\\":
-            mount = mount.replace(f"\\{ord(escaped):03o}", escaped)
-        if len(mount) >= longest and inside.startswith(mount.rstrip("/") + "/"):  # a later mount hides an earlier one
-            found, longest = kind, len(mount)
-    return found
+    return _mount_of(path)[0]
+
+
+def mount_options(path: str | bytes) -> list[str]:
+    """Returns the options with which the file system of a path is mounted."""
+    return _mount_of(path)[1].split(",")
 
 
 def is_network_file_system(path: str | bytes) -> bool:
@@ -141,6 +139,11 @@ def data_bytes() -> int:
         if name == "VmData":
             return int(value.split()[0]) << 10
     return 0
+
+
+def has_syscall_filter() -> bool:
+    """Whether this process runs under a seccomp filter, as in most containers and hardened systemd units."""
+    return "Seccomp:\t2" in _read("/proc/self/status").splitlines()
 
 
 def process_state(pid: int) -> str:
@@ -200,6 +203,18 @@ def open_files() -> dict[int, str]:
     return found
 
 
+def _mount_of(path: str | bytes) -> tuple[str, str]:
+    """Returns the type and the options of the mount that a path is on."""
+    inside, found, longest = os.fsdecode(os.path.realpath(path)).rstrip("/") + "/", ("", ""), -1
+    for line in _read(MOUNTS).splitlines():
+        _, mount, kind, options = [*line.split(" "), "", "", ""][:4]
+        for escaped in " \t\n\\":
+            mount = mount.replace(f"\\{ord(escaped):03o}", escaped)
+        if len(mount) >= longest and inside.startswith(mount.rstrip("/") + "/"):  # a later mount hides an earlier one
+            found, longest = (kind, options), len(mount)
+    return found
+
+
 def _memory_stat(group: str) -> dict[str, int]:
     pairs = [line.partition(" ") for line in _read(f"{group}/memory.stat").splitlines()]
     return {name: int(value) for name, _, value in pairs if value.isdecimal()}
@@ -224,7 +239,7 @@ def _groups(controller: str) -> Iterator[str]:
 def _read(path: str) -> str:
     """Returns the text of a small system file; empty if it cannot be read."""
     try:
-        with open(path, errors="replace") as file:
+        with open(path, errors="surrogateescape") as file:
             return file.read().strip()
     except OSError:
         return ""

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import functools
 import os
 import sys
 
-from mrcore.cli.colour import GREEN, RED, painted
+from mrcore.cli.colour import GREEN, RED, YELLOW, painted
 from mrcore.cli.output import write_out
-from mrcore.errors import shown
+from mrcore.errors import MrcoreError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -16,6 +17,12 @@ if TYPE_CHECKING:
 
     from mrcore.plan.options import Options
 
+    Check = Callable[[], str | tuple[str, list[str]]]  # returns what it found, perhaps with warnings, or raises
+
+_OPTIONAL_MODULES = {
+    "ssl": "clusters and HTTPS", "sqlite3": "the service and its tokens", "ctypes": "Raft coordinators",
+    "zlib": "gzip files", "bz2": "bzip2 files", "lzma": "xz files",
+}  # fmt: skip
 CORPUS = b"to be or not to be"
 ANSWER = [(b"be", 2), (b"not", 1), (b"or", 1), (b"to", 2)]
 
@@ -25,9 +32,10 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
     parser = verbs.add_parser(
         "doctor",
         help="check this installation",
-        description="Checks this installation; exit status 1 when a check fails.",
+        description="Checks this installation, its limits and file systems; exit status 1 when a check fails.",
         allow_abbrev=False,
     )
+    parser.add_argument("folders", nargs="*", metavar="DIR", help="also check this output or state folder")
     parser.add_argument("--cluster", action="store_true", help="also check a cluster, from here")
     parser.add_argument("--coordinator", metavar="HOST[:PORT]", help="of the cluster (default: $MRCORE_COORDINATOR)")
     parser.add_argument("--token-file", metavar="FILE", help="has the cluster's submit token")
@@ -42,12 +50,16 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     write_out(f"mrcore {__version__}, Python {platform.python_version()}, {platform.platform()}")
     failed = 0
-    checks: dict[str, Callable[[], str]] = {
+    checks: dict[str, Check] = {
+        "python": _python,
         "kernels": _kernels,
         "hash": _hash,
         "cores": _cores,
         "memory": _memory,
+        "system calls": _system_calls,
         "temporary files": _temporary,
+        "job history": _history,
+        **{f"folder {shown(path)}": functools.partial(_folder, path) for path in arguments.folders},
         "in-process count": lambda: _count(0),
         "worker count": lambda: _count(1),
     }
@@ -58,7 +70,10 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         checks |= checks_of(place_of(arguments), count_words)
     for name, check in checks.items():
         try:
-            line = f"{painted('ok', GREEN)}    {name}: {shown(check())}"
+            found = check()
+            summary, warnings = (found, []) if isinstance(found, str) else found
+            line = f"{painted('ok', GREEN)}    {name}: {shown(summary)}"
+            line += "".join(f"\n{painted('warn', YELLOW)}  {name}: {shown(warning)}" for warning in warnings)
         except Exception as error:  # any error is a finding here
             failed += 1
             line = f"{painted('FAIL', RED)}  {name}: {type(error).__name__}: {shown(str(error))}"
@@ -67,6 +82,21 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
                 break
         write_out(line, is_raw=True)
     return 1 if failed else 0
+
+
+def _python() -> tuple[str, list[str]]:
+    import importlib
+
+    warnings = [
+        f"no os.{name}: mrcore makes the system call itself" for name in ("memfd_create", "pidfd_open")
+        if not hasattr(os, name)
+    ]  # fmt: skip
+    for module, users in _OPTIONAL_MODULES.items():
+        try:
+            importlib.import_module(module)
+        except ImportError:
+            warnings.append(f"no module {module}, which {users} need: install a Python that was built with it")
+    return sys.executable, warnings
 
 
 def _kernels() -> str:
@@ -90,28 +120,74 @@ def _hash() -> str:
 def _cores() -> str:
     from mrcore.resources import cores
 
-    return f"{cores()} usable of {os.cpu_count()}"
+    allowed = len(os.sched_getaffinity(0))
+    quota = f", and the CPU quota {cores()}" if cores() < allowed else ""
+    return f"{cores()} usable of {os.cpu_count()}: affinity and cpuset allow {allowed}{quota}"
 
 
 def _memory() -> str:
-    pages, size = os.sysconf("SC_AVPHYS_PAGES"), os.sysconf("SC_PAGE_SIZE")
+    from mrcore.config import show_size
+    from mrcore.resources import available_memory, memory_limits
+
+    tightest = min(memory_limits(), key=lambda limit: limit.available, default=None)
+    limit = "no cgroup limit" if tightest is None else f"limit of {show_size(tightest.size)} in {tightest.file}"
     try:
         with open("/sys/kernel/mm/transparent_hugepage/enabled") as file:
             huge = file.read().strip()
     except OSError:
         huge = "unknown"
-    return f"{pages * size / (1 << 30):.1f} GiB free; transparent huge pages: {huge}"
+    return f"{available_memory() / (1 << 30):.1f} GiB available; {limit}; transparent huge pages: {huge}"
 
 
-def _temporary() -> str:
-    from mrcore.storage.workdir import default_tmp, temporary
+def _system_calls() -> tuple[str, list[str]]:
+    from mrcore.kernels.process import open_watches, pidfd_open
+    from mrcore.resources import has_syscall_filter
 
-    with temporary(default_tmp()) as work:
-        with open(work.file("probe"), "wb") as file:
-            file.write(CORPUS)
-            os.fsync(file.fileno())
-        space = os.statvfs(work.path)
-    return f"{shown(default_tmp())} is writable, {space.f_bavail * space.f_frsize / (1 << 30):.1f} GiB free"
+    warnings = []
+    for fd, warning in (
+        (pidfd_open(os.getpid()), "no pidfd_open: mrcore polls for the end of processes"),
+        (open_watches(), "no inotify: streams poll their files; see the sysctl fs.inotify.max_user_instances"),
+    ):
+        if fd < 0:
+            warnings.append(warning)
+        else:
+            os.close(fd)
+    if not has_syscall_filter():
+        return "not filtered", warnings
+    if not _can_query_clock():
+        warnings.append("no adjtimex: a new Raft leader waits up to half a second longer; allow it in the filter")
+    return "filtered by seccomp", warnings
+
+
+def _can_query_clock() -> bool:
+    from mrcore.resources import kernel_clock
+    from mrcore.runtime.raft.succession import survives_clock_query
+
+    try:
+        return survives_clock_query() and kernel_clock().error_ns >= 0
+    except OSError:
+        return False
+
+
+def _folder(path: str | bytes) -> tuple[str, list[str]]:
+    from mrcore.cli.doctor_folder import check_folder
+
+    return check_folder(os.fsencode(path))
+
+
+def _temporary() -> tuple[str, list[str]]:
+    from mrcore.storage.workdir import default_tmp
+
+    return _folder(default_tmp())
+
+
+def _history() -> tuple[str, list[str]]:
+    from mrcore.storage.history_files import jobs_folder
+
+    try:
+        return _folder(os.path.dirname(jobs_folder()))
+    except (OSError, MrcoreError) as error:
+        return "none is kept", [f"{error}; set XDG_STATE_HOME to another folder, or jobs run without a record"]
 
 
 def _count(workers: int) -> str:

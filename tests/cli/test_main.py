@@ -102,7 +102,7 @@ def test_doctor_finds_nothing_wrong_here(shell):
     done = shell.run("doctor")
     assert done.status == 0
     assert b"FAIL" not in done.out
-    assert done.out.count(b"\nok ") == 7
+    assert done.out.count(b"\nok ") == 10
 
 
 def test_doctor_says_what_is_wrong(shell):

@@ -27,7 +27,7 @@ VERBS = sorted(below(build_parser()))
     ("--versoin", "did you mean '--version'?: see 'mrcore --help'"),
     ("wordcount --progress onn x", "argument --progress: invalid choice: 'onn': did you mean 'on'?"),
     ("wordcount --progress 7 x", "invalid choice: '7': choose one of auto, on, off"),
-    ("completion bahs", "did you mean 'bash'?"), ("doctor now", "one argument too many: now"),
+    ("completion bahs", "did you mean 'bash'?"), ("completion bash now", "one argument too many: now"),
     ("jobs show a b", "one argument too many: b"), ("trace last -- b", "one argument too many: b"),
 ])  # fmt: skip
 def test_what_was_mistyped_and_what_it_may_have_been(line, said):

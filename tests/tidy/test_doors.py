@@ -18,7 +18,6 @@ OPENING = ("mrcore/storage/", "mrcore/service/")  # the service may use nothing 
 MAY_OPEN = {  # path::function, and why the file is not opened in storage/
     "mrcore/cli/doctor.py::count_words": "writes the little text that it then counts, as a user would",
     "mrcore/cli/doctor.py::_memory": "reads a setting of the kernel in /sys: no data file",
-    "mrcore/cli/doctor.py::_temporary": "the check is whether a file can be written there at all",
     "mrcore/executors/task_log.py::TaskLog.direct": "what users' functions print: it becomes descriptors 1 and 2",
     "mrcore/executors/unix_socket.py::_address": "a directory as such, so that a socket in it has a short name",
     "mrcore/executors/worker.py::_map_page": "a page of memory shared with the parent: no file",

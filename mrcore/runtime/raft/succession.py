@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import functools
+import subprocess
+import sys
 import time
 from typing import Protocol
 
 from mrcore.cluster.clocks.hybrid import AHEAD_MAX_MS
 from mrcore.cluster.clocks.interval import IntervalClock
-from mrcore.resources import kernel_clock
+from mrcore.resources import has_syscall_filter, kernel_clock
 from mrcore.runtime.cluster.submissions import blobs_of, decode_payload
 
 TYPE_CHECKING = False
@@ -18,6 +21,10 @@ if TYPE_CHECKING:
     from mrcore.runtime.raft.replica import Replica
 
 _FETCH_S = 1.0  # after this time, all others are asked again
+_CLOCK_QUERY = (
+    "import ctypes, resource; resource.setrlimit(resource.RLIMIT_CORE, (0, 0)); "
+    "ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(512))"
+)
 FILES_S = 10.0
 """After this time, a leader begins without files that nobody has. The jobs that need them fail, and say so."""
 
@@ -88,8 +95,22 @@ def uncertainty() -> IntervalClock:
     :mod:`mrcore.cluster.clocks.hybrid`.
     """
     most_ns = AHEAD_MAX_MS * 500_000
+    if not survives_clock_query():
+        return IntervalClock(most_ns)
     try:
         clock = kernel_clock()
     except OSError:
         return IntervalClock(most_ns)
     return IntervalClock(min(max(clock.error_ns, 1000), most_ns) if clock.is_synchronised else most_ns)
+
+
+@functools.cache
+def survives_clock_query() -> bool:
+    """Whether this process may call ``adjtimex``. A seccomp filter may kill it for that, so a child tries it first."""
+    if not has_syscall_filter():
+        return True
+    try:
+        command = [sys.executable, "-I", "-S", "-c", _CLOCK_QUERY]
+        return subprocess.run(command, capture_output=True, timeout=5, check=False).returncode == 0
+    except (OSError, subprocess.TimeoutExpired):
+        return False

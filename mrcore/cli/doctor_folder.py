@@ -1,0 +1,66 @@
+"""What ``mrcore doctor`` checks of a folder: whether jobs can work on its file system, and with which fallbacks."""
+
+from __future__ import annotations
+
+import os
+
+from mrcore.errors import OutputExistsError, shown
+from mrcore.executors.unix_socket import listen
+from mrcore.resources import file_system_type, is_network_file_system, mount_options
+from mrcore.storage import probe
+from mrcore.storage.files import writing
+
+_LOCAL_LOCKS = ("localflock", "nolock", "nobrl", "local_lock=all", "local_lock=flock")  # of Lustre, NFS and SMB
+
+
+def check_folder(path: bytes) -> tuple[str, list[str]]:
+    """Returns a summary of a folder's file system, and a warning for each thing that it lacks.
+
+    A folder that is not there yet is checked at the place where a job would make it. Nothing is left behind.
+
+    Raises:
+        MrcoreError: jobs cannot write there.
+    """
+    path = os.path.abspath(path)
+    while not os.path.lexists(path):
+        path = os.path.dirname(path)
+    with probe.scratch_folder(path) as folder, writing(path):
+        probe.check_publishing(folder)
+        if not probe.locks_exclude(folder):
+            remedy = "name a directory on another file system"
+            raise OutputExistsError(f"two processes can hold the same lock: {shown(path)}: {remedy}")
+        warnings = _warnings(folder)
+        space = os.statvfs(folder)
+    free_gib = space.f_bavail * space.f_frsize / (1 << 30)
+    return f"{shown(path)} is writable, {file_system_type(path) or 'unknown type'}, {free_gib:.1f} GiB free", warnings
+
+
+def _warnings(folder: bytes) -> list[str]:
+    has_mappings = probe.has_mappings(folder, shared=False)
+    is_fuse = file_system_type(folder).partition(".")[0] == "fuse"
+    checks = [
+        (not is_network_file_system(folder),
+         "network or FUSE: the service uses no WAL, and streams see other machines' writes only by polling"),
+        (not is_fuse and not any(option in _LOCAL_LOCKS for option in mount_options(folder)),
+         "other machines may not see its locks: use each output or state folder from one machine only"),
+        (probe.deletes_open_files(folder),
+         "deleted files stay while they are open: a folder with one waits in .mrcore-trash-UID"),
+        (has_mappings,
+         "no mmap: input is read instead; views, cluster workers and large stream states need another place"),
+        (not has_mappings or probe.has_mappings(folder, shared=True),
+         "no shared mmap: the size of intermediate files is counted under a lock instead"),
+        (probe.has_hard_links(folder), "no hard links: files are copied instead"),
+        (probe.syncs_directories(folder), "no fsync of folders: a power failure may undo the last renames"),
+        (_has_sockets(folder), "no Unix sockets: abstract ones are used, which other network namespaces cannot reach"),
+        (probe.has_private_folders(folder),
+         "permissions are ignored: --resume and spools refuse a folder that others may write to"),
+    ]  # fmt: skip
+    return [warning for is_fine, warning in checks if not is_fine]
+
+
+def _has_sockets(folder: bytes) -> bool:
+    try:
+        with listen(folder) as listener:
+            return isinstance(listener.getsockname(), str)  # an abstract address is bytes
+    except OSError:
+        return False
