@@ -6,7 +6,7 @@ from typing import Any, TypedDict, overload
 
 from mrcore.dataflow.arguments import Path, paths_of
 from mrcore.dataflow.deferred import resolved
-from mrcore.dataflow.executors import Cluster, Executor, local_of, options_of
+from mrcore.dataflow.executors import Cluster, Dask, Executor, Ray, local_of, options_of
 from mrcore.dataflow.mapreduce import MapReduce, object_of, plan_of
 from mrcore.dataflow.sink import Sink
 from mrcore.dataflow.starting import run_now, start
@@ -240,7 +240,7 @@ def _of_class(
         sink = sink_at(output, single=target.single, overwrite=how.get("overwrite", False), resume=target.resume)
         end = Write(plan, single=target.single, partitions=reducers, text=target.text_options("tsv"))
     executor = how.get("executor")
-    where = executor if isinstance(executor, Cluster) else local_of(executor)
+    where = executor if isinstance(executor, Cluster | Dask | Ray) else local_of(executor)
     own: dict[str, Any] = {"resources": made.resources}
     own |= {name: how.get(name) for name in _OF_EXECUTOR if how.get(name) is not None}
     where = where._replace(**{name: value for name, value in own.items() if value is not None})

@@ -87,7 +87,8 @@ class Display:
                 self._draw()
                 continue
             with contextlib.suppress(OSError, ValueError):  # nobody reads standard error: the job continues
-                print(f"mrcore: log: {shown(text)}", file=sys.stderr, flush=True)
+                prefix = "" if text.startswith("mrcore: warning: ") else "mrcore: log: "
+                print(prefix + shown(text), file=sys.stderr, flush=True)
 
     def _draw(self) -> None:
         now = self._meter.now()

@@ -127,3 +127,17 @@ def test_a_chosen_data_port_is_not_swapped_for_another(tmp_path, monkeypatch):
             open_data_port(os.fsencode(tmp_path), socket.AF_INET, "127.0.0.1", chosen_data_port(), or_next=False)
     with pytest.raises(mr.UsageError, match="--data-port: '70000'"):
         chosen_data_port(70000)
+
+
+@pytest.mark.parametrize("executor", [mr.Dask("tcp://127.0.0.1:1"), mr.Ray("127.0.0.1:1")])
+def test_a_class_runs_on_the_engine_that_its_executor_names(monkeypatch, executor):
+    class Job(mr.MapReduce):
+        def map(self, record, ctx):
+            yield record, 1
+
+    def pool_of(place):
+        raise mr.UsageError(f"asked for {place.address}")
+
+    monkeypatch.setattr("mrcore.runtime.foreign.engines.pool_of", pool_of)
+    with pytest.raises(mr.UsageError, match=f"asked for {executor.address}"):
+        mr.run(Job, __file__, executor=executor)
