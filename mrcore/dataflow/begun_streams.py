@@ -8,7 +8,7 @@ from mrcore.errors import UsageError, shown
 from mrcore.notes import note
 from mrcore.plan.begun_columns import changed_column, guessed_columns, with_begun_columns, with_begun_dialect
 from mrcore.plan.stream_ends import code_of_ends
-from mrcore.runtime.streams.state_folder import read_begun
+from mrcore.plan.upgraded_programs import code_like
 from mrcore.streaming.program import CountProgram, PairProgram, PythonProgram
 
 TYPE_CHECKING = False
@@ -16,23 +16,23 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.dataflow.sink import Sink
+    from mrcore.runtime.streams.state_folder import Identity
 
 _PARSES_SINCE = 3  # the version of the state
 
 
-def as_begun(sinks: Sequence[Sink], state: bytes, *, is_upgrade: bool = False) -> Sequence[Sink]:
+def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool = False) -> Sequence[Sink]:
     """Returns the ends of a stream with the columns that its state has; as they are, if it has no others.
 
     An upgrade may read further columns, and those whose type the user states get that type.
     """
-    begun = read_begun(state)
-    if begun is None or isinstance(begun.program, CountProgram) or begun.program.source is None:
+    if isinstance(begun.program, CountProgram) or begun.program.source is None:
         return sinks
     beside = begun.program.output.beside
     columns = (*begun.program.source.columns, *(() if beside is None else beside.source.columns))
     columns = tuple({column.name: column for column in columns}.values())
     is_python = isinstance(begun.program, PythonProgram | PairProgram)  # whose functions may get whole rows
-    added = sorted(_names_read(sinks) - {column.name for column in columns}) if is_python and not is_upgrade else []
+    added = sorted(_names_read(sinks, begun) - {one.name for one in columns}) if is_python and not is_upgrade else []
     if is_upgrade:
         sinks = [sink._replace(end=with_begun_dialect(sink.end, begun.program.source.form)) for sink in sinks]
         columns = guessed_columns(sinks[0].end, columns)
@@ -52,10 +52,10 @@ def as_begun(sinks: Sequence[Sink], state: bytes, *, is_upgrade: bool = False) -
     return sinks
 
 
-def _names_read(sinks: Sequence[Sink]) -> set[str]:
+def _names_read(sinks: Sequence[Sink], begun: Identity) -> set[str]:
     """Returns the columns that a new stream would read."""
     with contextlib.suppress(UsageError):
-        program = code_of_ends([sink.end for sink in sinks]).program
+        program = code_like([sink.end for sink in sinks], begun.program).program
         if not isinstance(program, CountProgram) and program.source is not None:
             return {column.name for column in program.source.columns}
     return set()

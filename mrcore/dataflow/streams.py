@@ -89,9 +89,10 @@ def stream_of(
     from mrcore.epochs.options import Options
     from mrcore.plan.kept_schema import schema_of
     from mrcore.plan.passing_programs import is_passing
-    from mrcore.plan.stream_ends import code_of_ends
+    from mrcore.plan.upgraded_programs import code_like
     from mrcore.runtime.streams.handle import StreamHandle
     from mrcore.runtime.streams.run import StreamPlan
+    from mrcore.runtime.streams.state_folder import read_begun
 
     check_option_names(how)
     state = _state_of(sinks, how)
@@ -100,13 +101,14 @@ def stream_of(
     given = [("in the command" if is_command else "in the call", how), ("of the executor", _of_executor(executor))]
     of_ends = [("of an end", dict(sink.options) | {"compact": None}) for sink in sinks]
     settings = parse_settings([*given, *of_ends])
-    sinks = as_begun(sorted(sinks, key=lambda sink: is_passing(sink.end)), state, is_upgrade=settings.upgrade)
+    sinks, begun = sorted(sinks, key=lambda sink: is_passing(sink.end)), read_begun(state)
+    sinks = sinks if begun is None else as_begun(sinks, state, begun, is_upgrade=settings.upgrade)
     sizes = [parse_settings([*given, ("of an end", dict(sink.options))]).compact for sink in sinks]
     _check_compacted([sink for sink, size in zip(sinks, sizes, strict=True) if size])
     ends = tuple([_end_of(sink, size) for sink, size in zip(sinks, sizes, strict=True)])
     if len({end.name for end in ends}) < len(ends):
         raise UsageError("two ends of one name: each needs a directory or a name of its own")
-    code = _with_views(code_of_ends([sink.end for sink in sinks]), ends)
+    code = _with_views(code_like([sink.end for sink in sinks], None if begun is None else begun.program), ends)
     resources = options_of(executor)
     if resources.cluster is not None:
         raise UsageError("a stream on a cluster: one process reads it: leave out the executor, or use mr.Local()")

@@ -9,9 +9,7 @@ from __future__ import annotations
 
 import re
 
-from msgspec.structs import replace
-
-from mrcore.engine.row_spec import BOUNDS, Clock, columns_after, columns_used
+from mrcore.engine.row_spec import BOUNDS, HIDDEN, Clock, columns_after, columns_used
 from mrcore.streaming.program import CountProgram, GroupProgram, NativeProgram, PythonProgram, SessionProgram
 
 TYPE_CHECKING = False
@@ -22,6 +20,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import StreamProgram
 
 _STATEFUL = ("window", "group_by", "agg", "count", "distinct", "reduce_by_key", "changes", "late")
+_UNTYPED = "unknown, unless named() states them behind the function"
 _STRING = r"""(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")"""
 _PATHS = re.compile(rf"((?:^| and )read_\w+\()(?:{_STRING}|\[{_STRING}(?:, {_STRING})?(?:, \.\.\. [\d,]+ paths)?\])")
 
@@ -50,13 +49,6 @@ def difference(before: Iterable[str], now: Iterable[str]) -> str:
     return "; ".join(changes)
 
 
-def fitted_program(old: StreamProgram, new: StreamProgram) -> StreamProgram:
-    """Returns the new program with the operator of the old one, if that was Python's in an earlier release."""
-    if isinstance(old, PythonProgram) and isinstance(new, PythonProgram) and old.native is None:
-        return replace(new, native=None)
-    return new
-
-
 def obstacles(old_steps: str, old: StreamProgram, new_steps: str, new: StreamProgram) -> Iterator[str]:
     """Yields the differences that the state of the old program cannot survive."""
     if found := difference(_lasting(old_steps), _lasting(new_steps)):
@@ -64,7 +56,8 @@ def obstacles(old_steps: str, old: StreamProgram, new_steps: str, new: StreamPro
         return
     before, now = _typed_state(old), _typed_state(new)
     if (before is None) != (now is None):
-        yield f"its groups are kept by {'Python -> native code' if before is None else 'native code -> Python'}"
+        kept = "Python -> native code" if before is None else "native code -> Python, as behind any function"
+        yield f"its groups are kept by {kept}"
     elif found := difference(before or (), now or ()):
         yield f"the types of its keys and aggregates: {found}"
     if found := difference(_typed_ids(old), _typed_ids(new)):
@@ -100,7 +93,7 @@ def _typed_state(program: StreamProgram) -> list[str] | None:
     grouping = native.grouping
     names = [name for name in columns_used(grouping.by, grouping.aggregates) if name not in BOUNDS]
     types = {column.name: column.type for column in grouping.columns}
-    return [f"{name.rpartition(chr(0))[2]} {types.get(name, 'number')}" for name in names]
+    return [f"{name.rpartition(HIDDEN)[2]} {types.get(name, 'number')}" for name in names]
 
 
 def _typed_ids(program: StreamProgram) -> Iterator[str]:
@@ -109,4 +102,4 @@ def _typed_ids(program: StreamProgram) -> Iterator[str]:
     for number, step in enumerate(() if source is None else source.steps):
         if source is not None and isinstance(step, Clock):
             types = {column.name: column.type for column in columns_after(source.columns, source.steps[:number])}
-            yield from [f"{name} {types[name]}" for name in step.ids]
+            yield from [_UNTYPED if name.startswith(HIDDEN) else f"{name} {types[name]}" for name in step.ids]

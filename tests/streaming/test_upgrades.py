@@ -39,10 +39,13 @@ def without(user, lock=None):
     (lambda rows: rows.filter(without("bob")), lambda rows: rows.filter(without("eve")), 1),
     (lambda rows: rows.filter(without("bob")), lambda rows: rows, 1),
     (lambda rows: rows, lambda rows: rows.filter(without("bob")), 2),
-], ids=["where", "body", "without function", "with function"])  # fmt: skip
+    (lambda rows: rows, lambda rows: rows.flat_map(lambda row: [row] * (1 + 2 * (row["user"] == "bob"))), 5),
+    (lambda rows: rows.flat_map(lambda row: [row] * (1 + 2 * (row["user"] == "bob"))), lambda rows: rows, 7),
+], ids=["where", "body", "without filter", "with filter", "with map", "without map"])  # fmt: skip
 def test_rows_that_were_read_stay_as_the_old_program_had_them(tmp_path, end, old, new, bob):
     first_run(counts(timed(old(rows(tmp_path)))), tmp_path, end)
-    start(counts(timed(new(rows(tmp_path)))), tmp_path, upgrade=True).drain()
+    start(counts(timed(new(rows(tmp_path)))), tmp_path, upgrade=True).stop()
+    start(counts(timed(new(rows(tmp_path)))), tmp_path).drain()
     assert totals(tmp_path) == {"ann": 3, "bob": bob}
 
 

@@ -19,14 +19,16 @@ from msgspec.structs import replace
 from mrcore.epochs.records import Epoch, Snapshot
 from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text, shown
 from mrcore.notes import note
-from mrcore.plan.state_shape import calls_of, difference, fitted_program, obstacles, show_columns
+from mrcore.plan.state_shape import calls_of, difference, obstacles, show_columns
 from mrcore.plan.stream_options import as_flags
 from mrcore.runtime.streams.output_folder import FolderEnd
 from mrcore.runtime.streams.served_end import ServedEnd
 from mrcore.runtime.streams.state_folder import READABLE, StateFolder, read_begun
 from mrcore.runtime.streams.stored_functions import load_functions
 from mrcore.runtime.streams.stream_inputs import match_inputs
+from mrcore.streaming.fed_rows import SURPLUS
 from mrcore.streaming.partition_time import StreamClock
+from mrcore.streaming.program import PythonProgram
 from mrcore.streaming.sources.changed_inputs import shared_file, with_inputs
 
 TYPE_CHECKING = False
@@ -78,6 +80,8 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
         final = _with_inputs(final, list(left.values()))
         if plan.settings.upgrade and final.program != current.program:
             records = [_with_floors(record) for record in records] if _clocks(final) != _clocks(current) else records
+            if not isinstance(final.program, PythonProgram):
+                records = [_without_surplus(record) for record in records]
             if _columns(final) != _columns(current):
                 final = replace(final, columns_since=state.snapshot.epoch)
             _tell_upgrade(plan, current, final, state.snapshot.epoch)
@@ -98,7 +102,9 @@ def _digest(program: StreamProgram) -> str:
 
 
 def _columns(identity: Identity) -> list[str]:
-    return [show_columns(files.columns) for files in identity.program.output.ends]
+    """Returns the columns of each end. Lines of JSON name their own, so they may change unnoticed."""
+    ends = identity.program.output.ends
+    return ["" if files.ending.startswith("jsonl") else show_columns(files.columns) for files in ends]
 
 
 def _clocks(identity: Identity) -> list[str]:
@@ -106,9 +112,8 @@ def _clocks(identity: Identity) -> list[str]:
 
 
 def _upgraded(current: Identity, wanted: Identity) -> Identity:
-    program = fitted_program(current.program, wanted.program)
     schema = wanted.schema if current.began >= 3 else None
-    return replace(current, steps=wanted.steps, program=program, schema=schema)
+    return replace(current, steps=wanted.steps, program=wanted.program, schema=schema)
 
 
 def _kept(plan: StreamPlan, current: Identity, wanted: Identity) -> Identity:
@@ -141,6 +146,12 @@ def _with_floors(record: Record) -> Record:
     floors = [max(cut.times[2], cut.watermark) for cut in record.partitions]
     cuts = [replace(cut, times=(*cut.times[:2], floor)) for cut, floor in zip(record.partitions, floors, strict=True)]
     return replace(record, partitions=tuple(cuts))
+
+
+def _without_surplus(record: Record) -> Record:
+    """Leaves out the count of rows that functions have added, which only they go on with."""
+    assert isinstance(record, Snapshot)
+    return replace(record, runs=tuple([run for run in record.runs if not run.file.endswith(SURPLUS.decode())]))
 
 
 def _recover(plan: StreamPlan, current: Identity, final: Identity, recover: Recover) -> None:
@@ -183,8 +194,7 @@ def _check(plan: StreamPlan, found: Identity, wanted: Identity) -> Match:
             raise refusal(what, f"keep both inputs, so that no file is read twice, or {_ANEW}")
     changed = difference(calls_of(found.steps), calls_of(wanted.steps))
     if changed or plan.settings.upgrade:
-        program = fitted_program(found.program, wanted.program)
-        problems = [*obstacles(found.steps, found.program, wanted.steps, program)]
+        problems = [*obstacles(found.steps, found.program, wanted.steps, wanted.program)]
         if problems := problems or _changed_views(plan, found, wanted):
             raise refusal("; ".join(problems), f"its state cannot survive that: {_ANEW}, or go on as it was")
     if not plan.settings.upgrade and (changed or match.removed):
