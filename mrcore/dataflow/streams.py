@@ -155,14 +155,12 @@ def note_unused(names: Sequence[str], what: str = "a stream", remedy: str = "lea
 
 
 def _state_of(sinks: Sequence[Sink], how: Mapping[str, object]) -> bytes:
-    """Returns the absolute path of the state. That of the call counts before those of its ends."""
-    from mrcore.runtime.streams.stream_inputs import absolute
-
+    """Returns the path of the state, without links. That of the call counts before those of its ends."""
     named = [one["state"] for one in (how, *[dict(sink.options) for sink in sinks]) if "state" in one]
-    paths = [absolute(os.fsencode(path_of(one))) for one in named]  # type: ignore[arg-type]
+    paths = [os.path.realpath(os.fsencode(path_of(one))) for one in named]  # type: ignore[arg-type]
     if not paths:
         raise UsageError("a dataset that follows files never ends: say where its state is: state='DIR'")
-    if len(set(map(os.path.realpath, paths))) > 1:
+    if len(set(paths)) > 1:
         if "state" not in how:
             raise UsageError(f"the ends of one stream name several states: {named!r}: give state= to mr.submit()")
         note_unused(["state"], "an end whose stream is started with another state")

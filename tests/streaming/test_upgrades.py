@@ -1,5 +1,6 @@
 """``upgrade=True`` changes the program of a stream, and keeps its positions, its open windows and its output."""
 
+import json
 import threading
 
 import pytest
@@ -39,14 +40,28 @@ def without(user, lock=None):
     (lambda rows: rows.filter(without("bob")), lambda rows: rows.filter(without("eve")), 1),
     (lambda rows: rows.filter(without("bob")), lambda rows: rows, 1),
     (lambda rows: rows, lambda rows: rows.filter(without("bob")), 2),
-    (lambda rows: rows, lambda rows: rows.flat_map(lambda row: [row] * (1 + 2 * (row["user"] == "bob"))), 5),
-    (lambda rows: rows.flat_map(lambda row: [row] * (1 + 2 * (row["user"] == "bob"))), lambda rows: rows, 7),
-], ids=["where", "body", "without filter", "with filter", "with map", "without map"])  # fmt: skip
+], ids=["where", "body", "without filter", "with filter"])  # fmt: skip
 def test_rows_that_were_read_stay_as_the_old_program_had_them(tmp_path, end, old, new, bob):
     first_run(counts(timed(old(rows(tmp_path)))), tmp_path, end)
     start(counts(timed(new(rows(tmp_path)))), tmp_path, upgrade=True).stop()
     start(counts(timed(new(rows(tmp_path)))), tmp_path).drain()
     assert totals(tmp_path) == {"ann": 3, "bob": bob}
+
+
+@pytest.mark.parametrize(("is_added", "bob"), [(True, 12 + 3 * 14), (False, 3 * 12 + 14)])
+def test_a_function_that_hides_the_columns_can_be_added_and_removed(tmp_path, is_added, bob):
+    def run(has_function, **how):
+        dataset = rows(tmp_path).flat_map(lambda row: [row] * 3) if has_function else rows(tmp_path)
+        sums = timed(dataset).window(mr.Tumbling("10s")).group_by("user").agg(total=mr.sum("ts"))
+        return mr.submit([sums.write_jsonl(tmp_path / "out", run=False)], state=tmp_path / "state", **how)
+
+    append(tmp_path / "a.csv", (12, "bob"))
+    cut_behind(stream := run(not is_added, snapshot="1h"), 1)
+    crash(stream)
+    append(tmp_path / "a.csv", (14, "bob"))
+    run(is_added, upgrade=True).stop()
+    run(is_added).drain()
+    assert [json.loads(line)["total"] for line in lines_of(tmp_path / "out", 0)] == [bob]
 
 
 def test_a_changed_function_goes_on_without_the_option_and_is_noted(tmp_path, capsys):

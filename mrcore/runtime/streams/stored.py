@@ -38,7 +38,7 @@ class StoredStream:
         path: of the folder.
 
     Attributes:
-        path: absolute.
+        path: absolute, without links.
         identity: with what the stream began.
         snapshot: the last one; None: there is none yet.
         epochs: those behind it.
@@ -49,7 +49,7 @@ class StoredStream:
     """
 
     def __init__(self, path: bytes) -> None:
-        self.path = os.path.abspath(path)
+        self.path = os.path.realpath(path)
         program = os.path.join(self.path, PROGRAM.encode())
         if not os.path.lexists(program):
             raise UsageError(f"no stream has its state there: {shown(path)}: 'mrcore stream list' shows the places")

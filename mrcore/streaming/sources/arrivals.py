@@ -114,7 +114,7 @@ class Arrivals:
             return known.is_still(status)
         is_covered = self._known.was_begun(place, folder, status)
         if not is_covered:
-            if not self._known.is_in_doubt(status, is_packed=has_packed_name(place[1])):
+            if not self._known.is_in_doubt(place, status, is_packed=has_packed_name(place[1])):
                 return False
             if not self._rules.skips_gaps:
                 raise InputError(

@@ -91,6 +91,7 @@ class _Change:
         """Returns what the source knows, for the new inputs."""
         memory = _with_positions(state.memory, self._position)
         mark = memory.mark
+        mark.inputs = self._number(min(mark.inputs, len(self._before)))
         if mark.through is not None:
             mark.through = self._place(mark.through) or (self._number(mark.through[0]), b"")
         begun = [(place, *rest) for old, *rest in state.begun if (place := self._place(old)) is not None]

@@ -24,6 +24,7 @@ SLACK_NS = 100_000_000
 
 Place = tuple[int, bytes]
 """The number of the argument by which a file was found, and its path. Files are begun in this order."""
+ALL_INPUTS = 1 << 30
 
 
 class Mark(msgspec.Struct, array_like=True):
@@ -33,11 +34,12 @@ class Mark(msgspec.Struct, array_like=True):
     listed_before_ns: int = 0  # and of those whose last change was before this time
     through: Place | None = None  # the ones up to here,
     folders: set[Key] = msgspec.field(default_factory=set)  # if they are in one of these folders.
+    inputs: int = ALL_INPUTS  # It says nothing of the arguments from this number on, which were added later.
 
     def covers(self, place: Place, folder: Key | None, changed_ns: int) -> bool:
         """Whether the file was begun."""
         is_listed = self.through is not None and place <= self.through and changed_ns < self.listed_before_ns
-        return (changed_ns < self.before_ns or is_listed) and folder in self.folders
+        return (changed_ns < self.before_ns or is_listed) and folder in self.folders and place[0] < self.inputs
 
 
 class Finished(msgspec.Struct, gc=False):
@@ -70,6 +72,7 @@ class _Round(msgspec.Struct):
     before_ns: int  # each file whose last change was before this time was found in this round or an earlier one
     places: deque[Place]
     folders: set[Key]
+    inputs: int = ALL_INPUTS
 
 
 class KnownFiles:
@@ -142,14 +145,14 @@ class KnownFiles:
         """Whether a file was begun in the program's last life. This is known until the first look has ended."""
         return self._is_first_look and self._mark.covers(place, folder, status.changed_ns)
 
-    def is_in_doubt(self, status: FileStatus, *, is_packed: bool) -> bool:
+    def is_in_doubt(self, place: Place, status: FileStatus, *, is_packed: bool) -> bool:
         """Whether a file may have been read in the program's last life, and got another name or owner after that.
 
         Compression makes a new file of an old one, and keeps the time of its last write.
         """
         made_ns = status.written_ns if is_packed else status.born_ns or status.written_ns
         has_changed = status.changed_ns >= self._mark.listed_before_ns
-        return self._is_first_look and has_changed and made_ns <= self._forgotten_ns
+        return self._is_first_look and has_changed and made_ns <= self._forgotten_ns and place[0] < self._mark.inputs
 
     def begin_look(self, present: set[Key]) -> None:
         """Takes note of which files are there."""
@@ -195,7 +198,7 @@ class KnownFiles:
             mark.folders = mark.folders or folders
             return new
         rest = deque(place for place in new if self._unread[place] < mark.listed_before_ns)
-        self._rounds.append(_Round(mark.listed_before_ns, rest, mark.folders))
+        self._rounds.append(_Round(mark.listed_before_ns, rest, mark.folders, mark.inputs))
         return [place for place in new if self._unread[place] >= mark.listed_before_ns]
 
     def _advance(self) -> None:
@@ -209,6 +212,7 @@ class KnownFiles:
             if current.places:
                 break
             mark.before_ns, mark.through, mark.folders = current.before_ns, None, current.folders
+            mark.inputs = current.inputs
             self._rounds.popleft()
         while len(self._last) > LAST_MAX and not self._is_first_look:
             key = next(iter(self._last))
