@@ -162,8 +162,8 @@ class BadRows:
             return True
         row, number = self.file.locate(index)
         if why := self._refusal(self.history, number):
-            place = f"byte {row.byte}" if row.byte >= 0 else f"row {row.before + 1}"
-            self.error = _with(error, f"The row is in {shown(row.path)}, {place}. {why}")
+            place = f"{shown(row.path)}, " + (f"byte {row.byte:,}" if row.byte >= 0 else f"row {row.before + 1:,}")
+            self.error = _with(error, why if f"{place}:" in str(error) else f"The row is in {place}. {why}")
             self.file.go_back(index)
             return False
         self._write(msgspec.structs.replace(row, reason=reason))

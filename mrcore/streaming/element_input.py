@@ -75,6 +75,7 @@ class ElementInput:
         self._names = () if reading.source is None else tuple([column.name for column in reading.source.columns])
         self._made: list[Any] = []
         self._rest: Chain | None = None  # takes what was held back; None: nothing is
+        self._retried: tuple[int, int] | None = None  # the last line that ran again without some words
         self._feed: Any
         self._keys: KeyFeed | None = None
         self._connect(Chain((*record_steps(reading.program, self.ctx), *last), sink, self.ctx))
@@ -203,9 +204,10 @@ class ElementInput:
         """Skips the row that has failed, or adds to the pieces to run again. Returns False to stop before the piece."""
         (start, stop), keys = piece, self._reading.keys
         is_passed = self._passing >= 0 and len(self._made) > 1  # the sink has refused one of several elements
-        if not bad_rows.is_of_row(error) or (is_passed and stop - start > 1):
-            raise error
         reason, words = bad_rows.reason_of(error, self.where()), self._feed.skip or set()
+        is_elsewhere = reason == str(error)  # the sink has run a function on the values of many rows
+        if not bad_rows.is_of_row(error) or is_elsewhere or (is_passed and stop - start > 1):
+            raise error
         has_words = keys is not None and (keys.tokenizer != "lines" or not is_plain(keys))
         retries = has_words and self._passing < 0 and self._reading.program.batches is None
         failed = {*words, self._feed.offset}
@@ -214,12 +216,12 @@ class ElementInput:
         if stop - start > 1:
             again += [((start + stop) // 2, stop), (start, (start + stop) // 2)]
             return True
-        if not words and not bad.skip_failed(index, error, reason, is_partial=retries or is_passed):
+        if piece is not self._retried and not bad.skip_failed(index, error, reason, is_partial=retries or is_passed):
             if is_passed:
                 raise error
             return False
         if retries and len(failed) <= WORDS_MAX and failed != words:  # as in a batch job, the other words count
-            self._feed.skip = failed
+            self._feed.skip, self._retried = failed, piece
             again.append(piece)
         return True
 

@@ -11,12 +11,13 @@ import tempfile
 from typing import Any, cast
 
 from mrcore.engine.row_pipeline import RowPipeline
-from mrcore.engine.row_spec import Clock
+from mrcore.engine.row_spec import Select, Where, columns_after
 from mrcore.epochs.records import Output
 from mrcore.errors import MrcoreError
 from mrcore.kernels.columns import LineWriter
 from mrcore.storage.files import writing
 from mrcore.streaming.event_clock import ByEventTime, Timeless
+from mrcore.streaming.row_text import ResultSteps
 from mrcore.streaming.staged_rows import stage_rows
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
@@ -104,15 +105,19 @@ class PassedRows(PassedText):
     def __init__(self, program: RowsProgram, folder: bytes) -> None:
         super().__init__(program.output, folder)
         source, output = program.source, program.output
-        self._pipeline = RowPipeline(source.columns, source.steps)
-        if any(isinstance(step, Clock) for step in source.steps):
+        # The last steps behind a clock may get only the late rows, so the worker cannot try them beforehand.
+        timed = [at + 1 for at, step in enumerate(source.steps) if not isinstance(step, Where | Select)]
+        count = max(timed, default=len(source.steps))
+        self._pipeline = RowPipeline(source.columns, source.steps[:count])
+        self._last = ResultSteps(columns_after(source.columns, source.steps[:count]), source.steps[count:])
+        if timed:
             self.clock = ByEventTime(self._pipeline.clock)
         self._lines = LineWriter(output.form, [column.name for column in output.columns])
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
         """Takes a batch of rows of a partition."""
         try:
-            for made in self._pipeline.run(batch):
+            for made in self._last.run(self._pipeline.run(batch)):
                 if made.rows:
                     text = b"".join([bytes(one) for one in (*self._lines.write(made), *self._lines.finish())])
                     self._keep(partition, made.rows, text)

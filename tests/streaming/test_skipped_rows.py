@@ -157,6 +157,22 @@ def test_a_failure_behind_windows_skips_the_row_of_the_window(tmp_path, behind):
     assert [json.loads(one["text"])["total"] for one in letters(tmp_path)] == [8]
 
 
+def test_an_expression_that_fails_on_a_late_row(tmp_path):
+    (tmp_path / "a.csv").write_text(f"ts,id\n20,{HUGE}\n1,{HUGE}\n2,1\n")
+    timed = mr.read_csv(tmp_path / "a.csv", follow=True).with_time("ts", unit="s", disorder="0s")
+    submit(timed.window(mr.Tumbling("10s")).late().select(id=mr.col("id") * 4), tmp_path, skip_bad=1).drain()
+    assert (ids_in(tmp_path), [json.loads(one["text"])["id"] for one in letters(tmp_path)]) == ([4], [HUGE])
+
+
+def test_a_function_that_merges_values_is_not_blamed_on_a_row(tmp_path):
+    (tmp_path / "a.log").write_text("1\n0\n")
+    pairs = mr.read_text(tmp_path / "a.log", follow=True).map(lambda line: ("key", int(line)))
+    end = pairs.reduce_by_key(lambda a, b: a // b).changes().write_tsv(tmp_path / "out", run=False)
+    with pytest.raises(mr.UserCodeError, match="of key 'key'"):
+        mr.submit([end], state=tmp_path / "state", skip_bad=5).drain()
+    assert letters(tmp_path) == []
+
+
 def test_only_the_word_that_fails_is_left_out_of_its_line(tmp_path):
     (tmp_path / "a.log").write_text("1 2\n3 x 4 y\n5\n")
     numbers = mr.read_text(tmp_path / "a.log", follow=True).words().map(lambda word: {"id": int(word)})
