@@ -134,7 +134,8 @@ class Ledger:
     @property
     def totals(self) -> dict[str, int]:
         """The counters of the last epoch in the journal. Unlike ``counters``, they do not go back for a replay."""
-        return dict((self._journal[-1:] or [self._snapshot])[0].counters)
+        journal = self._journal
+        return dict((journal[-1] if journal else self._snapshot).counters)
 
     @property
     def future(self) -> tuple[FutureRows, ...]:
