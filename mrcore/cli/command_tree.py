@@ -20,7 +20,7 @@ KINDS = {
     "PATH": FILE, "FILE": FILE, "JOB.py[:NAME]": FILE, "DIR": FOLDER, "STATE": FOLDER, "JOB": JOB, "VERB": VERB,
     "VIEW": FOLDER, "TOKENIZER": TOKENIZER, "SIZE|file": OTHER,
     **dict.fromkeys(("N", "K", "SIZE", "SECONDS", "TIME", "N[-M]", "PHASE/N", "A:B"), OTHER),
-    **dict.fromkeys(("HOST", "A,B,C", "HOST[:PORT]", "PIN", "KEY", "NAME[:PORT]", "URL", "WORDS"), OTHER),
+    **dict.fromkeys(("HOST", "A,B,C", "HOST[:PORT]", "PORT", "PIN", "KEY", "NAME[:PORT]", "URL", "WORDS"), OTHER),
     **dict.fromkeys(("COLUMN", "CHAR", "TEXT", "RESULT", "NAME", "NAMES", "COLUMN=TYPE"), OTHER),
 }  # fmt: skip
 WORDS = {"SIZE|file": ("file",)}  # fixed words among the values of kind OTHER
