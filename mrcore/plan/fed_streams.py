@@ -27,6 +27,7 @@ from mrcore.plan.window_functions import id_of, time_of
 from mrcore.streaming import bad_rows
 from mrcore.streaming.fed_rows import Feeding
 from mrcore.streaming.group_functions import FunctionsBehind
+from mrcore.windowing.times import EVENT_MAX, EVENT_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -48,8 +49,7 @@ def feeding_of(steps: RowSteps, reading: Reading, line: Callable[[Any], bytes], 
     """
     if any(one.name == _IS_KEPT for one in program.source.columns):
         rows = UntypedRows(steps)
-        order = tuple([column.name for column in rows.columns])
-        return Feeding(reading, _converted, FunctionsBehind(rows.decode, line), rows.encode, order)
+        return Feeding(reading, _converted, FunctionsBehind(rows.decode, line), rows)
     fed = fed_node(steps)
     reading = reading if fed is steps.before else reading_of(fed)
     native = [node for node in walk(steps.windows)[len(walk(fed)) :] if isinstance(node, Where | Select)]
@@ -110,11 +110,7 @@ def _converted(column: Column, value: Any) -> Any:
 
 
 class UntypedRows:
-    """The rows of a stream as hidden columns: the time, the id, whether steps keep the row, and what groups need.
-
-    Attributes:
-        columns: in the order of :meth:`encode`.
-    """
+    """The rows of a stream as hidden columns: the time, the id, whether steps keep the row, and what groups need."""
 
     def __init__(self, steps: RowSteps) -> None:
         self._steps, self._clock, groups = steps, steps.clock.step, steps.groups
@@ -122,7 +118,7 @@ class UntypedRows:
         self.groups = UntypedGroups(by, groups.aggregates, wide_names(groups.columns))
         own = Column(self._clock.time, "int"), Column(_ID, "binary"), Column(_IS_KEPT, "bool")
         self.columns = (*own, *self.groups.columns)
-        self._nulls = (None,) * len(self.groups.columns)
+        self._nulls, self.is_muted = (None,) * len(self.groups.columns), False
 
     @property
     def end(self) -> Write:
@@ -138,21 +134,27 @@ class UntypedRows:
         return Write(groups, format="jsonl", columns=columns_of(groups) or ())
 
     def encode(self, row: dict[str, Any], number: int) -> tuple[Any, ...]:
-        """Returns the values of the columns; see :attr:`mrcore.streaming.fed_rows.Feeding.encode`."""
-        clock, between = self._clock, self._steps.between
-        time = time_of(value_of_column(row, clock.time), clock)
-        if time is None:
-            return None, None, False, *self._nulls
-        found = id_of(row, clock) if clock.ids else None
-        if between:  # which only hand the times on
+        """See :class:`mrcore.streaming.fed_rows.Encoder`, as for the next method."""
+        clock = self._clock
+        value = row[clock.time] if clock.time in row else value_of_column(row, clock.time)
+        time = value * clock.multiply // clock.divide if type(value) is int else time_of(value, clock)
+        if time is None or not EVENT_MIN <= time <= EVENT_MAX:
+            return self.encode_timed(None, None, None, number)
+        event = id_of(row, clock) if clock.ids else None
+        if between := self._steps.between:  # which only hand the times on
             made = run_steps(between, {**row, **dict.fromkeys(TIMES, time)})
-            if not made:
-                return time, found, False, *self._nulls
-            (row,) = made
-        return time, found, True, *self.groups.encode(row, number)
+            return self.encode_timed(time, event, made[0] if made else None, number)
+        return self.groups.encode(row, number, (time, event, True))
+
+    def encode_timed(self, time: int | None, event: bytes | None, row: Any, number: int) -> tuple[Any, ...]:
+        if row is None:
+            return time, event, False, *self._nulls
+        return self.groups.encode(row, number, (time, event, True))
 
     def decode(self, group: dict[str, Any]) -> list[Any]:
         """Returns the rows that come out of the native row of a group."""
+        if self.is_muted:
+            return []
         start, end = BOUNDS
         return run_steps(self._steps.after, {start: group[start], end: group[end], **self.groups.decode(group)})
 

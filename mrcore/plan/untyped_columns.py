@@ -35,8 +35,10 @@ if TYPE_CHECKING:
     Row = dict[str, Any]
 
 KEY = f"{HIDDEN}key"
+_FIRST = f"{KEY} first"
 _PROTOCOL = 5
 _SIZE_BYTES = 4
+_STRING = encode_key([""])
 
 
 class UntypedGroups:
@@ -51,29 +53,34 @@ class UntypedGroups:
     """
 
     def __init__(self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], wide: tuple[str, ...]) -> None:
-        self._by = by
+        self._by, self._single = by, by[0] if len(by) == 1 else KEY
         self._parts = [_KINDS[one.function](one, str(at), wide) for at, one in enumerate(aggregates)]
         self.by = (KEY,) if by else ()
         # Keys such as 1 and True have the same bytes. A group shows the key of its first row.
         keys = [Column(KEY, "binary"), Column(f"{KEY} values", "binary")] if by else []
         self.columns = (*keys, *[column for part in self._parts for column in part.columns])
-        first = [RowAggregate(f"{KEY} first", "first", f"{KEY} values")] if by else []
+        first = [RowAggregate(_FIRST, "first", f"{KEY} values")] if by else []
         self.aggregates = (*first, *[one for part in self._parts for one in part.aggregates])
         self._encoders = [part.encode for part in self._parts if part.columns]
 
-    def encode(self, row: Row, number: int) -> tuple[Any, ...]:
-        """Returns the values of the hidden columns. ``number`` rises in the order of the input."""
-        cells: tuple[Any, ...] = ()
-        if self._by:
+    def encode(self, row: Row, number: int, cells: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Returns the values of the hidden columns, behind some others. ``number`` rises in the order of the input."""
+        if type(text := row.get(self._single)) is str:  # the commonest key needs no pickle: its bytes have it
+            cells += _STRING + text.encode(), None
+        elif self._by:
             key = [value_of_column(row, name) for name in self._by]
-            cells = key_of(key), pickle.dumps(key, _PROTOCOL)
+            cells += key_of(key), pickle.dumps(key, _PROTOCOL)
         for encode in self._encoders:
             cells += encode(row, number)
         return cells
 
     def decode(self, group: Row) -> Row:
         """Returns the key and the results of a group, from the native results."""
-        made = dict(zip(self._by, map(plain, pickle.loads(group[f"{KEY} first"])), strict=True)) if self._by else {}
+        made = {}
+        if pickled := group.get(_FIRST):
+            made = dict(zip(self._by, map(plain, pickle.loads(pickled)), strict=True))
+        elif self._by:
+            made = {self._single: group[KEY][len(_STRING) :].decode()}
         for part in self._parts:
             made[part.wanted.name] = part.result(*[group[one.name] for one in part.aggregates])
         return made
@@ -105,7 +112,8 @@ class _Part:
         ]  # fmt: skip
 
     def encode(self, row: Row, number: int) -> tuple[Any, ...]:
-        value = value_of_column(row, self.wanted.column)
+        name = self.wanted.column
+        value = row[name] if name in row else value_of_column(row, name)
         return self._nulls if value is None else self._cells(value, number)
 
     def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
@@ -154,9 +162,11 @@ class _Numbers(_Part):
     FUNCTIONS = (("", 0), ("count", 0), ("", 1), ("count", 1), ("collect", 2))
 
     def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
+        if type(value) is int and -INT_MAX <= value <= INT_MAX and not self._is_wide:
+            return value, float(value), None
         if isinstance(value, float):
             return None, float(value), None
-        real = float(value) if type(value) is int else self._float(value)
+        real = self._float(value)
         if hasattr(value, "__index__") and abs(whole := operator.index(value)) <= INT_MAX and not self._is_wide:
             return whole, real, None
         return None, real, pickle.dumps(value, _PROTOCOL)

@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
+import collections
 import os
-from typing import Any, NamedTuple
+import pickle
+from typing import Any, NamedTuple, Protocol
 
+from mrcore.engine.user_code import UserCode
 from mrcore.epochs.records import StateRun
+from mrcore.errors import CorruptionError
+from mrcore.kernels.chain import Chain
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.rows import RowSink
+from mrcore.storage.runfile import RunReader
+from mrcore.streaming import python_snapshots
 from mrcore.streaming.element_input import ElementInput, Reading
 from mrcore.streaming.state_file import read_state, write_state
+from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.formats.row_form import Column
     from mrcore.streaming.group_functions import FunctionsBehind
@@ -26,6 +34,24 @@ SURPLUS = b".surplus"
 ROW_BITS = 40  # as of mrcore.kernels.windows.Numbers
 
 
+class Encoder(Protocol):
+    """Makes the values of hidden columns of rows whose types are not known.
+
+    Attributes:
+        columns: in the order of the values.
+        is_muted: groups give no rows, and no function of the user hears of them.
+    """
+
+    columns: tuple[Column, ...]
+    is_muted: bool
+
+    def encode(self, row: Any, number: int) -> tuple[Any, ...]:
+        """Returns the values of a row that is to meet the clock. Its number rises in the order of the input."""
+
+    def encode_timed(self, time: int | None, event: bytes | None, row: Any, number: int) -> tuple[Any, ...]:
+        """The same of a time, an id, and the row that windows get; None: they get none."""
+
+
 class Feeding(NamedTuple):
     """How rows get into native code, and out of it.
 
@@ -33,16 +59,13 @@ class Feeding(NamedTuple):
         reading: has the functions that make the rows.
         convert: returns a value as the type of a column, or raises.
         behind: gets the rows of groups; None: native code writes them.
-        encode: returns the values of the columns, given a row and its number in the order of the input. None: the
-            row has them by name.
-        order: the names of these values.
+        encoder: None: rows have the columns by name.
     """
 
     reading: Reading
     convert: Callable[[Column, Any], Any]
     behind: FunctionsBehind | None = None
-    encode: Callable[[Any, int], tuple[Any, ...]] | None = None
-    order: tuple[str, ...] = ()
+    encoder: Encoder | None = None
 
 
 class FedFunctions(NamedTuple):
@@ -68,13 +91,13 @@ class FedRows:
     """
 
     def __init__(self, operator: Operator, feeding: Feeding, columns: tuple[Column, ...], memory: int) -> None:
-        self._operator, self._feeding = operator, feeding
+        self._operator, self._encoder = operator, feeding.encoder
+        order = [] if feeding.encoder is None else [column.name for column in feeding.encoder.columns]
         self._sink = sink = RowSink(
-            [feeding.order.index(one.name) if feeding.order else one.name for one in columns],
-            [column.type for column in columns],
+            [order.index(one.name) if order else one.name for one in columns], [column.type for column in columns],
             lambda index, value: feeding.convert(columns[index], value), self._flush,
         )  # fmt: skip
-        encode = feeding.encode
+        encode = None if feeding.encoder is None else feeding.encoder.encode
         last = () if encode is None else (("map", lambda row: encode(row, self._base + sink.rows)),)
         self._input = ElementInput(feeding.reading, sink, memory, last)
         # Rows are ordered by their numbers. Where a function makes several of one, all later numbers move up.
@@ -133,5 +156,49 @@ class FedRows:
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
         if path.endswith(SURPLUS):
             self._surplus = int(read_state(path))
-        else:
+        elif self._encoder is None or path.endswith(b".ids") or _is_run(path):
             self._operator.restore(path, segment, watermark)
+        else:
+            self._migrate(self._encoder, *pickle.loads(read_state(path)), watermark=watermark)  # the file is ours
+
+    def _migrate(self, encoder: Encoder, windows: Any, seen: dict[str, Any], *, watermark: int) -> None:
+        """Takes over the snapshot of a Python operator; see :mod:`mrcore.streaming.python_snapshots`."""
+        rows, encoder.is_muted = python_snapshots.rows_of(windows), True
+        for self.source, ids in seen.items():
+            known = python_snapshots.ids_of(ids)
+            self._feed((at, TIME_MIN, encoder.encode_timed(*one, None, 0), one[0]) for at, one in enumerate(known))
+        for phase in (python_snapshots.SEEN, python_snapshots.UNSEEN, python_snapshots.WAITING):
+            numbered = [((one.partition << ROW_BITS) + one.number, one) for one in rows if one.phase == phase]
+            self._feed(
+                (number, one.watermark, encoder.encode_timed(one.time, None, one.row, number), one.time)
+                for number, one in numbered
+            )
+            if phase == python_snapshots.UNSEEN or (phase == python_snapshots.SEEN and numbered):
+                is_early = phase == python_snapshots.SEEN
+                closed = self._operator.close(TIME_MIN if is_early else watermark, is_early=is_early)
+                collections.deque(self._operator.rows([[strand] for strand in closed]), maxlen=0)
+        self._operator.counters()
+        self._surplus, encoder.is_muted = len(rows), False
+
+    def _feed(self, rows: Iterable[tuple[int, int, tuple[Any, ...], int]]) -> None:
+        """Takes the number, the watermark, the values and the time of each row.
+
+        Rows share a batch while their times ascend, because then none of them makes the next one late.
+        """
+        sink, chain, last = self._sink, Chain((), self._sink), (-2, TIME_MIN, TIME_MIN)
+        with UserCode(lambda: "a row in the snapshot of an earlier release"):
+            for number, watermark, values, time in rows:
+                if (number - 1, watermark) != last[:2] or time < last[2]:
+                    self._finish()
+                    self.times, self._base = (TIME_MIN, TIME_MIN, watermark), number - sink.rows
+                chain.push(values)
+                last = number, watermark, time
+        self._finish()
+
+
+def _is_run(path: bytes) -> bool:
+    try:
+        RunReader(path).close()
+    except CorruptionError:
+        return False
+    return True

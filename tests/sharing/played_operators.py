@@ -57,6 +57,7 @@ class Played:
         return list(map(json.loads, text.splitlines()))
 
     def restart(self, watermark):
+        """Goes on from a snapshot, with the program that it has by then."""
         self.number += 1
         path = bytes(self.folder / f"{self.number:012}-0.run")
         runs = [run for run in self.operator.write(path) if run is not None]

@@ -9,6 +9,7 @@ from played_operators import AGGREGATES, COLUMNS, WINDOWS, Played, by_text, play
 
 import mrcore as mr
 
+SEEDS = 8
 VALUES = {
     "ints": [0, 1, 2, -3, 1 << 55, (1 << 55) + 1],
     "mixed": [0, 0.0, 1, 1.0, 2.5, -0.0],
@@ -82,3 +83,26 @@ def test_values_of_undeclared_types_give_what_python_makes_of_them(tmp_path, kin
 def test_events_that_come_again_are_left_out_behind_functions(tmp_path, function):
     rows = timed(FUNCTIONS[function](source())).distinct("user", "v", within="20ms")
     check_same(rows.window(WINDOWS["tumbling"]).agg(n=mr.count(), s=mr.sum("v")), tmp_path)
+
+
+@pytest.mark.parametrize("how", [{}, {"grace": "9ms"}, {"early": "1s"}, {"grace": "9ms", "early": "1s"}], ids=str)
+@pytest.mark.parametrize("windows", WINDOWS)
+def test_a_snapshot_of_python_windows_goes_on_in_native_ones(tmp_path, windows, how):
+    rows = timed(source().flat_map(lambda row: [row, {**row, "v": 7}] if row["v"] == 1 else [row]))
+    rows = rows.distinct("ts", "user", within="5ms") if "grace" in how else rows
+    groups = rows.window(WINDOWS[windows], **how).group_by("user").agg(n=mr.count(), all=mr.collect("v"))
+    sink = groups.write_jsonl(tmp_path / "out", run=False)
+    for seed in range(SEEDS):
+        draw = random.Random(seed)
+        steps = story(draw)
+        closings, at = [draw.choice((0, 1, 2)) for _ in steps], draw.randrange(len(steps))
+        moved, python = [Played(sink, tmp_path / f"{seed}-{name}", native=False) for name in ("moved", "python")]
+        native = Played(sink, tmp_path / str(seed), native=True).code
+        steps[at:at], closings[at:at] = ["restart"], [0]
+        plays = [play(one, steps, closings, early="early" in how) for one in (moved, python)]
+        before = sum(steps[one] == "restart" or bool(steps[one] and closings[one]) for one in range(at))
+        for number, found in enumerate(zip(*plays, strict=True)):
+            assert by_text(found[0]) == by_text(found[1]), (seed, number, before)
+            if number == before:
+                moved.code = native
+        assert (type(moved.operator).__name__, moved.late) == ("FedRows", python.late), seed
