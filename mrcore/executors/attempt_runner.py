@@ -109,7 +109,7 @@ class Runner:
         paths: dict[str, bytes] = {}  # of the inputs
         try:
             spec = decode_spec(start.spec)
-            if env.disk is None and self._quota is not None:
+            if self._quota is not None:
                 path, limit, remedy, is_machines = self._quota
                 env.disk = DiskBudget(path, limit, self._slot, remedy, is_machines=is_machines)
             paths = {one.name: env.run_file(one.name.encode(), spec.task) for one in start.inputs}
@@ -138,6 +138,8 @@ class Runner:
                 digest = output_digest(env.output)
             if spec.folder is not None and result.check:
                 self._moved = _move(env.output, spec.folder)
+            if env.disk is not None and self._quota is not None:
+                env.disk.close()  # on NFS, the open file would keep the job's folder from being removed
         except MrcoreError as error:
             return self._failed(start, error, paths)
         except Exception as error:  # a defect of mrcore: reported, not hidden
@@ -145,6 +147,8 @@ class Runner:
             return Outcome(failure=FailureClass.DEFECT, text=text, traceback=_traceback())
         finally:
             env.skip = ()
+            if self._quota is not None:
+                env.disk = None  # after a failure, writers that are not finalized yet may still give bytes back
             if self._modules is not None and self.has_user_code:
                 self._modules.note()
         counters = dict(result.counters)
