@@ -158,7 +158,7 @@ def test_a_failure_behind_windows_skips_the_row_of_the_window(tmp_path, behind):
 
 
 def test_an_expression_that_fails_on_a_late_row(tmp_path):
-    (tmp_path / "a.csv").write_text(f"ts,id\n20,{HUGE}\n1,{HUGE}\n2,1\n")
+    (tmp_path / "a.csv").write_text(f"ts,id\n20,0\n20,{HUGE}\n1,{HUGE}\n2,1\n")
     timed = mr.read_csv(tmp_path / "a.csv", follow=True).with_time("ts", unit="s", disorder="0s")
     submit(timed.window(mr.Tumbling("10s")).late().select(id=mr.col("id") * 4), tmp_path, skip_bad=1).drain()
     assert (ids_in(tmp_path), [json.loads(one["text"])["id"] for one in letters(tmp_path)]) == ([4], [HUGE])
