@@ -1,5 +1,6 @@
 """``mrcore wordcount --follow`` prints counts that have changed."""
 
+import os
 import signal
 
 import pytest
@@ -68,3 +69,12 @@ def test_several_workers(shell):
             counts[word] = count
         process.terminate()
         process.communicate(timeout=60)
+
+
+def test_a_stream_whose_reader_has_left_is_stopped_and_has_not_failed(shell):
+    shell.write("a.log", b"word\n")
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "wb") as out:
+        assert shell.run("wordcount", "--follow", "--state", "state", "a.log", stdout=out).status == 0
+    assert b": stopped, epoch" in shell.run("stream", "show", "state").out

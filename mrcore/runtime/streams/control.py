@@ -334,6 +334,8 @@ def _silent(state: bytes) -> MrcoreError:
 
 
 def _ended_by(error: BaseException) -> Ended:
+    if isinstance(error, BrokenPipeError):  # the reader of its rows has had enough
+        return Ended("stopped")
     return Ended(outcome_of(error), plain_text(str(error) if isinstance(error, MrcoreError) else repr(error)))
 
 
