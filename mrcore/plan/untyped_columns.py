@@ -213,7 +213,7 @@ class _Distinct(_Part):
     def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
         key = _sort_key(value)
         if key is None:
-            hash(value)  # a list fails at its row, and not when the window closes
+            dict.fromkeys([value])  # a list fails at its row, and not when the window closes
         return key, None if key else pickle.dumps(value, _PROTOCOL)
 
     def result(self, *results: Any) -> Any:
