@@ -65,8 +65,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _check_target(path: bytes, *, overwrite: bool) -> None:
+    from mrcore.storage.output_guard import check_output
+
     if not path:
         raise UsageError("empty output path: name a file with -o")
+    check_output(path)
     if not os.path.lexists(path):
         return
     if not overwrite:

@@ -69,7 +69,7 @@ class StreamDesk:
         elif (stream.id, "drain") in self._asked:
             stream.state, stream.can_start = "draining", False
         elif stream.state == "restarting":
-            stream.restart_at = self.restarts.due(stream.id)
+            self.restarts.describe(stream)
         return stream
 
     # ---- starting ---------------------------------------------------------------------------------

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from mrcore.service.database import Database
-    from mrcore.service.stream_messages import StreamDetail
+    from mrcore.service.stream_messages import Stream, StreamDetail
 
 LOOK_S = 0.25
 DELAY_S, DELAY_S_MAX = 1.0, 300.0
@@ -94,10 +94,11 @@ class StreamRestarts:
 
         return ended
 
-    def due(self, identity: str) -> str | None:
-        """Returns when a stream will be restarted; None if that is not decided."""
-        pending = self._pending.get(identity)
-        return None if pending is None else time_text(time.time() + max(0.0, pending.due_s - time.monotonic()))
+    def describe(self, stream: Stream) -> None:
+        """Adds to a stream when and why it will be restarted, if that is decided."""
+        if (pending := self._pending.get(stream.id)) is not None:
+            stream.restart_at = time_text(time.time() + max(0.0, pending.due_s - time.monotonic()))
+            stream.error = pending.end.error
 
     async def recover(self) -> None:
         """Finds the streams that an earlier service has left."""

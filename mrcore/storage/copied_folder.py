@@ -6,6 +6,7 @@ import os
 
 from mrcore.errors import OutputExistsError, ProtocolError, shown
 from mrcore.storage.files import writing
+from mrcore.storage.output_guard import check_output
 from mrcore.storage.removal import remove_tree
 
 TYPE_CHECKING = False
@@ -24,6 +25,7 @@ def copy_files(folder: bytes, files: Iterable[tuple[str, Iterator[bytes]]]) -> N
         ProtocolError: a name leads out of it.
     """
     folder = os.path.abspath(folder)
+    check_output(folder)
     new = os.path.join(os.path.dirname(folder), b".%s.%d.new" % (os.path.basename(folder)[:200], os.getpid()))
     with writing(folder):
         if os.path.lexists(folder) and (not os.path.isdir(folder) or os.listdir(folder)):

@@ -72,6 +72,9 @@ def test_jobs_wait_for_a_worker_are_cancelled_and_give_the_same_bytes(cluster, s
     cluster.workers.append(cluster.start_worker(0))
     job = service.ended(kept)
     assert (job["state"], job["error"], job["pending_reason"]) == ("succeeded", None, None)
+    replace = {"verb": "wordcount", "inputs": ["text"], "output": "cluster:counts", "options": {"overwrite": True}}
+    bob = service.new_token("bob", "submitter")
+    assert service.ask("POST", "jobs", replace, token=bob).is_problem(403, "not_owner")
     plain, again = service.submit(), service.submit(inputs=["cluster:counts"], output="again", reducers=1)
     assert [service.ended(one)["error"] for one in (plain, again)] == [None, None]
     assert service.ask("GET", f"jobs/{plain}/output/result").body == COUNTS
