@@ -55,6 +55,9 @@ def obstacles(old_steps: str, old: StreamProgram, new_steps: str, new: StreamPro
         yield f"its steps: {found}"
         return
     before, now = _typed_state(old), _typed_state(new)
+    if isinstance(old, PythonProgram) and isinstance(new, PythonProgram) and old.native is None:
+        old = new  # which takes over the rows that an earlier release has kept
+        before = now
     if (before is None) != (now is None):
         kept = "Python -> native code" if before is None else "native code -> Python, as behind any function"
         yield f"its groups are kept by {kept}"

@@ -55,8 +55,8 @@ def code_like(ends: Sequence[Node], stored: StreamProgram | None) -> StreamCode:
     if not isinstance(functions, FedFunctions) or not isinstance(program, PythonProgram):
         return code
     old = stored.native if isinstance(stored, PythonProgram) else stored
-    if old is None and stored is not None:  # an earlier release began it
-        return code._replace(program=replace(program, native=None))
+    if old is None and stored is not None:  # an earlier release has kept the rows of its windows, which this reads
+        return code._replace(program=replace(program, native=functions.untyped))
     if not isinstance(old, NativeProgram | SessionProgram) or program.native is None:
         return code
     if _is_untyped(old):

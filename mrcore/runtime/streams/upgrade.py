@@ -61,7 +61,7 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
         return wanted
     match = _check(plan, found, wanted)
     current = _with_inputs(replace(found, version=wanted.version, began=found.began or found.version), match.inputs)
-    final = _upgraded(current, wanted) if plan.settings.upgrade else _kept(plan, current, wanted)
+    final = _upgraded(current, wanted) if plan.settings.upgrade else _kept(plan, found, current, wanted)
     if current != found:
         with StateFolder(plan.state, found, plan.sync) as state:
             state.replace(current, with_inputs(state.records, _paths(found), dict(enumerate(_paths(current)))))
@@ -116,17 +116,19 @@ def _upgraded(current: Identity, wanted: Identity) -> Identity:
     return replace(current, steps=wanted.steps, program=wanted.program, schema=schema)
 
 
-def _kept(plan: StreamPlan, current: Identity, wanted: Identity) -> Identity:
+def _kept(plan: StreamPlan, found: Identity, current: Identity, wanted: Identity) -> Identity:
     """Returns the identity for a start without an upgrade, which keeps the program but for its functions."""
     old, new = current.schema, wanted.schema
     if old is not None and new is not None and old.arguments != new.arguments:
         _note(plan, "the stream keeps the arguments with which its reader began. For the new ones, pass upgrade=True")
-    kept = replace(current, schema=old or (new if current.began >= 3 else None))
-    if not _digest(current.program) or _digest(wanted.program) in ("", _digest(current.program)):
-        return kept
-    if current.began == current.version:  # the digests of earlier releases say nothing
-        _note(plan, "its functions, or values that they use, have changed. Rows from here on get the new ones")
-    return replace(kept, program=replace(current.program, functions=_digest(wanted.program)))
+    program, planned = current.program, wanted.program
+    if isinstance(program, PythonProgram) and isinstance(planned, PythonProgram) and program.native is None:
+        program = replace(program, native=planned.native)  # which holds the memory budget
+    if _digest(program) and _digest(planned) not in ("", _digest(program)):
+        program = replace(program, functions=_digest(planned))
+        if found.version == wanted.version:  # the digests of earlier releases say nothing
+            _note(plan, "its functions, or values that they use, have changed. Rows from here on get the new ones")
+    return replace(current, program=program, schema=old or (new if current.began >= 3 else None))
 
 
 def _note(plan: StreamPlan, text: str) -> None:
@@ -166,9 +168,11 @@ def _recover(plan: StreamPlan, current: Identity, final: Identity, recover: Reco
         with contextlib.suppress(CorruptionError, UserCodeError):  # a class has changed, or a file that they read
             recover(plan._replace(code=plan.code._replace(functions=old)), current, current.program)
             return
-    if plan.settings.upgrade:
-        recover(plan._replace(options=plan.options._replace(checks_replay=False)), current, final.program)
-        _note(plan, "the old program could not be run again, so the new one has rebuilt the state since its snapshot")
+    if not plan.settings.upgrade:
+        recover(plan, current, current.program)
+        return
+    recover(plan._replace(options=plan.options._replace(checks_replay=False)), current, final.program)
+    _note(plan, "the old program could not be run again, so the new one has rebuilt the state since its snapshot")
 
 
 # ---- what is refused ----------------------------------------------------------------------------
