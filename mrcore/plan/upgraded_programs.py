@@ -103,8 +103,8 @@ class _TypedGroups:
         self.aggregates = steps.groups.aggregates
         self.columns = [Column(name, stored.type_of(name)) for name in columns_used(self.by, self.aggregates)]
 
-    def encode(self, row: dict[str, Any], number: int) -> list[Any]:
-        return [value_of_column(row, column.name) for column in self.columns]
+    def encode(self, row: dict[str, Any], number: int, before: tuple[Any, ...]) -> tuple[Any, ...]:
+        return (*before, *[value_of_column(row, column.name) for column in self.columns])
 
     def decode(self, group: dict[str, Any]) -> dict[str, Any]:
         return group
@@ -134,6 +134,4 @@ class _TypedRows(UntypedRows):
 def _feeding_of(
     rows: _TypedRows, steps: RowSteps, reading: Reading, line: Callable[[Any], bytes], program: FedProgram
 ) -> Feeding:
-    order = tuple([column.name for column in rows.columns])
-    behind = FunctionsBehind(rows.decode, line)
-    return feeding_of(steps, reading, line, program)._replace(behind=behind, encode=rows.encode, order=order)
+    return feeding_of(steps, reading, line, program)._replace(behind=FunctionsBehind(rows.decode, line), encoder=rows)
