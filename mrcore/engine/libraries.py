@@ -43,7 +43,7 @@ def imported_libraries(files: Sequence[str], places: Sequence[str], *, of_main: 
             names.add(value.__name__)
         elif callable(value) and isinstance(module := getattr(value, "__module__", None), str):
             names.add(module)
-    tops = {name.partition(".")[0] for name in names} - {*sys.stdlib_module_names, "mrcore", "__main__"}
+    tops = {name.partition(".")[0] for name in sorted(names)} - {*sys.stdlib_module_names, "mrcore", "__main__"}
     return tuple([library for top in sorted(tops) for library in _libraries_of(top)][:LIBRARIES_MAX])
 
 
