@@ -51,6 +51,7 @@ class StreamOptions(TypedDict, total=False):
             last rows of each file. A row is bad if it cannot be parsed, or if an expression or a function fails on it.
         skipped: the dead-letter file, to which each such row is appended once; by default ``skipped.jsonl`` in the
             state.
+        olddir: a folder into which the logs are rotated, if it is not near them: logrotate's directive of that name.
     """
 
     sync: str
@@ -61,6 +62,7 @@ class StreamOptions(TypedDict, total=False):
     upgrade: bool
     skip_bad: int | str
     skipped: str | os.PathLike[str]
+    olddir: str | os.PathLike[str]
 
 
 def stream_to(

@@ -77,6 +77,8 @@ if TYPE_CHECKING:
     from mrcore.epochs.options import Options
     from mrcore.epochs.records import FutureRows
 
+HASTE_US = 100_000
+"""Of :meth:`Ledger.hasten_snapshot`. Logs that are rotated together share one snapshot."""
 LOSSES_MAX, LOSSES_US = 5, 600_000_000
 """If so many workers die within ten minutes, and no new epoch lies in between, it is no accident: most likely they die
 of the same row."""
@@ -187,6 +189,10 @@ class Ledger:
             self._owes_early |= event.has_rows
             self._has_looked &= all(one.state != "finished" for one in event.progress)  # it may have grown again
         return self._look(now_us)
+
+    def hasten_snapshot(self, now_us: int) -> None:
+        """Makes the next snapshot due within a moment, because the input of the journal's epochs may be gone."""
+        self._snapshot_us = min(self._snapshot_us, now_us - self._options.snapshot_us + HASTE_US)
 
     def wait_us(self, now_us: int) -> int | None:
         """Returns after how many microseconds an event :class:`Ticked` may change something; None: never."""

@@ -97,7 +97,7 @@ def split_inputs(
     states = _files_of(files.cut) if files.cut else {}
     stated = files.encoding if isinstance(files, Text) and files.form is None else None
     is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
-    look = files.form is not None or is_fine or is_foreign
+    look = files.form is not None or is_fine or is_foreign or bool(states)
     inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)
     if is_foreign and (marked := next((source for source in inputs if source.packing in UNICODE), None)):
         how = "mrcore reads it as UTF-8: write encoding='utf-8'"
@@ -105,7 +105,7 @@ def split_inputs(
     if files.form is not None and not isinstance(files.form, Columnar):
         check_rows_are_text(inputs)
     if states:
-        inputs = [source if source.packing else _up_to(source, states[source.path]) for source in inputs]
+        inputs = [_up_to(source, states[source.path]) for source in inputs]
     if files.form is not None:
         inputs = [_looked_at(source) if source.size is None else source for source in inputs]
         if files.form.encoding:
@@ -129,7 +129,7 @@ def split_inputs(
     slow: list[bytes] = []
 
     def entries_of(source: Input) -> Sequence[Entry]:
-        if isinstance(files.form, Csv) or (files.form is not None and files.form.encoding):
+        if isinstance(files.form, Csv) or (files.form is not None and files.form.encoding) or source.packing == RECODED:
             return ()  # nobody who begins in the middle knows what is inside quotes
         from mrcore.formats.packed_blocks import find_entries
 
@@ -152,7 +152,14 @@ def _files_of(cut: bytes) -> dict[bytes, FileState]:
 
 
 def _up_to(source: Input, state: FileState) -> Input:
-    """Returns the beginning of a file that may have more."""
+    """Returns the beginning of a file that may have more. Tasks get the text behind NUL padding in pieces."""
+    from mrcore.streaming.sources.copies import padding_of
+
+    padding = 0 if source.raw else padding_of(source.path)
+    if source.packing:
+        return source._replace(state=state._replace(size=source.size or 0)) if padding else source
+    if padding:
+        return source._replace(size=max(0, state.size - padding), state=state, packing=RECODED)
     return source._replace(size=state.size, state=state)
 
 

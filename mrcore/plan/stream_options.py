@@ -32,6 +32,7 @@ class StreamSettings(NamedTuple):
         epoch, snapshot: microseconds. None: the user has not chosen one.
         compact: bytes. 0: files are not merged.
         skipped: an absolute path. None: the dead-letter file is in the state.
+        olddir: an absolute path.
     """
 
     sync: str = "interval"
@@ -42,6 +43,7 @@ class StreamSettings(NamedTuple):
     upgrade: bool = False
     skip_bad: SkipLimit = SkipLimit()
     skipped: bytes | None = None
+    olddir: bytes | None = None
 
 
 class Option(NamedTuple):
@@ -79,10 +81,13 @@ def _skip_bad(value: object) -> SkipLimit:
     return parse_skip_bad(number_or_text(value) if isinstance(value, str) else value)
 
 
-def _skipped(value: object) -> bytes:
-    if not isinstance(value, str | bytes | os.PathLike) or not os.fspath(value):
-        raise UsageError(f"skipped={value!r}: write the path of a file")
-    return os.path.abspath(os.fsencode(value))
+def _path(name: str, kind: str) -> Callable[[Any], bytes]:
+    def parse(value: object) -> bytes:
+        if not isinstance(value, str | bytes | os.PathLike) or not os.fspath(value):
+            raise UsageError(f"{name}={value!r}: write the path of a {kind}")
+        return os.path.abspath(os.fsencode(value))
+
+    return parse
 
 
 OPTIONS = {
@@ -97,7 +102,10 @@ OPTIONS = {
     "on_gap": Option("if input was deleted before it was read (default: fail)", choices=("fail", "skip")),
     "upgrade": Option("go on with changed steps, or with fewer inputs"),
     "skip_bad": Option("bad rows that may be skipped: a number in all, or a percentage", "N", _skip_bad),
-    "skipped": Option("append them to this file (default: skipped.jsonl in the state)", "FILE", _skipped),
+    "skipped": Option(
+        "append them to this file (default: skipped.jsonl in the state)", "FILE", _path("skipped", "file")
+    ),
+    "olddir": Option("a folder elsewhere into which the logs are rotated", "DIR", _path("olddir", "folder")),
 }
 
 

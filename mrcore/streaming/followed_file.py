@@ -14,11 +14,11 @@ import msgspec
 from mrcore.errors import InputError, shown
 from mrcore.streaming import bad_rows
 from mrcore.streaming.sources.identity import Position
-from mrcore.streaming.sources.lineage import End
+from mrcore.streaming.sources.lineage import End, Lineage
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from mrcore.engine.skipped_rows import SkippedRow
     from mrcore.errors import MrcoreError
@@ -38,11 +38,13 @@ class Opened(NamedTuple):
     Attributes:
         fd, path: of the file as it is.
         packing: the format in which it is compressed; empty: it is not.
+        padding: how many NUL bytes its text begins with.
     """
 
     fd: int
     path: bytes
     packing: str
+    padding: int = 0
 
 
 class FollowedFile(Generic[B]):
@@ -95,6 +97,19 @@ class FollowedFile(Generic[B]):
         return self._lineage.position(self._offset) if self._before_tail is None else self._before_tail[0]
 
     @property
+    def has_moved(self) -> bool:
+        """Whether a file was left since the last call of :meth:`take_position`."""
+        return isinstance(self._lineage, Lineage) and bool(self._lineage.passed)
+
+    def take_position(self) -> Position | None:
+        """Returns the position for the journal: with the ends of the files that were left since the last call."""
+        position, lineage = self.position, self._lineage
+        if position is None or not isinstance(lineage, Lineage):
+            return position
+        passed, lineage.passed = tuple([end for end in lineage.passed if end.number < position.number]), []
+        return msgspec.structs.replace(position, passed=passed)
+
+    @property
     def can_halt(self) -> bool:
         """Whether :attr:`position` is right after a read has stopped before a row. Amid a tail, nobody knows it."""
         return self._before_tail is None or self._before_tail[1] == self.records + self.unreadable
@@ -127,7 +142,11 @@ class FollowedFile(Generic[B]):
             now_s: seconds since 1970.
             until: a position behind which nothing is read. It must not be before the present one.
         """
+        if until is not None and until.passed is not None and isinstance(self._lineage, Lineage):
+            yield from self._read_again(self._lineage, (*until.passed, until))
+            return
         while not self.is_finished:
+            self._offset = self._offset or self._lineage.begin()
             before, stop = self._offset, -1 if until is None else self._offset_of(until)
             records, unreadable = self.records, self.unreadable
             if before != stop:
@@ -143,38 +162,77 @@ class FollowedFile(Generic[B]):
             file = Opened(fd, lineage.path, lineage.packing)
             before_tail = (self.position, self.records + self.unreadable) if self._tail else None
             try:
-                end = self._lineage.end(self._end, now_s)
+                end = self._lineage.end(self._end, now_s, self._end - self._offset if self._tail else 0)
                 if end is End.WAIT:
                     return
-                if end is not End.TRUNCATED and self._tail:  # the file is complete: its last line needs no end
-                    self._taken, self._before_tail = self._taken + len(self._tail), before_tail
-                    if self._long is None:
-                        yield from map(self.complete, self._take_tail(file))
-                    else:
-                        self._skip_line(file.path, self._tail, _TOO_LONG, self._long[0])
+                if end is End.AGAIN:
+                    continue
+                if end in (End.NEXT, End.FINISHED) and self._tail:  # the file is complete: its last line needs no end
+                    self._before_tail = before_tail
+                    yield from self._take_last_line(file)
             finally:
                 if fd >= 0:
                     os.close(fd)
-            self.is_finished = end is End.FINISHED
-            self._offset, self._tail, self._long, self._before_tail = 0, b"", None, None
-            self._begin_file()
+            self.is_finished = end in (End.FINISHED, End.PAUSED)
+            self._change_file()
+            if end is End.LEFT:  # so that the old file's partition is found before newer rows move the watermark
+                return
 
-    def finish(self, position: Position | None) -> None:
-        """Ends where an earlier run has found the end, whatever was written behind it since.
+    def _read_again(self, lineage: Lineage, ends: Sequence[Position]) -> Iterator[B]:
+        """Yields all batches up to the last of some positions, and leaves a file at each of the others."""
+        for end, following in zip(ends, [*ends[1:], None], strict=True):
+            if end.number < lineage.number:
+                continue
+            if lineage.go_to(end, is_at_start=not self._offset):
+                self._change_file()
+            if lineage.fd >= 0 and end.offset:
+                yield from self._take_up_to(end)
+            if following is not None:
+                lineage.pass_by(end, is_followed=following.file.key != end.file.key)
+                self._change_file()
+
+    def _take_up_to(self, end: Position) -> Iterator[B]:
+        self._offset = self._offset or self._lineage.begin(is_replay=True)
+        stop, before = self._offset_of(end), -1
+        while before < self._offset and not 0 <= stop <= self._offset:
+            before = self._offset
+            yield from map(self.complete, self._take_or_jump(stop))
+            self._taken += self._size_since(before)
+        if self._tail and end.is_complete and not 0 <= stop <= self._offset:
+            self._tail, offset = self._tail[: stop - self._offset] if stop >= 0 else self._tail, self._offset
+            yield from self._take_last_line(Opened(self._lineage.fd, self._lineage.path, self._lineage.packing))
+            self._offset, self._tail, self._long = max(offset, stop), b"", None
+
+    def _take_last_line(self, file: Opened) -> Iterator[B]:
+        self._taken += len(self._tail)
+        if self._long is None:
+            yield from map(self.complete, self._take_tail(file))
+        else:
+            self._skip_line(file.path, self._tail, _TOO_LONG, self._long[0])
+
+    def _change_file(self) -> None:
+        self._offset, self._tail, self._long, self._before_tail = 0, b"", None, None
+        self._begin_file()
+
+    def catch_up(self, position: Position | None, *, is_finished: bool) -> None:
+        """Goes on to a position of an earlier run, before which all rows were read.
+
+        Args:
+            is_finished: that run has found the end there, so this one ends whatever was written behind it since.
 
         Raises:
             InputError: there are rows before that which nobody has read.
         """
-        if position is not None and self._offset_of(position) < 0:  # in a file behind the last one that had rows
+        if position is not None and (position.passed is not None or (is_finished and self._offset_of(position) < 0)):
             for _ in self.read(math.inf, position):
                 raise InputError(
                     f"the input has more rows than it had: {shown(self._lineage.path)}: put the files back as they "
                     "were, or begin anew with another state and another output"
                 )
-        if not self.is_finished:
+        if is_finished and not self.is_finished:
             self._lineage.end_at(position)
-            self.is_finished, self._offset, self._tail = True, 0, b""
-            self._begin_file()
+            self.is_finished = True
+            self._change_file()
 
     @property
     def _end(self) -> int:

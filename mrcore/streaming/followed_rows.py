@@ -5,6 +5,7 @@ A row counts when its line has ended. So a writer may be in the middle of a row,
 
 from __future__ import annotations
 
+import os
 import time
 
 from mrcore.engine.csv_rows import WINDOW, CsvRows, fault_end
@@ -31,6 +32,8 @@ QUOTE_S = 2.0
 """With ``skip_bad``, a quote is a stray one if it stays open for so long although a sound row follows its line."""
 QUOTE_LINES = 100
 """So many lines behind it are tried."""
+HEADER_MAX = 16 << 10
+"""Bytes of a header that the positions of a log keep."""
 
 
 class RowFormat:
@@ -48,12 +51,24 @@ class RowFormat:
         self.columns = self._files.columns
         self.buffer = bytearray(WINDOW)
 
-    def open(self, file: Opened) -> tuple[TextReader, int] | None:
-        """Returns what reads a file, and the offset of its first row; None: its header has not been written yet."""
+    def open(self, file: Opened, header: bytes) -> tuple[TextReader, int, bytes] | None:
+        """Returns what reads a file, the offset of its first row, and its header; None: that is not there yet.
+
+        Args:
+            header: that of the file before. A writer that leaves padding has not noticed that it needs a new one.
+        """
         with head_of(file, len(self.buffer)) as fd:
-            if isinstance(self._files, CsvRows):
-                return self._files.open(fd, file.path, may_grow=True)
-            return self._files.open(fd, file.path)
+            if not isinstance(self._files, CsvRows):
+                reader, start = self._files.open(fd, file.path)
+                return reader, file.padding + start, b""
+            if file.padding and header and not header.startswith(os.pread(fd, len(header), 0)):
+                os.ftruncate(fd, 0)
+                os.pwrite(fd, header, 0)
+                found = self._files.open(fd, file.path)
+                return found and (found[0], file.padding, header)
+            found = self._files.open(fd, file.path, may_grow=True)
+            header = os.pread(fd, found[1], 0) if found and found[1] <= HEADER_MAX else b""
+            return found and (found[0], file.padding + found[1], header)
 
     def read(
         self, file: Opened, reader: TextReader, text: bytearray, held: int, last: int, final: bool
@@ -81,6 +96,10 @@ class RowFormat:
 
     def error(self, file: Opened, reader: TextReader, at: int, held: int) -> BadRecordError:
         """Returns the error for that fault. The reader's text has so many bytes, and begins at an offset."""
+        if file.padding:  # its rows have no numbers
+            column, fault = self.fault_of(reader)
+            place = f"{shown(file.path)}, byte {at + reader.fault_at}" + f", column {column}" * bool(column)
+            return BadRecordError(f"{fault}: {place}: mend the row")
         with piece_of(file, self._source, at, at + held) as (fd, span):
             return self._files.error(fd, span, reader, at)
 
@@ -91,7 +110,8 @@ class FollowedRows(FollowedFile["Columns"]):
     def __init__(self, lineage: Growing, text: RowFormat, position: Position | None, records: int = 0) -> None:
         super().__init__(lineage, position, records)
         self._text = text
-        self._opened: tuple[TextReader, int] | None = None
+        self._opened: tuple[TextReader, int, bytes] | None = None
+        self._padding = 0
         self._batch: tuple[bytes, bytearray, int, int]  # its file, its text, the offset of that, and its first record
         self._waits = -1, 0.0  # the offset of a row that is not complete, and since when
 
@@ -110,15 +130,18 @@ class FollowedRows(FollowedFile["Columns"]):
 
     def _take_tail(self, file: Opened) -> Iterator[Columns]:
         self._text.buffer[: len(self._tail)] = self._tail
-        return self._parse(file, len(self._tail), len(self._tail), final=True)
+        return self._parse(file._replace(padding=self._padding), len(self._tail), len(self._tail), final=True)
 
     def _take(self, stop: int) -> Iterator[Columns]:
         """Yields the rows of the present file that begin before an offset; -1: all that are there, up to a window."""
         text, lineage = self._text, self._lineage
-        held = lineage.read_into(text.buffer, self._offset)  # which finds out whether it is compressed
-        file = Opened(lineage.fd, lineage.path, lineage.packing)
+        if self._opened is None:
+            self._padding = self._offset and lineage.begin(is_replay=True)
+        held = lineage.read_into(text.buffer, self._offset)
+        file = Opened(lineage.fd, lineage.path, lineage.packing, self._padding)
         if self._opened is None and held:
-            self._opened = text.open(file)
+            self._opened = text.open(file, lineage.header)
+            lineage.header = lineage.header if self._opened is None else self._opened[2]
             if self._opened is not None and self._opened[1] > self._offset:
                 self._offset = self._opened[1]
                 held = lineage.read_into(text.buffer, self._offset)

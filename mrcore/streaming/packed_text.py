@@ -33,13 +33,17 @@ def _text_of(file: Opened) -> Decompressor:
 
 @contextlib.contextmanager
 def head_of(file: Opened, size: int) -> Iterator[int]:
-    """Yields a descriptor of a plain file that begins with the text, of which it has so many bytes at least."""
-    if not file.packing:
+    """Yields a descriptor of a plain file that begins with so many bytes of the text at least, without padding."""
+    if not file.packing and not file.padding:
         yield file.fd
         return
     with memory_file() as head, reading(file.path):
-        text, buffer = _text_of(file), memoryview(bytearray(size))
-        while len(buffer) and (count := text.readinto(buffer)):
+        os.lseek(file.fd, file.padding, os.SEEK_SET)
+        read = _text_of(file).readinto if file.packing else reader_of(file.fd)
+        buffer, padding = memoryview(bytearray(size)), file.padding if file.packing else 0
+        while padding and (count := read(buffer[:padding])):
+            padding -= count
+        while len(buffer) and (count := read(buffer)):
             head.write(buffer[:count])
             buffer = buffer[count:]
         yield head.fileno()

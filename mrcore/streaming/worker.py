@@ -115,9 +115,10 @@ class _Partition:
     def take_cut(self) -> PartitionCut | None:
         """Returns how far it has been read; None: as far as at the last cut."""
         future, skips = self.time.take_future(), self._take_skips()
-        if not self.is_new and not self.is_ahead_of(self.cut) and self.state == self.cut.state:
+        is_as_before = self.state == self.cut.state and not self.file.has_moved
+        if not self.is_new and not self.is_ahead_of(self.cut) and is_as_before:
             return None
-        place = self.file.position
+        place = self.file.take_position()
         if place is not None and self.is_new:
             place = msgspec.structs.replace(place, began=self.file.beginning)
         position = b"" if place is None else msgspec.msgpack.encode(place)
@@ -376,6 +377,7 @@ class StreamWorker:
             if bad.error:
                 return False
             was = partition.state
+            self._has_rows |= file.has_moved  # so that a snapshot follows: the old file may be deleted
             partition.note_empty(time.monotonic())
             if self._believe_last(partition) or partition.state != was:
                 self._changed[partition.cut.name] = partition
@@ -451,8 +453,7 @@ class StreamWorker:
         partition.state = cut.state
         if cut.state in ("idle", "finished"):
             partition.time.times, partition.time.watermark = cut.times, cut.watermark
-        if cut.state == "finished":
-            partition.file.finish(until)
+        partition.file.catch_up(until, is_finished=cut.state == "finished")
 
     # ---- the end of an epoch ------------------------------------------------------------------------
 

@@ -10,10 +10,11 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from mrcore.streaming.followed_text import FollowedText, TextBuffer
 from mrcore.streaming.sources.descriptors import Descriptors
 from mrcore.streaming.sources.followed import Followed
 from mrcore.streaming.sources.identity import Position
-from mrcore.streaming.sources.lineage import End, Lineage
+from mrcore.streaming.sources.lineage import Lineage
 
 STEPS_MAX = 1000  # of one partition in one run: more would be for ever
 
@@ -58,10 +59,13 @@ class LineStream:
         state, marks, count = self._snapshot
         self._marks = dict(marks)
         self.followed = Followed(self._paths, state=state, **self._options)
-        self.followed.files.descriptors = Descriptors(self._descriptors)
+        if self._descriptors < 1000:
+            self.followed.files.descriptors = Descriptors(self._descriptors)
         self.lines = self.lines[:count]
         self._found: list[Lineage] = []
-        self.open: dict[str, tuple[Lineage, int, bytes]] = {}  # with the next offset, and the part of a line before it
+        self.open: dict[str, FollowedText] = {}
+        self._buffer = TextBuffer(1 << 26)
+        self._buffer.buffer = bytearray(200)
         self._counts: dict[str, int] = {}  # of the lines of each open partition
         self._ended: dict[str, Mark] = {}  # since the last epoch
 
@@ -90,51 +94,30 @@ class LineStream:
         """
         mark = self._marks.get(lineage.name)
         position = reached.began if reached else mark and mark.position
-        self.open[lineage.name] = lineage, lineage.open(position), b""
+        self.open[lineage.name] = FollowedText(lineage, self._buffer, position)
         self._counts[lineage.name] = mark.lines if mark else 0
 
-    def _read(self, name: str, now_s: float, lines: float = math.inf) -> None:
-        """Reads a partition, at most up to a number of lines."""
-        buffer = bytearray(50)
+    def _read(self, name: str, now_s: float, until: Position | None = None) -> None:
+        """Reads a partition, at most up to a position."""
+        file = self.open[name]
         for _ in range(STEPS_MAX):
-            lineage, offset, part = self.open[name]
-            if self._counts[name] >= lines:
-                return
-            count = lineage.read_into(buffer, offset)
-            if count:
-                *whole, rest = (part + buffer[:count]).split(b"\n")
-                offset += count
-                if len(whole) > lines - self._counts[name]:  # the next one is to be read later
-                    del whole[int(lines - self._counts[name]) :]
-                    offset, rest = offset - count - len(part) + sum([len(line) + 1 for line in whole]), b""
-                self._take(name, whole)
-                self.open[name] = lineage, offset, rest
-                continue
-            end = lineage.end(offset, now_s)
-            if end is End.WAIT:
-                return
-            if part and end is not End.TRUNCATED:
-                self._take(name, [part])
-            self.open[name] = lineage, 0, b""
-            if end is End.FINISHED:
+            pieces = [bytes(piece) for piece in file.read(now_s, until)]
+            lines = [line for piece in pieces for line in piece.removesuffix(b"\n").split(b"\n")]
+            self.lines += [f"{os.path.basename(name)}: {line.decode(errors='replace')}" for line in lines]
+            self._counts[name] += len(lines)
+            if file.is_finished:
                 self._end(name)
+            if not lines or file.is_finished:
                 return
         raise AssertionError(f"{name} has no end")
 
-    def _take(self, name: str, lines: list[bytes]) -> None:
-        self.lines += [f"{os.path.basename(name)}: {line.decode(errors='replace')}" for line in lines]
-        self._counts[name] += len(lines)
-
     def _end(self, name: str) -> None:
-        self._ended[name] = Mark(_place_of(self.open.pop(name)[0], 0), self._counts.pop(name), True)
+        self._ended[name] = Mark(_place_of(self.open.pop(name)), self._counts.pop(name), True)
         self._marks.pop(name, None)
 
     def note(self) -> None:
         """Ends an epoch: its lines come out, and the journal gets how far each partition was read."""
-        marks = {
-            name: Mark(_place_of(lineage, offset - len(part)), self._counts[name], False)
-            for name, (lineage, offset, part) in self.open.items()
-        }
+        marks = {name: Mark(_place_of(file), self._counts[name], False) for name, file in self.open.items()}
         self._epochs.append((self._ended | marks, len(self.lines)))
         self._ended = {}
         if self._snapshots_each:
@@ -165,21 +148,17 @@ class LineStream:
         for name, mark in marks.items():
             if name not in self.open:
                 self._open(self.followed.find_again(name), None if name in self._marks else mark.position)
-            self._read(name, math.inf, mark.lines)
-            assert self._counts.get(name, mark.lines) == mark.lines, f"{name} has fewer lines than before"
-            if mark.is_finished and name in self.open:
-                self._end_at(name, mark.position)
+            if mark.position is not None:
+                self._read(name, math.inf, mark.position)
+            assert self._counts[name] == mark.lines, f"{name} has {self._counts[name]} lines, and had {mark.lines}"
+            self.open[name].catch_up(mark.position, is_finished=mark.is_finished)
+            if mark.is_finished:
+                self._end(name)
+            else:
+                self.open[name].take_position()
         self._ended = {}
 
-    def _end_at(self, name: str, position: Position | None) -> None:
-        """Ends a partition where it ended before, which may be in a later file without lines."""
-        lineage, offset, _ = self.open[name]
-        while position and lineage.offset_of(position) < 0 and lineage.end(offset, math.inf) is End.NEXT:
-            offset = 0
-        lineage.end_at(position)
-        self._end(name)
 
-
-def _place_of(lineage: Lineage, offset: int) -> Position | None:
-    position = lineage.position(offset)
-    return position and msgspec.structs.replace(position, began=lineage.beginning)
+def _place_of(file: FollowedText) -> Position | None:
+    position = file.take_position()
+    return position and msgspec.structs.replace(position, began=file.beginning)

@@ -261,6 +261,8 @@ class StreamLoop:
         if self.source.clear() or now_s - self._looked_s >= LOOK_S:
             self._look_for_files()
             self._looked_s = now_s
+        if isinstance(self.source, Followed) and self.source.wants_snapshot():
+            self.ledger.hasten_snapshot(_now_us())
         if now_s - self._reported_s >= REPORT_S:
             self._reported_s = now_s
             self._reports.tell_new(self.counters, now_s)

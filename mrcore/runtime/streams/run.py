@@ -245,6 +245,10 @@ def _open_source(plan: StreamPlan, state: StateFolder, found: bytes) -> Source:
     if plan.code.listener is None:
         inputs = [one.path for one in state.identity.paths]
         paths, memory = followed_paths(plan.code.paths, inputs), plan.memory // plan.workers
-        return Followed(paths, on_gap=plan.settings.on_gap, is_raw=state.program.raw, state=found, memory=memory)
+        settings, idle_s = plan.settings, plan.code.idle_us and plan.code.idle_us / 1e6
+        return Followed(
+            paths, on_gap=settings.on_gap, is_raw=state.program.raw, state=found, memory=memory, idle_s=idle_s,
+            olddirs=() if settings.olddir is None else (settings.olddir,),
+        )  # fmt: skip
     state.spooled = source = ListeningSource(plan.code.listener, is_durable=plan.sync == "epoch", state=found)
     return source

@@ -1,33 +1,41 @@
 """Decides which files of folders and patterns are to be read: those that are new, or were written to again.
 
-A file of a folder counts when somebody has closed it or moved it there, or when it has not changed for a while. What is
-in a folder when we first see that counts at once, as in a batch job: else a file that was written just now would come
-behind an older one, and its rows would be late. One that a pattern names counts at once, too, so that a log to which
-somebody always writes is read. A file is not new if it was read under another name, or if it only holds a copy of what
-was read.
+A file of a folder counts when somebody has closed it or moved it there, or a moment after it was first seen. What is in
+a folder when we first see that counts at once, as in a batch job: else a file that was written just now would come
+behind an older one, and its rows would be late. So do logs, and what a pattern names. A file is not new if it was read
+under another name, or if it only holds a copy of what was read.
+
+A file that may be a rotated one of a log waits until the lineage of that log has caught up. The lineage may want it,
+and only then is it known how far the log was read.
 """
 
 from __future__ import annotations
 
+import os
+import re
 from typing import NamedTuple
 
 import msgspec
 
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import has_packed_name
-from mrcore.streaming.sources.copies import is_copy, may_go_on
-from mrcore.streaming.sources.identity import HEAD_BYTES, FileStatus, Key, Position, status_of
+from mrcore.streaming.sources.copies import Match, compare, is_beginning_of
+from mrcore.streaming.sources.identity import HEAD_BYTES, FileStatus, Key, Position, resolved, status_of
 from mrcore.streaming.sources.known_files import KnownFiles, Place
-from mrcore.streaming.sources.open_file import open_file
-from mrcore.streaming.sources.rotation import has_original, original_names
+from mrcore.streaming.sources.open_file import opened
+from mrcore.streaming.sources.renamed_logs import log_of
+from mrcore.streaming.sources.rotation import Rotated, has_log_name, original_names, rotated_file, stem_of
 from mrcore.streaming.sources.stillness import Stillness
+from mrcore.streaming.sources.writers import Writer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
+    from collections.abc import Collection, Iterable
 
-    from mrcore.streaming.sources.at_work import Partition
+    from mrcore.streaming.sources.at_work import AtWork, Partition
     from mrcore.streaming.sources.lineage import Rules
+
+_NUMBER = re.compile(rb"\.\d{1,5}(?=\.|$)")
 
 
 class Listed(NamedTuple):
@@ -51,57 +59,127 @@ class Arrival(NamedTuple):
     still: Stillness
 
 
+class _Relative(NamedTuple):
+    """A file that is being read or was read, of which a new one may be a rotated copy."""
+
+    path: bytes
+    position: Position | None
+    partition: Partition | None = None
+
+
+class _Relatives:
+    """Finds them by their names."""
+
+    def __init__(self, files: Iterable[_Relative]) -> None:
+        self._by_stem: dict[bytes, list[_Relative]] = {}
+        self._by_series: dict[bytes, list[_Relative]] = {}  # app.log.1 may have become app.log.2.gz
+        for one in files:
+            name = os.path.basename(one.path)
+            self._by_stem.setdefault(stem_of(name), []).append(one)
+            if _NUMBER.search(name):
+                self._by_series.setdefault(_NUMBER.sub(b"/", name), []).append(one)
+        self._lengths = sorted({len(stem) for stem in self._by_stem})
+
+    def of(self, listed: Listed) -> list[tuple[_Relative, Rotated]]:
+        """Returns the relatives of a file, each with what the file is as a rotated one of that."""
+        path, name = listed.place[1], os.path.basename(listed.place[1])
+        near = [one for length in self._lengths if length <= len(name) for one in self._by_stem.get(name[:length], [])]
+        found = [(one, rotated_file(os.path.basename(one.path), path, listed.status)) for one in near]
+        plain = os.path.splitext(name)[0]
+        if series := self._by_series.get(_NUMBER.sub(b"/", plain)):
+            found += [(one, rotated_file(plain, path, listed.status)) for one in series]
+        return [(one, rotated) for one, rotated in found if rotated and (rotated.is_packed or rotated.numbers)]
+
+
 class Arrivals:
     """Sorts out what looks have found.
 
     Attributes:
         gaps: files that were left out because nobody knows whether they were read.
-        unsettled: how many files are not complete yet.
+        unsettled: how many files have to wait.
     """
 
-    def __init__(self, known: KnownFiles, rules: Rules) -> None:
+    def __init__(self, known: KnownFiles, at_work: AtWork, rules: Rules) -> None:
         self.gaps = self.unsettled = 0
-        self._known, self._rules = known, rules
-        self._stillness: dict[bytes, Stillness] = {}  # of the files that are not complete yet
+        self._known, self._at_work, self._rules = known, at_work, rules
+        self._waiting: dict[bytes, tuple[Stillness, float]] = {}  # with the time at which each was first seen
 
     def sort_out(
-        self, listed: Collection[Listed], at_work: Mapping[bytes, Partition], closed: Collection[bytes], now_s: float
+        self, listed: Collection[Listed], closed: Collection[bytes], now_s: float, *, is_hurried: bool
     ) -> tuple[list[Arrival], dict[Place, int]]:
         """Returns the files that are to be read now, and all that were not begun, with the time of their last change.
 
         Args:
             listed: all files that are there.
-            at_work: the partitions that have not ended, by their paths.
             closed: files that somebody closed, or moved to where they are, since the last call.
             now_s: seconds since 1970.
+            is_hurried: this is the first look or the last one, so that only a file with a writer is given time.
 
         Raises:
             InputError: nobody knows whether a file was read, or it cannot be read.
         """
+        unread, new = self._find_unread(listed)
         found: list[Arrival] = []
-        unread: dict[Place, int] = {}
-        before, self._stillness = self._stillness, {}
+        before, self._waiting = self._waiting, {}
+        relatives = _Relatives(self._relatives(new) if new else ())
+        for each in new:
+            path = each.place[1]
+            still, since_s = before.get(path) or (Stillness(), now_s)
+            known = self._known.find(each.key)
+            others = [] if known is not None and _is_same(each, known.position) else relatives.of(each)
+            others = [(one, rotated) for one, rotated in others if one.path != path]
+            if path in closed and not others:
+                still.end(each.status)
+            is_still = still.seconds(each.status, now_s, by_age=False) >= self._rules.settle_s
+            if others:
+                is_due = (is_still or (is_hurried and not self._has_writer(path))) and not _must_wait(others)
+            else:
+                is_due = is_still or each.counts_at_once or has_log_name(path) or known is not None
+                is_due |= now_s - since_s >= self._rules.settle_s and not has_packed_name(path)
+            if not is_due:
+                self._waiting[path] = still, since_s
+                continue
+            is_copy, start = _compare_with(each, others)
+            if is_copy:
+                self._known.assume(each.place, each.folder, each.status, is_covered=False)
+                del unread[each.place]
+            else:
+                found.append(Arrival(each.place, each.folder, each.key, start or self._start_of(each, others), still))
+        self.unsettled = len(self._waiting)
+        return found, unread
+
+    def _find_unread(self, listed: Collection[Listed]) -> tuple[dict[Place, int], list[Listed]]:
+        """Returns the files that were not begun, with their last change, and those of them that have no partition."""
+        at_work, unread, new = self._at_work.partitions, dict[Place, int](), list[Listed]()
         taken = {partition.key or partition.found for partition in at_work.values()}
         for each in listed:
-            path = each.place[1]
-            if path in at_work:
-                if at_work[path].key is None:
-                    unread[each.place] = each.status.changed_ns
-                continue
-            if each.key in taken or self._is_read(each):
-                continue
-            still = before.get(path) or Stillness()
-            is_settled = self._is_settled(each, still, at_work, is_closed=path in closed, now_s=now_s)
-            if not is_settled or _may_be_wanted(each, at_work.values()):
-                self._stillness[path] = still
-            elif self._is_copy(each, at_work.values()):
-                self._known.assume(each.place, each.folder, each.status, is_covered=False)
-                continue
-            else:
-                found.append(Arrival(each.place, each.folder, each.key, self._start_of(each), still))
-            unread[each.place] = each.status.changed_ns
-        self.unsettled = len(self._stillness)
-        return found, unread
+            partition = at_work.get(each.place[1])
+            if partition is None:
+                is_watched = each.key in self._at_work.renamed
+                if is_watched and self._known.find(each.key) is None:
+                    self._known.assume(each.place, each.folder, each.status, is_covered=True)
+                if (each.key in taken and not is_watched) or self._is_read(each) or is_watched:
+                    continue
+                new.append(each)
+            if partition is None or partition.key is None:
+                unread[each.place] = each.status.changed_ns
+        return unread, new
+
+    def _relatives(self, new: Iterable[Listed]) -> list[_Relative]:
+        """Returns the files of which new ones may be copies. At the first start, there are none."""
+        known = self._known
+        ends = [*known.last(), *known.emptied, *known.recent]
+        beside = [status_of(name) for each in new for name in original_names(each.place[1]) if name != each.place[1]]
+        ends += [file.position for status in beside if status and (file := known.find(status.key))]
+        found = [_Relative(end.path, end) for end in dict.fromkeys(ends)]
+        begun = [each for each in self._at_work.partitions.values() if each.key is not None or each.is_continued]
+        found += [_Relative(resolved(log_of(one.place[1]) or one.place[1]), one.lineage.reached, one) for one in begun]
+        starts = [(each.place[1], self._start_of(each, [])) for each in new]  # of complete logs that have changed
+        return found + [_Relative(path, None) for path, start in starts if start is not None and start.path == path]
+
+    def _has_writer(self, path: bytes) -> bool:
+        with opened(path) as file:
+            return file is not None and self._at_work.writers.of(file.fd, file.file.device) is Writer.OPEN
 
     def _is_read(self, listed: Listed) -> bool:
         """Whether a file was read to its end, and nobody has written to it since."""
@@ -125,65 +203,60 @@ class Arrivals:
         self._known.assume(place, folder, status, is_covered=is_covered)
         return True
 
-    def _is_settled(
-        self, listed: Listed, still: Stillness, at_work: Mapping[bytes, Partition], *, is_closed: bool, now_s: float
-    ) -> bool:
-        """Whether a file is complete, as far as can be told, or need not be.
-
-        If it may be a copy of a file that was begun, we wait in any case, until it is known how far that was read.
-        """
-        may_be_copy = has_original(listed.place[1])
-        for name in original_names(listed.place[1]):
-            status = None if name == listed.place[1] else status_of(name)
-            if status is not None:
-                is_begun = name in at_work and at_work[name].key is not None
-                may_be_copy |= is_begun or self._known.find(status.key) is not None
-        if is_closed and not may_be_copy:
-            still.end(listed.status)
-        is_still = still.seconds(listed.status, now_s, by_age=False) >= self._rules.settle_s
-        return is_still or (listed.counts_at_once and not may_be_copy)
-
-    def _is_copy(self, listed: Listed, at_work: Iterable[Partition]) -> bool:
-        """Whether a file only holds what was read of another one."""
-        path = listed.place[1]
-        names, is_packed = original_names(path), has_packed_name(path)
-        if len(names) == 1 and not is_packed:
-            return False
-        read = [reached for each in at_work if (reached := each.lineage.reached) is not None]
-        beside = [(status, self._known.find(status.key)) for name in names if (status := status_of(name)) is not None]
-        if is_packed:
-            read += [*self._known.last(), *(known.position for _, known in beside if known)]
-        else:  # of a log that was emptied after it was copied; many logs begin with the same lines
-            read = [position for position in read if position.offset >= HEAD_BYTES]
-            read += [known.position for status, known in beside if known and not known.is_still(status)]
-        return any(is_copy(path, position) for position in [*read, *self._known.emptied])
-
-    def _start_of(self, listed: Listed) -> Position | None:
-        """Returns where to go on. After rotation, a pattern may not name the file any more that was read before."""
+    def _start_of(self, listed: Listed, others: Collection[object]) -> Position | None:
+        """Returns where to go on. After rotation, the file that was read at the path before may not be listed."""
         known = self._known.find(listed.key)
         if known is not None:
-            return known.position
-        if has_packed_name(listed.place[1]):
-            gone = [*self._known.gone(), *self._emptied(listed.place[1])]
-            behind = [position for position in gone if may_go_on(listed.place[1], position)]
-            return max(behind, key=lambda position: position.offset, default=None)
-        return self._known.last_at(listed.place[1]) if listed.is_matched else None
-
-    def _emptied(self, packed: bytes) -> Iterator[Position]:
-        """Yields where files ended that somebody has copied into a compressed one, and emptied."""
-        for name in original_names(packed):
-            file = open_file(name)
-            if file is not None:
-                known = self._known.find(file.file.key)
-                if known is not None and not file.goes_on(known.position):
-                    yield known.position
-                file.close()
+            return None if others else known.position  # with others: it only has the inode of a deleted file
+        is_log = listed.is_matched or has_log_name(listed.place[1])
+        is_rotated = len(original_names(listed.place[1])) > 1 and has_log_name(listed.place[1])
+        last = self._known.last_at(listed.place[1]) if is_log and not others and not is_rotated else None
+        return None if last is None or last.file.key in self._at_work.renamed else last
 
 
-def _may_be_wanted(listed: Listed, at_work: Iterable[Partition]) -> bool:
-    """Whether a compressed file may be what a partition of the last life is to go on with, which nobody has opened."""
-    if not has_packed_name(listed.place[1]):
-        return False
-    names = original_names(listed.place[1])
-    begun = [each for each in at_work if each.key is not None and each.lineage.key is None]
-    return any(original_names(each.place[1])[-1] in names for each in begun)
+def _is_same(listed: Listed, known: Position) -> bool:
+    """Whether a file with the key of a known one is that one. Without birth times, a new file may get its inode."""
+    is_certain = bool(listed.status.born_ns) or not known.file.head_bytes
+    return is_certain or compare(listed.place[1], known) is not Match.OTHER
+
+
+def _must_wait(others: Iterable[tuple[_Relative, Rotated]]) -> bool:
+    """Whether a file is still being compressed, or the lineage of its log has yet to come to the present file."""
+    for one, rotated in others:
+        if rotated.is_unfinished and (one.partition is not None or has_log_name(one.path)):
+            return True
+        if one.position is None or (one.partition is not None and not _is_in_place(one.path, one.position)):
+            return True
+    return False
+
+
+def _is_in_place(path: bytes, position: Position) -> bool:
+    """Whether the file of a position is at a path, and has not been emptied."""
+    with opened(path) as file:
+        return file is not None and file.file.key == position.file.key and file.goes_on(position)
+
+
+def _compare_with(listed: Listed, others: Iterable[tuple[_Relative, Rotated]]) -> tuple[bool, Position | None]:
+    """Returns whether a file only holds what was read or will be read elsewhere, and else from where on it is new."""
+    path, starts = listed.place[1], list[Position]()
+    for one, rotated in others:
+        assert one.position is not None
+        match = compare(path, one.position)
+        if rotated.is_packed and match is Match.EQUAL:
+            return True, None
+        if _is_in_place(one.path, one.position):
+            is_likely = has_log_name(one.path) or rotated.is_numbered or one.position.offset >= HEAD_BYTES
+            is_rotated = rotated.is_usual or rotated.is_numbered or rotated.is_dated
+            if is_likely and is_rotated and _is_beginning_of(path, one.path):
+                return True, None
+        elif match is Match.EQUAL or (match is Match.SHORTER and has_log_name(one.path)):
+            return True, None
+        elif match is Match.LONGER and one.partition is None:
+            starts.append(one.position)
+    return False, max(starts, key=lambda position: position.offset, default=None)
+
+
+def _is_beginning_of(path: bytes, log: bytes) -> bool:
+    """Whether a file is a copy of a log that was not emptied, as logrotate's ``copy`` makes them."""
+    with opened(path) as copy, opened(log) as whole:
+        return copy is not None and whole is not None and is_beginning_of(copy, whole)

@@ -22,6 +22,8 @@ class Growing(Protocol):
     """A partition: files that grow, one after the other, as :class:`mrcore.streaming.sources.lineage.Lineage` says."""
 
     name: str
+    header: bytes
+    """What the reader has found before the rows of the last file. It is kept in positions."""
     packing: str
     """The format in which the present file is compressed; empty: it is not. Offsets are those of its text."""
 
@@ -40,6 +42,9 @@ class Growing(Protocol):
     def open(self, position: Position | None = None) -> int:
         """Opens the file of a position, and returns the offset from which to read; None: the beginning."""
 
+    def begin(self, *, is_replay: bool = False) -> int:
+        """Returns the offset of the text of the present file; to be called before each read at 0."""
+
     def read_into(self, buffer: Buffer, offset: int) -> int:
         """Reads from the present file; returns how many bytes. 0: ask :meth:`end`."""
 
@@ -53,7 +58,7 @@ class Growing(Protocol):
     def offset_of(self, position: Position) -> int:
         """Returns the offset of a position in the present file; -1: it is in another one."""
 
-    def end(self, offset: int, now_s: float) -> End:
+    def end(self, offset: int, now_s: float, tail: int = 0) -> End:
         """Says what it means that nothing stands behind an offset. It may go on to the next file."""
 
     def end_at(self, position: Position | None) -> None:

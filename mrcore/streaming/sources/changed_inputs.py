@@ -22,6 +22,7 @@ from mrcore.formats.skipping import Skipping
 from mrcore.streaming.sources.followed import _decode, _State
 from mrcore.streaming.sources.identity import Position, end_of, name_of, status_of
 from mrcore.streaming.sources.listing import list_files
+from mrcore.streaming.sources.renamed_logs import log_of
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
@@ -96,7 +97,9 @@ class _Change:
             mark.through = self._place(mark.through) or (self._number(mark.through[0]), b"")
         begun = [(place, *rest) for old, *rest in state.begun if (place := self._place(old)) is not None]
         ended = [(path, self._position(end)) for old, end in state.ended if (path := self._path(old)) is not None]
-        return replace(state, paths=check_of(list(self._now.values())), memory=memory, begun=begun, ended=ended)
+        renamed = [(log, self._position(end)) for old, end in state.renamed if (log := self._path(old)) is not None]
+        paths = check_of(list(self._now.values()))
+        return replace(state, paths=paths, memory=memory, begun=begun, ended=ended, renamed=renamed)
 
     def cuts(self, cuts: Sequence[PartitionCut]) -> tuple[PartitionCut, ...]:
         """Returns the cuts of the partitions that stay."""
@@ -125,12 +128,16 @@ class _Change:
 
     def _place(self, place: Place) -> Place | None:
         number, path = place
+        if log_of(path) is not None:
+            return (0, now) if (now := self._path(path)) is not None else None
         if number not in self._now:
             return None
         return self._number(number), _moved(path, self._before[number], self._now[number])
 
     def _path(self, path: bytes, spell: Callable[[bytes], bytes] = bytes) -> bytes | None:
         """Returns how the first input that includes a path spells it from now on; None if that is removed."""
+        if (log := log_of(path)) is not None:
+            return (now := self._path(log, spell)) and now + path[len(log) :]
         owners = [number for number, given in enumerate(self._before) if includes(spell(given), path)]
         if not owners:
             return path

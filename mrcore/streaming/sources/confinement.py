@@ -23,6 +23,19 @@ def confine_links(roots: Sequence[str], forbidden: str) -> None:
     os.environ[_VARIABLE] = json.dumps([forbidden, *roots])
 
 
+def is_allowed(folder: bytes) -> bool:
+    """Whether a folder that the user has not named may be searched for rotated files."""
+    if not (rule := os.environ.get(_VARIABLE)):
+        return True
+    forbidden, *roots = _folders_of(rule)
+    real = os.path.realpath(folder) + b"/"
+    return real.startswith(tuple(roots)) and not real.startswith(forbidden)
+
+
+def _folders_of(rule: str) -> list[bytes]:
+    return [os.fsencode(one).rstrip(b"/") + b"/" for one in json.loads(rule)]
+
+
 def check_link(path: bytes, fd: int) -> None:
     """Checks a file that was opened by this path. Code of the user may name a file elsewhere, if it names no link.
 
@@ -30,9 +43,9 @@ def check_link(path: bytes, fd: int) -> None:
         InputError: it is not allowed.
     """
     if rule := os.environ.get(_VARIABLE):
-        forbidden, *roots = [os.fsencode(one).rstrip(b"/") + b"/" for one in json.loads(rule)]
+        forbidden, *roots = _folders_of(rule)
         real = os.readlink(b"/proc/self/fd/%d" % fd)
-        is_allowed = real.startswith(tuple(roots)) or real == os.path.abspath(path)
-        if real.startswith(forbidden) or not is_allowed:
+        is_within = real.startswith(tuple(roots)) or real == os.path.abspath(path)
+        if real.startswith(forbidden) or not is_within:
             why = "it leads out of the folders that the service allows"
             raise InputError(f"not allowed: {shown(path)}: {why}: remove it, and start the stream again")

@@ -1,91 +1,160 @@
-"""Whether a new file only holds what was read before: a compressed file of the past, or a copy of an emptied log.
+"""Compares a file, plain or compressed, with what was read of another one.
 
-Names and beginnings may be alike without that: exports of every day have the same header. So a compressed file must
-also be as old or as long as what was read, and a plain one must hold the bytes before the place to which its original
-was read.
+A position has checksums of the first bytes of its file and of those before its offset. Names and beginnings may be
+alike by chance: the exports of every day have the same header. So a copy must have both.
 """
 
 from __future__ import annotations
 
+import enum
 import os
 
 from xxhash import xxh3_64_intdigest
 
-from mrcore.formats.compressed import HEAD_BYTES, UNICODE, has_packed_name, packing_of
+from mrcore.errors import InputError
+from mrcore.formats.compressed import HEAD_BYTES as MARK_BYTES
+from mrcore.formats.compressed import UNICODE, has_packed_name, packing_of
 from mrcore.formats.decompression import Decompressor
-from mrcore.streaming.sources.identity import Position
-from mrcore.streaming.sources.open_file import OpenFile, open_file
-from mrcore.streaming.sources.rotation import original_names
+from mrcore.streaming.sources.identity import HEAD_BYTES, FileId, Position
+from mrcore.streaming.sources.open_file import OpenFile, opened
 
 _SECOND_NS = 1_000_000_000  # some programs keep the time of a file only to the second
+_PIECE_BYTES = 256 << 10
 
 
-def is_copy(path: bytes, of: Position) -> bool:
-    """Whether a file holds what was read up to a position, as far as that can be told without reading all of it.
+class Match(enum.Enum):
+    """How the text of a file compares with what was read up to a position."""
 
-    Raises:
-        InputError: the file cannot be read.
-    """
-    may_be = _may_be_packed(path, of) if has_packed_name(path) else of.path in original_names(path)[1:]
-    file = open_file(path) if may_be and of.offset else None  # any file begins with what an empty one held
-    if file is None:
-        return False
-    try:
-        packing = packing_of(path, os.pread(file.fd, HEAD_BYTES, 0))
-        return _is_packed_copy(file, packing, of) if packing not in ("", *UNICODE) else file.has(of)
-    finally:
-        file.close()
+    OTHER = "it is something else"
+    SHORTER = "it begins alike, and ends before the position: more was written and read after the copy was made"
+    EQUAL = "it ends at the position"
+    LONGER = "it goes on behind the position"
 
 
-def may_go_on(path: bytes, behind: Position) -> bool:
-    """Whether a compressed file seems to hold what comes behind a position in a plain one.
-
-    Only its text tells for sure; see :meth:`mrcore.streaming.sources.packed_file.PackedFile.holds`.
+def compare(path: bytes, position: Position) -> Match:
+    """Compares a file with what was read. Cost: a compressed file that begins alike may be read up to the position.
 
     Raises:
-        InputError: the file cannot be read.
+        InputError: the file cannot be opened.
     """
-    file = open_file(path) if has_packed_name(path) and _may_be_packed(path, behind) else None
-    if file is None:
-        return False
-    try:
-        packing = packing_of(path, os.pread(file.fd, HEAD_BYTES, 0))
-        is_later = file.status().written_ns // _SECOND_NS >= behind.written_ns // _SECOND_NS
-        return bool(packing) and behind.checked >= 0 and is_later and _begins_alike(file, packing, behind)
-    finally:
-        file.close()
+    with opened(path) as file:
+        return Match.OTHER if file is None else compare_open(file, position)
 
 
-def _may_be_packed(path: bytes, of: Position) -> bool:
-    """Whether a compressed file has the name for it. A log may be renamed several times before it is compressed."""
-    names = original_names(path)
-    is_renamed = of.checked >= 0 and original_names(of.path)[-1] in names
-    return (is_renamed or of.path in names) and not has_packed_name(of.path)
-
-
-def _is_packed_copy(file: OpenFile, packing: str, of: Position) -> bool:
+def compare_open(file: OpenFile, position: Position) -> Match:
+    """Does the same with an open file."""
     status = file.status()
-    is_as_old = status.written_ns // _SECOND_NS == of.written_ns // _SECOND_NS
-    if of.checked < 0:  # nobody has seen what the original held
-        return is_as_old
-    if packing == "gzip" and of.is_complete:  # whose end says how long the text is
-        size = int.from_bytes(os.pread(file.fd, 4, max(0, status.size - 4)), "little")
-        is_as_old = size == of.offset & 0xFFFF_FFFF
-    return (is_as_old or not of.is_complete) and _begins_alike(file, packing, of)
+    is_as_old = status.written_ns // _SECOND_NS == position.written_ns // _SECOND_NS  # compression keeps that time
+    try:
+        packing = packing_of(file.path, os.pread(file.fd, MARK_BYTES, 0))
+        if position.inner >= 0 or has_packed_name(position.path) or packing in ("", *UNICODE):
+            return _compare_bytes(file, status.size, position)
+        if position.file.head_bytes:
+            return _compare_text(file, packing, position, is_untouched=status.written_ns == position.written_ns)
+    except InputError:  # a format that we cannot read, or damage: whoever needs its rows will say so
+        is_as_old = status.written_ns == position.written_ns
+    return Match.EQUAL if is_as_old and position.is_complete and position.offset else Match.OTHER
 
 
-def _begins_alike(file: OpenFile, packing: str, of: Position) -> bool:
-    offset = 0
+def is_beginning_of(copy: OpenFile, log: OpenFile) -> bool:
+    """Whether a plain file begins with all of the text of another one, which may be compressed."""
+    try:
+        packing = packing_of(copy.path, os.pread(copy.fd, MARK_BYTES, 0))
+        if packing in ("", *UNICODE):
+            return bool(copy.file.head_bytes) and log.has(copy.position(copy.status().size))
+        text = Text(copy, packing)
+        head = text.head()
+        file = FileId(0, 0, 0, xxh3_64_intdigest(head), len(head))
+        if not head or not log.begins_as(file):
+            return False
+        tail = text.read_to(log.status().size + 1)
+    except InputError:  # as above
+        return False
+    return log.has(Position(file, b"", text.offset, xxh3_64_intdigest(tail), len(tail), 0))
 
-    def read(view: memoryview) -> int:
-        nonlocal offset
-        count = os.preadv(file.fd, [view], offset)
-        offset += count
+
+def padding_of(path: bytes) -> int:
+    """Returns how many NUL bytes the text of a file begins with.
+
+    Raises:
+        InputError: it cannot be read.
+    """
+    with opened(path) as file:
+        if file is None:
+            return 0
+        packing = packing_of(path, os.pread(file.fd, MARK_BYTES, 0))
+        return Text(file, packing).measure_padding() if packing else file.padding
+
+
+def _compare_bytes(file: OpenFile, size: int, position: Position) -> Match:
+    if not position.file.head_bytes or not file.begins_as(position.file):
+        return Match.OTHER
+    if size < position.offset:
+        return Match.SHORTER
+    if position.checked >= 0 and not file.has(position):
+        return Match.OTHER
+    return Match.LONGER if size > position.offset else Match.EQUAL
+
+
+def _compare_text(file: OpenFile, packing: str, position: Position, *, is_untouched: bool) -> Match:
+    text, count = Text(file, packing), position.file.head_bytes
+    head = text.head()
+    if position.file.head not in (xxh3_64_intdigest(head[:count]), text.padding and xxh3_64_intdigest(bytes(count))):
+        return Match.OTHER
+    if is_untouched and position.is_complete and position.offset > _PIECE_BYTES:
+        return Match.EQUAL
+    before = text.read_to(position.offset)
+    if text.offset < position.offset:
+        return Match.SHORTER
+    if position.checked >= 0 and xxh3_64_intdigest(before) != position.check:
+        return Match.OTHER
+    text.read_to(position.offset + 1)
+    return Match.LONGER if text.offset > position.offset else Match.EQUAL
+
+
+class Text:
+    """Goes through the text of a compressed file once, in little memory.
+
+    Attributes:
+        padding: how many NUL bytes it begins with, once :meth:`head` was called.
+        offset: how far :meth:`read_to` has come.
+    """
+
+    def __init__(self, file: OpenFile, packing: str) -> None:
+        self._file, self._taken = file, 0
+        self._text = Decompressor(self._take, packing, file.path, may_grow=True)
+        self._held, self._end = b"", 0  # the last text that was decompressed, and the offset behind it
+        self.padding = self.offset = 0
+
+    def head(self) -> bytes:
+        """Returns the first bytes behind the padding. It must be the first call."""
+        head = b""
+        while len(head) < HEAD_BYTES and (piece := self._read(_PIECE_BYTES if self._end else 4 * HEAD_BYTES)):
+            head += piece if head else b"" if piece == bytes(len(piece)) else piece.lstrip(b"\0")
+            self.padding = self._end - len(head)
+        self._held = bytes(min(self.padding, HEAD_BYTES)) + head
+        return head[:HEAD_BYTES]
+
+    def measure_padding(self) -> int:
+        """Returns the padding, in the place of a call of :meth:`head`."""
+        self.head()
+        return self.padding
+
+    def read_to(self, offset: int) -> bytes:
+        """Goes on to an offset or to the end, and returns the last bytes before that."""
+        while self._end < offset and (piece := self._read(_PIECE_BYTES)):
+            self._held = self._held[-HEAD_BYTES:] + piece
+        self.offset = min(offset, self._end)
+        before = self._held[: max(0, len(self._held) - (self._end - self.offset))][-HEAD_BYTES:]
+        return before.rjust(min(self.offset, HEAD_BYTES), b"\0")
+
+    def _read(self, size: int) -> bytes:
+        with memoryview(bytearray(size)) as view:
+            piece = bytes(view[: self._text.readinto(view)])
+        self._end += len(piece)
+        return piece
+
+    def _take(self, view: memoryview) -> int:
+        count = os.preadv(self._file.fd, [view], self._taken)
+        self._taken += count
         return count
-
-    text, size = bytearray(max(1, of.file.head_bytes)), 0
-    reader = Decompressor(read, packing, file.path, looks=False).readinto
-    with memoryview(text) as view:
-        while size < len(text) and (count := reader(view[size:])):
-            size += count
-    return size == of.file.head_bytes and xxh3_64_intdigest(text[:size]) == of.file.head

@@ -7,7 +7,10 @@ import msgspec
 from mrcore.epochs.records import FutureRows
 from mrcore.errors import CorruptionError, InputError, shown
 from mrcore.storage.mapped import GROWS, FileState
+from mrcore.streaming.sources.copies import Match
 from mrcore.streaming.sources.identity import FileStatus, Position
+from mrcore.streaming.sources.remount import remounted
+from mrcore.streaming.sources.rotation import is_compressed
 from mrcore.streaming.sources.trail import Trail
 from mrcore.windowing.times import TIME_MIN
 
@@ -87,6 +90,7 @@ def cut_of(
     files = {one.file.key: one for one in complete}
     for data in positions:
         if data and (position := msgspec.msgpack.decode(data, type=Position | None)) is not None:
+            position = msgspec.structs.replace(remounted(position), began=None, passed=None, previous=None)
             files[position.file.key] = position
     known = {(one.file.inode, one.file.born_ns) for one in files.values()}
     ordered = tuple(sorted(files.values(), key=lambda one: (one.path, one.file.key)))
@@ -100,7 +104,13 @@ def path_now(position: Position) -> bytes | None:
 
 
 def _file_now(position: Position) -> tuple[bytes, FileStatus] | None:
-    file = Trail(position.path, lambda status: True).find(position)
+    trail, position = Trail(position.path, lambda status: True), remounted(position)
+    file = trail.find(position)
+    if file is None and (copy := trail.find_copy(position)) is not None:
+        file = copy[0]
+        if copy[1] is not Match.EQUAL and is_compressed(file.path):  # a job would read all of it
+            file.close()
+            return None
     if file is None:
         return None
     try:

@@ -1,8 +1,8 @@
 """All files that the paths of a program name, now and later.
 
 A file that the user names itself is one partition for ever, with all that it is rotated into. Each file of a folder or
-a pattern is a partition, too, and ends when it is complete. If somebody writes to such a file again, or puts another
-one in its place, the partition is found again and goes on where it was.
+a pattern is a partition, too, and ends when no writer has it open. If somebody writes to such a file again, or puts
+another one in its place, the partition is found again and goes on where it was.
 
 The caller keeps :meth:`Followed.state` together with the positions of the partitions that have not ended, and gives
 both back at the next start. Then each line is read once, whenever the program was killed.
@@ -27,10 +27,14 @@ from mrcore.streaming.sources.arrivals import Arrivals, Listed
 from mrcore.streaming.sources.at_work import AtWork, Begun, Partition
 from mrcore.streaming.sources.cut import path_now
 from mrcore.streaming.sources.identity import Key, Position, name_of, not_followed, status_of
-from mrcore.streaming.sources.known_files import KnownFiles, Memory, Place
+from mrcore.streaming.sources.known_files import Finished, KnownFiles, Memory, Place
 from mrcore.streaming.sources.lineage import Lineage, Rules
 from mrcore.streaming.sources.listing import list_files
+from mrcore.streaming.sources.remount import remounted, remounted_key
+from mrcore.streaming.sources.renamed_logs import log_of
+from mrcore.streaming.sources.rotation import has_log_name
 from mrcore.streaming.sources.stillness import Stillness
+from mrcore.streaming.sources.trail import Trail
 from mrcore.streaming.sources.wake_up import WakeUp
 
 FILES_FEW, PAUSE_S = 10_000, 0.0002
@@ -48,6 +52,8 @@ class _State(msgspec.Struct, array_like=True):
     memory: Memory = msgspec.field(default_factory=Memory)
     begun: list[Begun] = []
     ended: list[tuple[bytes, Position]] = []  # files that the user named, if a stream was killed while it was drained
+    renamed: list[tuple[bytes, Position]] = []  # logs, and how far a renamed file of each was read
+    olddirs: tuple[bytes, ...] = ()
 
 
 class Followed:
@@ -58,8 +64,10 @@ class Followed:
 
     Args:
         paths: files, folders and patterns, as batch jobs take them. A file may not be there yet.
-        settle_s: a file of a folder is complete when somebody has closed it, or when it has not changed for so long.
-        rotate_wait_s: for so long, somebody may go on to write to a file that was renamed, or that ends within a line.
+        settle_s: a file of a folder without a writer is complete when it has not changed for so long.
+        rotate_wait_s: the same for one that ends within a line. A renamed log that rests holds windows for so long.
+        idle_s: a file that may have a writer holds windows for so long; None: the user has not said.
+        olddirs: folders into which logs are rotated, besides those that are found; None: as in the last life.
         on_gap: ``fail``: an error when something is gone before it was read; ``skip``: it is counted.
         is_raw: the bytes of compressed files are taken as they are.
         is_bounded: take the files that are there now, as a batch job does, and nothing that comes later.
@@ -78,6 +86,7 @@ class Followed:
     def __init__(
         self, paths: tuple[str | bytes, ...], settle_s: float = 1.0, rotate_wait_s: float = 5.0, *,
         on_gap: str = "fail", is_raw: bool = False, is_bounded: bool = False, state: bytes = b"", memory: int = 0,
+        idle_s: float | None = None, olddirs: tuple[bytes, ...] | None = None,
     ) -> None:  # fmt: skip
         if on_gap not in ("fail", "skip"):
             raise UsageError(f"on_gap is 'fail' or 'skip', not {on_gap!r}")
@@ -86,14 +95,16 @@ class Followed:
             if path == STDIN or b"\0" in path:
                 raise not_followed(path)
         self._options = followed_paths(paths, paths)
-        self._rules = Rules(settle_s, rotate_wait_s, on_gap == "skip", is_raw, self._options.reader, memory)
         self._skipped: dict[bytes, float] | None = None  # since when; None before the first look
         self._is_bounded = self._is_last_look = is_bounded
         last_life = _decode(state, xxh3_64_intdigest(b"\0".join(self._paths)))
-        self._check = last_life.paths
+        self._check, olddirs = last_life.paths, last_life.olddirs if olddirs is None else olddirs
+        reader = self._options.reader
+        self._rules = Rules(settle_s, rotate_wait_s, on_gap == "skip", is_raw, reader, memory, idle_s, olddirs)
         self._known, self._wake_up = KnownFiles(last_life.memory), WakeUp()
-        self._arrivals = Arrivals(self._known, self._rules)
-        self._at_work = AtWork(self._known, self._wake_up, dict(last_life.ended))
+        self._at_work = AtWork(self._known, self._wake_up, dict(last_life.ended), olddirs)
+        self._at_work.renamed.restore(last_life.renamed)
+        self._arrivals = Arrivals(self._known, self._at_work, self._rules)
         self._found = [self._add(*begun) for begun in last_life.begun]
         for partition, (_, _, key) in zip(self._found, last_life.begun, strict=True):
             partition.key = key
@@ -121,8 +132,13 @@ class Followed:
 
     @property
     def unsettled(self) -> int:
-        """How many files of folders are not complete yet. Name a log itself if somebody always writes to it."""
+        """How many files of folders were seen, and have to wait before they are read."""
         return self._arrivals.unsettled
+
+    def wants_snapshot(self) -> bool:
+        """Whether a file was emptied or deleted since the last call, so that its rows might not be read again."""
+        is_wanted, self._at_work.wants_snapshot = self._at_work.wants_snapshot, False
+        return is_wanted
 
     def fileno(self) -> int:
         """Returns a descriptor that can be read when there may be something new; -1: there is none.
@@ -139,7 +155,7 @@ class Followed:
         """
         closed, is_new = self._wake_up.take()
         self._closed |= closed
-        return is_new
+        return is_new or self._at_work.renamed.has_news
 
     def look(self, now_s: float) -> list[Lineage]:
         """Returns the partitions found since the last call, in the order in which a batch job reads their files.
@@ -154,9 +170,10 @@ class Followed:
         """
         self.clear()
         is_early = self._count > FILES_FEW and 0 <= now_s - self._looked_s < self._count * PAUSE_S
-        self.is_over &= not self._at_work.has_early_end
+        self.is_over &= not (self._at_work.has_early_end or self._at_work.renamed.has_news)
         self._at_work.has_early_end = False
         if self.is_over or (is_early and not self._is_last_look):
+            self._at_work.renamed.has_news = False
             return []
         started_ns, skipping = time.time_ns(), Skipping(self._options)
         try:
@@ -165,12 +182,14 @@ class Followed:
             if isinstance(error.__cause__, FileNotFoundError) and not self._is_bounded:
                 return []  # a folder was removed while we went through it: the next look tells
             raise
+        is_first = self._skipped is None
         self._check_listed(listed, skipping, now_s)
         self._found += self._begin_named(named)
-        self._found += self._sort_out(listed, now_s, started_ns)
+        self._found += self._begin_renamed(now_s)
+        self._found += self._sort_out(listed, now_s, started_ns, is_first=is_first)
         found, self._found = sorted(self._found, key=lambda partition: partition.place), []
         self._looked_s, self._count = now_s, len(listed)
-        self.is_over = self._is_last_look and not self.unsettled
+        self.is_over = self._is_last_look and not self.unsettled and not self._at_work.renamed.has_news
         return [partition.lineage for partition in found if isinstance(partition.lineage, Lineage)]  # nobody has it yet
 
     def find_again(self, name: str) -> Lineage:
@@ -197,13 +216,16 @@ class Followed:
 
         It takes some kilobytes, and some bytes for each folder, however many files were read.
         """
-        state = _State(self._check, self._known.memory(), self._at_work.begun(), sorted(self._at_work.ended.items()))
+        work = self._at_work
+        ended, renamed = sorted(work.ended.items()), work.renamed.state()
+        state = _State(self._check, self._known.memory(), work.begun(), ended, renamed, self._rules.olddirs)
         return msgspec.msgpack.encode(state, order="deterministic")
 
     def close(self) -> None:
         """Closes all files."""
         for partition in self._at_work.partitions.values():
             partition.lineage.close()
+        self._at_work.renamed.close()
         self._wake_up.close()
 
     def _list(self, skipping: Skipping) -> tuple[list[Place], list[Listed]]:
@@ -256,6 +278,15 @@ class Followed:
                 made.append(self._add(place, start=ended.get(place[1])))
         return made
 
+    def _begin_renamed(self, now_s: float) -> list[Partition]:
+        """Returns the partitions of renamed logs that have grown, or may grow."""
+        made = list[Partition]()
+        for log in self._at_work.renamed.look(self._at_work.partitions, now_s, is_last=self._is_last_look):
+            made.append(self._add((0, log.origin), start=log.position))
+            if log.file is not None and isinstance(lineage := made[-1].lineage, Lineage):
+                lineage.handle = log.file.handle
+        return made
+
     def _look_at(self, path: bytes) -> Key | None:
         """Returns what a file is known by that the user named itself; None if it is not there yet."""
         self._wake_up.watch_folder(os.path.dirname(path))
@@ -272,17 +303,38 @@ class Followed:
         status = status_of(folder or b".")
         return (0, 0) if status is None else status.key
 
-    def _sort_out(self, listed: list[Listed], now_s: float, started_ns: int) -> list[Partition]:
+    def _sort_out(self, listed: list[Listed], now_s: float, started_ns: int, *, is_first: bool) -> list[Partition]:
         """Returns the new partitions among the files of folders and patterns."""
-        self._known.begin_look({each.key for each in listed})
-        arrivals, unread = self._arrivals.sort_out(listed, self._at_work.partitions, self._closed, now_s)
+        gone = self._known.begin_look({each.key for each in listed})
+        made = self._follow_gone(gone, listed)
+        is_hurried = is_first or self._is_last_look
+        arrivals, unread = self._arrivals.sort_out(listed, self._closed, now_s, is_hurried=is_hurried)
         self._closed = set()
         latest_ns = max((each.status.changed_ns for each in listed), default=0)
         self._known.end_look({each.folder for each in listed}, unread, latest_ns, started_ns)
-        return [self._add(*arrival) for arrival in arrivals]
+        for arrival in arrivals:
+            made.append(self._add(*arrival))
+            if is_first and isinstance(lineage := made[-1].lineage, Lineage):  # nobody saw what happened to the log
+                was_there = arrival.start is not None and arrival.start.file.key in self._known.expected
+                lineage.expects_start = was_there and has_log_name(arrival.place[1])
+        return made
+
+    def _follow_gone(self, gone: list[Finished], listed: list[Listed]) -> list[Partition]:
+        """Returns partitions for complete logs that were written to and rotated, if nothing is at their path now."""
+        made, present = list[Partition](), {each.place[1] for each in listed} if gone else set()
+        for file in gone:
+            if file.place is None or file.place[1] in present or file.place[1] in self._at_work.partitions:
+                continue
+            path, end = file.place[1], file.position
+            is_log = self._known.last_at(path) is end and has_log_name(path) and end.file.key not in self._at_work.renamed
+            if is_log and Trail(path, lambda status: True, self._rules.olddirs).has_more(end):
+                made.append(self._add(file.place, file.folder or _NO_KEY, end.file.key, end))
+        return made
 
     def _add_again(self, name: str) -> Partition:
         """Adds a partition by its name, whatever is at its path now."""
+        if log_of(os.fsencode(name)) is not None:
+            return self._add((0, os.fsencode(name)))
         for number, path in enumerate(self._paths):
             if name_of(path) == name and not os.path.isdir(path):
                 return self._add((number, path), start=self._at_work.ended.get(path))
@@ -298,6 +350,7 @@ class Followed:
         if self._is_last_look:
             lineage.finish()
         partition = self._at_work.partitions[place[1]] = Partition(lineage, place, folder, key)
+        partition.is_continued = start is not None
         return partition
 
 
@@ -310,4 +363,16 @@ def _decode(state: bytes, paths: int) -> _State:
         raise CorruptionError(f"the state of followed files is damaged: {error}: begin with a new one") from error
     if found.paths != paths:
         raise UsageError("the state is that of other paths: name the same ones in their order, or begin with a new one")
-    return found
+    return _remounted(found)
+
+
+def _remounted(state: _State) -> _State:
+    """Returns a state with the keys that its files have now."""
+    memory = state.memory
+    for ends in (memory.last, memory.emptied, memory.rotated):
+        ends[:] = map(remounted, ends)
+    for logs in (state.ended, state.renamed):
+        logs[:] = [(log, remounted(end)) for log, end in logs]
+    state.begun[:] = [(place, folder and remounted_key(folder, place[1]), remounted_key(key, place[1]))
+                      for place, folder, key in state.begun]  # fmt: skip
+    return state

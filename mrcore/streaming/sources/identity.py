@@ -57,12 +57,12 @@ class FileId(msgspec.Struct, frozen=True, array_like=True, gc=False):
     device: int
     inode: int
     born_ns: int  # 0: unknown
-    head: int  # XXH3-64 of its first bytes
+    head: int  # XXH3-64 of its first bytes, behind any NUL padding
     head_bytes: int  # how many these were, at most HEAD_BYTES
 
     @property
     def key(self) -> Key:
-        """What the file is known by. The number of a device may change when the machine starts, so it rarely counts."""
+        """What the file is known by. For the number of the device, see :mod:`mrcore.streaming.sources.remount`."""
         return self.inode, self.born_ns or -self.device
 
 
@@ -81,11 +81,18 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_complete: bool = False  # whether the file was read to its end, and nobody writes to it any more
     inner: int = -1  # how much text of a compressed file, or rows of a table, were read; -1: the offset says it
     began: Position | None = None  # where the partition has begun; said only by the first position that a journal has
+    number: int = -1  # of the file within its partition; -1: not counted
+    passed: tuple[Position, ...] | None = None  # in a journal: where the partition has left files since its last cut
+    previous: Position | None = None  # of a file that is still empty, and so has no checksums: the end of the last one
+    header: bytes = b""  # of a log of CSV, for the case that it is emptied
 
     @property
     def head(self) -> Position:
         """The beginning of the same file."""
-        return Position(self.file, self.path, 0, _NOTHING, 0, self.written_ns)
+        return Position(
+            self.file, self.path, 0, _NOTHING, 0, self.written_ns, number=self.number, previous=self.previous,
+            header=self.header,
+        )  # fmt: skip
 
     @property
     def start(self) -> int:

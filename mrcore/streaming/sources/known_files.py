@@ -15,9 +15,11 @@ import msgspec
 
 from mrcore.streaming.sources.identity import FileStatus, Key, Position, end_of
 from mrcore.streaming.sources.rotated_files import RotatedFiles
+from mrcore.streaming.sources.rotation import has_log_name
 
 LAST_MAX = 100
 """Finished files of which the next start knows where they ended."""
+RECENT_MAX = 2000
 
 SLACK_NS = 100_000_000
 """More than a tick of any file system's clock."""
@@ -39,7 +41,13 @@ class Mark(msgspec.Struct, array_like=True):
     def covers(self, place: Place, folder: Key | None, changed_ns: int) -> bool:
         """Whether the file was begun."""
         is_listed = self.through is not None and place <= self.through and changed_ns < self.listed_before_ns
-        return (changed_ns < self.before_ns or is_listed) and folder in self.folders and place[0] < self.inputs
+        is_in_folders = folder in self.folders or self._has_remounted(folder)
+        return (changed_ns < self.before_ns or is_listed) and is_in_folders and place[0] < self.inputs
+
+    def _has_remounted(self, folder: Key | None) -> bool:
+        """Whether a folder without a birth time is one of those here, on a device that has another number now."""
+        is_unborn = folder is not None and folder[1] <= 0
+        return is_unborn and any(folder and one[0] == folder[0] and one[1] <= 0 for one in self.folders)
 
 
 class Finished(msgspec.Struct, gc=False):
@@ -64,6 +72,8 @@ class Memory(msgspec.Struct, array_like=True):
     emptied: list[Position] = []
     forgotten_ns: int = 0
     rotated: list[Position] = []
+    gone: list[int] = []  # which of the last files were not there any more, by their indexes
+    replaced: list[int] = []  # and behind which of them another one was read at the same path
 
 
 class _Round(msgspec.Struct):
@@ -80,13 +90,19 @@ class KnownFiles:
 
     Attributes:
         emptied: the last positions behind which somebody emptied or replaced a file, perhaps after copying it.
+        recent: the ends of logs that have gone and are not written down. Their compressed copies may still come.
+        expected: the finished files that were there at the end of the program's last life.
         rotated: the files that the user named and that were left, so that no look finds them.
     """
 
     def __init__(self, memory: Memory) -> None:
         self.emptied = deque(memory.emptied, LAST_MAX)
+        self.recent = deque[Position](maxlen=RECENT_MAX)
         self.rotated = RotatedFiles(memory.rotated)
         self._files = {each.file.key: Finished(each, (0, each.path)) for each in memory.last}
+        self.expected = {one.file.key for index, one in enumerate(memory.last) if index not in memory.gone}
+        replaced = set(memory.replaced)
+        self._latest = {one.path: one.file.key for index, one in enumerate(memory.last) if index not in replaced}
         self._last = dict.fromkeys(self._files)  # those that are written down, the latest last
         self._mark = memory.mark
         self._forgotten_ns = memory.forgotten_ns  # the last write to any finished file that is not written down
@@ -107,25 +123,26 @@ class KnownFiles:
         return list(self._files.values())
 
     def last_at(self, path: bytes) -> Position | None:
-        """Returns where the file ended that was read at a path and is not there any more."""
-        gone = [file for key in reversed(self._last) if not (file := self._files[key]).is_there]
-        return next((file.position for file in gone if file.place is not None and file.place[1] == path), None)
+        """Returns where the file ended that was read last at a path, if it is not there any more."""
+        file = self._files.get(self._latest.get(path, (0, 0)))
+        is_gone = file is not None and not file.is_there and file.place is not None and file.place[1] == path
+        return file.position if is_gone and file is not None else None
 
     def add(self, finished: Finished) -> None:
         """Adds a file that was read to its end."""
         self._files[finished.position.file.key] = finished
         if finished.place is None:
             self.rotated.add(finished.position)
+        else:
+            self._latest[finished.place[1]] = finished.position.file.key
         self._write_down(finished.position.file.key)
 
-    def forget(self, key: Key) -> None:
-        """Removes a file that is gone, and whose copy is read."""
-        self._files.pop(key, None)
-        self._last.pop(key, None)
-
-    def gone(self) -> list[Position]:
-        """Returns where the last files ended that are not there any more."""
-        return [self._files[key].position for key in self._last if not self._files[key].is_there]
+    def forget(self, end: Position) -> None:
+        """Removes a file that is gone or was emptied, and whose copy is read from its end on."""
+        file = self._files.get(end.file.key)
+        if file is not None and (file.position.offset, file.position.check) == (end.offset, end.check):
+            del self._files[end.file.key]
+            self._last.pop(end.file.key, None)
 
     def assume(self, place: Place, folder: Key, status: FileStatus, *, is_covered: bool) -> None:
         """Adds a file that need not be read, although nobody in this life of the program has seen its end.
@@ -134,6 +151,7 @@ class KnownFiles:
             is_covered: whether the mark says so for the next start, too.
         """
         self._files[status.key] = Finished(end_of(place[1], status), place, folder, status.changed_ns)
+        self._latest[place[1]] = status.key
         if not is_covered:
             self._write_down(status.key)
 
@@ -154,11 +172,15 @@ class KnownFiles:
         has_changed = status.changed_ns >= self._mark.listed_before_ns
         return self._is_first_look and has_changed and made_ns <= self._forgotten_ns and place[0] < self._mark.inputs
 
-    def begin_look(self, present: set[Key]) -> None:
-        """Takes note of which files are there."""
-        for key in [key for key, file in self._files.items() if file.is_there and key not in present]:
-            self._files[key].is_there = False
-            self._write_down(key)  # it may come back soon, renamed or compressed
+    def begin_look(self, present: set[Key]) -> list[Finished]:
+        """Takes note of which files are there, and returns those that have gone since the last look."""
+        gone = [file for key, file in self._files.items() if file.is_there and key not in present]
+        for file in gone:
+            file.is_there = False
+            self._write_down(file.position.file.key)  # it may come back soon, renamed or compressed
+        if len(self._latest) > 2 * len(self._files):
+            self._latest = {path: key for path, key in self._latest.items() if key in self._files}
+        return gone
 
     def end_look(self, folders: set[Key], unread: dict[Place, int], latest_ns: int, started_ns: int) -> None:
         """Takes note of what is to be read.
@@ -185,7 +207,10 @@ class KnownFiles:
     def memory(self) -> Memory:
         """Returns what the next start has to know."""
         self._advance()
-        return Memory(self._mark, self.last(), list(self.emptied), self._forgotten_ns, self.rotated.ends())
+        gone = [index for index, key in enumerate(self._last) if not self._files[key].is_there]
+        last = self.last()
+        replaced = [index for index, one in enumerate(last) if self._latest.get(one.path) != one.file.key]
+        return Memory(self._mark, last, list(self.emptied), self._forgotten_ns, self.rotated.ends(), gone, replaced)
 
     def _write_down(self, key: Key) -> None:
         self._last.pop(key, None)
@@ -219,6 +244,8 @@ class KnownFiles:
             file = self._files[key]
             if not file.is_there or file.place is None:
                 del self._files[key]
+                if has_log_name(file.position.path):
+                    self.recent.append(file.position)
             elif mark.covers(file.place, file.folder, file.changed_ns):
                 self._forgotten_ns = max(self._forgotten_ns, file.position.written_ns, file.position.file.born_ns)
             else:

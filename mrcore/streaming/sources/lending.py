@@ -13,13 +13,14 @@ from typing import NamedTuple
 
 from mrcore.streaming.sources.at_work import AtWork
 from mrcore.streaming.sources.descriptors import Descriptors
+from mrcore.streaming.sources.identity import FileStatus, Key, Position, status_of
 from mrcore.streaming.sources.packed_file import Decompressors
+from mrcore.streaming.sources.writers import Writer, Writers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.streaming.sources.identity import FileStatus, Key, Position
     from mrcore.streaming.sources.lineage import Lineage
     from mrcore.streaming.sources.wake_up import WakeUp
 
@@ -53,6 +54,14 @@ class Completed(NamedTuple):
     changed_ns: int
 
 
+class Left(NamedTuple):
+    """A lineage has left a renamed file for a newer one."""
+
+    origin: bytes
+    position: Position
+    handle: bytes
+
+
 class Emptied(NamedTuple):
     """Somebody has emptied or replaced a file behind a position."""
 
@@ -64,7 +73,7 @@ class LostSome(NamedTuple):
 
 
 class Replaced(NamedTuple):
-    """A lineage goes on behind a position in a compressed copy."""
+    """A lineage goes on behind a position in a copy."""
 
     position: Position
 
@@ -81,7 +90,7 @@ class Ended(NamedTuple):
     is_last: bool = False
 
 
-Note = IsFree | Taken | Reached | Completed | Emptied | LostSome | Replaced | Ended
+Note = IsFree | Taken | Reached | Completed | Left | Emptied | LostSome | Replaced | Ended
 
 
 # ---- in the process that reads --------------------------------------------------------------------
@@ -97,6 +106,7 @@ class DistantFiles:
     def __init__(self, tell: Callable[[Note], bool], wake_up: WakeUp) -> None:
         self._tell, self._wake_up = tell, wake_up
         self.decompressors, self.descriptors = Decompressors(), Descriptors()
+        self._writers = Writers()
         self._lineages: dict[bytes, Lineage] = {}
         self._watches: dict[bytes, int] = {}
         self._reached: dict[bytes, Position | None] = {}
@@ -127,6 +137,14 @@ class DistantFiles:
         self._wake_up.end_watch(self._watches.pop(lineage.origin, -1))
         self._watches[lineage.origin] = self._wake_up.watch_file(lineage.fd)
         self._tell(Taken(lineage.origin, lineage.key))
+
+    def writer(self, lineage: Lineage, device: int) -> Writer:
+        return self._writers.of(lineage.fd, device, self._wake_up.was_closed(self._watches[lineage.origin]))
+
+    def leave(self, lineage: Lineage, position: Position, handle: bytes) -> None:
+        self._tell(Left(lineage.origin, position, handle))
+        if handle and (status := status_of(handle)) is not None:
+            self.is_free(lineage, status)  # the answer comes when the other process has opened the file
 
     def complete(self, lineage: Lineage, position: Position, changed_ns: int) -> None:
         self._tell(Completed(lineage.origin, position, changed_ns))
@@ -223,6 +241,8 @@ class Lender:
                 self._lent[origin].reached = position
             case Completed(origin, position, changed_ns):
                 self._files.complete(self._lent[origin], position, changed_ns)
+            case Left(origin, position, handle):
+                self._files.leave(self._lent[origin], position, handle)
             case Emptied(position):
                 self._files.empty(position)
             case LostSome():

@@ -1,14 +1,18 @@
 """A file and all that it is rotated into: one partition of a stream.
 
 A program writes to ``app.log``. Somebody renames that to ``app.log.1``, and the program goes on in a new ``app.log``.
-The lineage reads the old file to its end first, then each file that came after it. If a log is copied and emptied
-instead, the lineage looks in the copy for what it has not read yet. What is written between copying and emptying is
-lost, and so is a log that is emptied before anything of it was read. No reader can help that.
+The lineage reads the old file to its end first, then each file that came after it. It leaves a file that still has a
+writer when a newer one has rows; :mod:`mrcore.streaming.sources.renamed_logs` watches it from then on. If a log is
+copied and emptied instead, the lineage looks in the copy for what it has not read yet. What is written between copying
+and emptying may be lost: no reader can help that.
+
+Where a file is left depends on timing. So the journal gets these ends, and a replay follows them.
 """
 
 from __future__ import annotations
 
 import enum
+import math
 import os
 from typing import Protocol
 
@@ -17,30 +21,41 @@ import msgspec
 from mrcore.config import show_size
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import HEAD_BYTES, large_window, packing_of
-from mrcore.formats.content import TABLES, check_content, content_of
+from mrcore.formats.content import TABLES, check_content, content_of, has_binary_name
 from mrcore.formats.decompression import WINDOW_FREE, memory_of, window_error
 from mrcore.formats.paths import Reader
-from mrcore.streaming.sources.identity import FileStatus, Key, Position, name_of, status_of
-from mrcore.streaming.sources.open_file import open_file
+from mrcore.streaming.sources.copies import Match
+from mrcore.streaming.sources.identity import FileStatus, Key, Position, name_of, resolved, status_of
+from mrcore.streaming.sources.open_file import OpenFile, open_file
 from mrcore.streaming.sources.packed_file import PackedFile
-from mrcore.streaming.sources.stillness import Stillness
-from mrcore.streaming.sources.trail import Trail
+from mrcore.streaming.sources.remount import remounted
+from mrcore.streaming.sources.renamed_logs import log_of, open_handle
+from mrcore.streaming.sources.rotation import has_log_name
+from mrcore.streaming.sources.stillness import LONG_AGO_S, Stillness
+from mrcore.streaming.sources.trail import Next, Trail
+from mrcore.streaming.sources.writers import Writer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.streaming.sources.descriptors import Descriptors
-    from mrcore.streaming.sources.open_file import OpenFile
     from mrcore.streaming.sources.packed_file import Decompressors
+
+QUIET_S = 0.05
+"""Nobody is asked about the writers of a file that was written to within this time, unless it was renamed."""
+_FIND_IT = "put the file back, name the folder that it was moved to (olddir='DIR')"
 
 
 class End(enum.Enum):
     """What it means that a file has no more bytes."""
 
     WAIT = "more may come"
+    AGAIN = "the rest of the file is to be read now, in a copy of it"
+    LEFT = "a line without its end is left to another partition; the next file is read from its beginning"
     NEXT = "the file is complete, so a last line without its end is a line; the next file is read from its beginning"
     FINISHED = "the file is complete as with NEXT, and nothing comes after it"
+    PAUSED = "a line without its end is left as with LEFT, and nothing comes for now"
     TRUNCATED = "somebody emptied the file; what is there now is read from its beginning"
 
 
@@ -53,6 +68,8 @@ class Rules(msgspec.Struct, frozen=True):
     is_raw: bool
     reader: Reader = "copy"
     memory: int = 0
+    idle_s: float | None = None
+    olddirs: tuple[bytes, ...] = ()
 
 
 class Files(Protocol):
@@ -67,8 +84,14 @@ class Files(Protocol):
     def take(self, lineage: Lineage) -> None:
         """Called when a lineage has opened a file."""
 
+    def writer(self, lineage: Lineage, device: int) -> Writer:
+        """Returns what is known about the writers of the present file of a lineage."""
+
     def complete(self, lineage: Lineage, position: Position, changed_ns: int) -> None:
         """Called when a lineage has read a file to its end."""
+
+    def leave(self, lineage: Lineage, position: Position, handle: bytes) -> None:
+        """Called before that, if the file was renamed and a newer one follows. The handle is valid until it returns."""
 
     def empty(self, position: Position) -> None:
         """Called when somebody has emptied or replaced a file behind a position."""
@@ -87,7 +110,7 @@ class Lineage:
     """Reads a file and its successors.
 
     Args:
-        path: what the user named, or what was found in a folder that the user named.
+        path: what the user named, what was found in a folder that the user named, or the name of a renamed log.
         found: what the file in a folder is known by; None: the user named the file itself, so more may always come.
         start: where an earlier lineage of this path ended.
         still: for how long the file has not changed.
@@ -96,7 +119,11 @@ class Lineage:
         name: the path as text.
         origin: the path.
         packing: the format in which the present file is compressed; empty: it is not. Offsets are those of the text.
-        truncations: how often a file was emptied while it was read.
+        header: that the reader has found last.
+        number: of the present file, or of the next one while there is none.
+        passed: where files were left, until the caller empties the list.
+        handle: by which the file of ``start`` may be opened; see :class:`mrcore.streaming.sources.open_file.OpenFile`.
+        expects_start: it is a gap if the file of ``start`` is gone, although that was complete.
         is_last: whether :meth:`finish` was called.
     """
 
@@ -105,17 +132,23 @@ class Lineage:
         still: Stillness | None = None,
     ) -> None:  # fmt: skip
         self.name, self.origin = name_of(path), path
-        self.packing = ""
-        self.truncations = 0
-        self.is_last = False
+        self.packing, self.number, self.passed = "", 0, list[Position]()
+        self.header, self._is_log = b"", found is None or has_log_name(path)
+        self.handle, self.expects_start, self.is_last = b"", False, False
         self._rules, self._files, self._found, self._start = rules, files, found, start
-        self._trail = Trail(path, self._may_take)
-        self._is_endless = found is None
+        self._is_renamed = log_of(path) is not None  # then it has just one file
+        self._path = log_of(path) or path
+        self._trail = Trail(self._path, self._may_take, rules.olddirs)
+        self._is_endless = found is None and not self._is_renamed
         self._file: OpenFile | PackedFile | None = None
         self._original: Key | None = None  # of the file of which the present one is a copy
         self._last: Position | None = None  # the end of the file before the present one
         self._began: Position | None = None  # None: nobody has asked for a position yet
-        self._is_left = False  # whether nobody writes to the present file any more
+        self._is_copy = False  # whether the present file is one, so that nobody writes to it
+        self._is_reopened = False  # whether a writer has come back to a file that was complete
+        self._written_ns = 0  # the last write to the present file that was seen
+        self._newer_s = math.inf  # since when there is a newer file with rows
+        self._looked: tuple[object, float] = (), 0.0  # what was at the path when no such file was found, and when
         self._still = still or Stillness()
 
     @property
@@ -126,7 +159,7 @@ class Lineage:
     @property
     def path(self) -> bytes:
         """Where the present file was opened."""
-        return self.origin if self._file is None else self._file.path
+        return self._path if self._file is None else self._file.path
 
     @property
     def key(self) -> Key | None:
@@ -138,6 +171,8 @@ class Lineage:
         """A position to which the present file was read at least."""
         return None if self._file is None else self._file.reached()
 
+    # ---- opening ------------------------------------------------------------------------------------
+
     def open(self, position: Position | None = None) -> int:
         """Opens the file of a position, whatever its name is now, and returns the offset from which to read.
 
@@ -147,57 +182,119 @@ class Lineage:
         Raises:
             InputError: what comes behind the position is gone, or a file cannot be read.
         """
-        start = position or self._start
+        start = self._start if position is None else remounted(position)
         if start is None:
             self._open_first()
             return 0
-        self._began = start if start.checked < 0 else msgspec.structs.replace(start, is_complete=False)
-        file = self._trail.find(start)
-        if file is not None:
+        self.number = max(0, start.number)
+        start = msgspec.structs.replace(start, began=None, passed=None, number=self.number)
+        self._began, self._last, self.header = start, start.previous, start.header
+        is_blank = not start.offset and not start.file.head_bytes
+        file = open_handle(self.handle, start) or self._trail.find(start)
+        if file is not None and not (is_blank and self._is_overtaken(file, start)):
             self._take(file)
-            self._is_left = start.is_complete or start.file.key != self.key  # nobody writes to a copy
-            self._original = start.file.key
+            self._is_reopened = start.is_complete and file.status().size > start.offset and start.inner < 0
             self._unpack()
             return self._file.go_on(start) if isinstance(self._file, PackedFile) else start.offset
-        if self._take_packed(start):
-            return start.offset
-        self._files.empty(start)
-        self._last = start
-        self._take(self._trail.find_next(start))
-        self._began = start if self._file is None else None
-        if not start.is_complete:
-            there = f"what is there now begins at {shown(self.path)}, byte 0" if self._file else "nothing is there now"
-            self._lose(
-                f"{shown(start.path)}, byte {start.offset:,}",
-                f"the stream was read up to there, and then the file was deleted or emptied; {there}",
-                "put the file back",
-            )
+        if is_blank and not self._is_renamed:
+            self._open_behind_blank(start, file)
+        elif self._take_copy(start):
+            return start.start
+        else:
+            self._open_behind_lost(start)
         return 0
 
     def _may_take(self, status: FileStatus) -> bool:
         return self._files.is_free(self, status)
 
-    def _take_packed(self, start: Position) -> bool:
-        """Goes on in a compressed copy of a file, if there is one."""
-        for file in self._trail.find_packed(start):
-            self._take(file)
-            self._unpack()
-            if isinstance(self._file, PackedFile) and self._file.holds(start):
-                self._is_left, self._original = True, start.file.key
-                self._files.replace(start)
-                return True
-            self.close()
-        return False
-
     def _open_first(self) -> None:
-        file = open_file(self.origin) if self._found is None else self._trail.find_first(self._found)
+        if self._is_renamed:  # a replay of a partition that has found nothing
+            return
+        file = open_file(self._path) if self._found is None else self._trail.find_first(self._found)
         if file is not None:
             if self._found is None or self._files.is_free(self, file.status()):
                 self._take(file)
             else:
                 file.close()  # it is read under another name
         elif self._found is not None:
-            self._lose(f"{shown(self.origin)}, byte 0", "the file was deleted before it was read", "put it back")
+            self._lose(f"{shown(self._path)}, byte 0", "the file was deleted before it was read", "put it back")
+
+    def _is_overtaken(self, file: OpenFile, blank: Position) -> bool:
+        """Whether a log that was empty may have been written to, copied and emptied again."""
+        return file.path == blank.path and file.status().written_ns > blank.written_ns and not self._is_renamed
+
+    def _open_behind_blank(self, blank: Position, file: OpenFile | None) -> None:
+        """Opens the first file with what was written since the log was empty. No checksum can tell which that is."""
+        last = self._last = _before(blank)
+        if file is not None:
+            file.close()
+        self._take_next(self._trail.find_next(last))
+        if self._file is None and file is not None:
+            self._take(open_file(file.path))
+        is_all_there = blank.previous is None or self._trail.is_there(last)
+        is_rotated = self._file is not None and self.path != blank.path
+        is_expected = not blank.is_complete or self.expects_start
+        if is_expected and not (is_all_there if is_rotated else file is not None):
+            self._lose_behind(blank)
+
+    def _open_behind_lost(self, start: Position) -> None:
+        self._files.empty(start)
+        self._last, self.number = start, self.number + 1
+        if not self._is_renamed:
+            self._take_next(self._trail.find_next(start))
+        self._began = start if self._file is None else None
+        is_rotated_out = self._file is not None and self.path != resolved(self._path)
+        if not start.is_complete or self.expects_start or is_rotated_out:
+            self._lose_behind(start)
+
+    def _lose_behind(self, start: Position) -> None:
+        there = f"what is there now begins at {shown(self.path)}, byte 0" if self._file else "nothing is there now"
+        why = f"the stream was read up to there, and then the file was deleted, moved or emptied; {there}"
+        self._lose(f"{shown(start.path)}, byte {start.offset:,}", why, _FIND_IT)
+
+    def _take_copy(self, position: Position, size_min: int = 0) -> bool:
+        """Goes on in a copy of a file, plain or compressed, if there is one."""
+        found = self._trail.find_copy(position, size_min)
+        if found is None:
+            return False
+        self._take(found[0])
+        self._unpack()
+        self._is_copy, self._original = True, position.file.key
+        if found[1] is Match.LONGER:
+            self._files.replace(position)
+        return True
+
+    # ---- reading ------------------------------------------------------------------------------------
+
+    def begin(self, *, is_replay: bool = False) -> int:
+        """Returns the offset of the text of the present file, behind NUL padding. Call it before each read at 0.
+
+        Raises:
+            InputError: the file is no input of the reader.
+        """
+        file = self._file
+        if isinstance(file, OpenFile) and not file.file.head_bytes:
+            status = file.status()
+            if status.size > file.padding or status.written_ns > self._written_ns:
+                blank = self.position(0)
+                file.identify()
+                self._written_ns = max(self._written_ns, status.written_ns)
+                if blank is not None and not is_replay and not self._is_renamed:
+                    self._catch_up(blank)
+        self._unpack()
+        if self._file is None or not self._file.file.head_bytes or self._rules.is_raw or has_binary_name(self.path):
+            return 0
+        return self._file.padding
+
+    def _catch_up(self, blank: Position) -> None:
+        """Goes on in a copy that was made since the log was last seen empty, if there is one."""
+        here = status_of(self._path)
+        if here is not None and here.key == self.key:
+            found = self._trail.find_next(_before(blank))
+            if found.file is not None and found.file.file.key != self.key:
+                self._take_next(found)
+            elif found.file is not None:
+                found.file.close()
 
     def read_into(self, buffer: Buffer, offset: int) -> int:
         """Reads from the present file, and returns how many bytes. 0: ask :meth:`end`.
@@ -205,9 +302,9 @@ class Lineage:
         Unlike a read from :attr:`fd`, this never takes bytes from the middle of a file that was emptied and has grown
         again.
         """
-        if not offset:
-            self._unpack()
-        return 0 if self._file is None else self._file.read_into(buffer, offset)
+        if self._file is None or not (offset or self._file.file.head_bytes or self._rules.is_raw):
+            return 0
+        return self._file.read_into(buffer, offset)
 
     @property
     def is_costly_to_leave(self) -> bool:
@@ -216,13 +313,21 @@ class Lineage:
 
     def offset_of(self, position: Position) -> int:
         """Returns the offset of a position in the present file; -1: it is in another one."""
-        return position.start if position.file.key in (self.key, self._original) else -1
+        if position.number >= 0:
+            return position.start if position.number == self.number else -1
+        return position.start if remounted(position).file.key in (self.key, self._original) else -1
 
-    def position(self, offset: int) -> Position | None:
+    def position(self, offset: int, *, is_complete: bool = False) -> Position | None:
         """Returns the position behind what was read of the present file; None: there was nothing to be read yet."""
         if self._file is None:
             return self._last
-        position = self._file.position(offset)
+        position = self._file.position(offset, is_complete=is_complete)
+        if position.file.head_bytes and position.checked >= 0:
+            self._written_ns = position.written_ns
+        else:  # the time must not be that of a write or a truncation which nobody has looked at
+            previous = None if offset or self._last is None else msgspec.structs.replace(self._last, previous=None)
+            position = msgspec.structs.replace(position, written_ns=self._written_ns, previous=previous)
+        position = msgspec.structs.replace(position, number=self.number, header=self.header if self._is_log else b"")
         self._began = self._began or position.head
         return position
 
@@ -231,42 +336,140 @@ class Lineage:
         """Where the lineage has begun, so that another one can read the same; None: there was no file yet."""
         return self._began
 
-    def end(self, offset: int, now_s: float) -> End:
+    # ---- at the end of a file -----------------------------------------------------------------------
+
+    def end(self, offset: int, now_s: float, tail: int = 0) -> End:
         """Says what it means that a read at this offset gave no byte. Cost: some system calls.
+
+        Args:
+            tail: how many bytes before the offset belong to a line that has not ended.
 
         Raises:
             InputError: a file cannot be read.
         """
-        if self._file is None:
-            if self._last is not None or self._is_endless:
-                self._take(self._trail.find_next(self._last))
-            return End.WAIT if self._file or self._is_endless else self._finish()
-        if not self._file.reach(offset):
-            return self._start_again(offset)
-        status = self._file.status()
+        file = self._file
+        if file is None:
+            if (self._last is not None or self._is_endless) and not self._is_renamed:
+                self._take_next(self._trail.find_next(self._last))
+            return End.AGAIN if self._file else End.WAIT if self._is_endless else self._finish()
+        status = file.status()
+        if not file.reach(offset):
+            return self._start_again(offset - tail)
         still_s = self._still.seconds(status, now_s)
-        if self._file.is_gone:
+        if file.is_gone:
             return self._leave_gone(offset, status)
-        if self._file.has_more(offset, status):
+        if file.has_more(offset if file.file.head_bytes else file.padding, status):
             return End.WAIT
-        here = status_of(self.origin)
-        is_here = here is not None and here.key == status.key
-        if (is_here and self._is_endless) or still_s < self._patience_s(status, offset, is_here):
+        self._written_ns = status.written_ns if offset else self._written_ns
+        here = status_of(self._path)
+        if here is None or here.key != status.key:
+            return self._end_renamed(offset, tail, status, here, now_s)
+        if self._is_endless or not (self.is_last or now_s == math.inf or self._is_complete(offset, still_s, now_s)):
             return End.WAIT
-        return self._leave(self._file.position(offset, is_complete=True), status, is_last=is_here)
+        return self._leave(self._end_of(offset), Next(None)) if file.status() == status or self.is_last else End.WAIT
 
-    def end_at(self, position: Position | None) -> None:
-        """Ends where an earlier run has found that nothing comes any more. What was written since is found anew."""
-        self._last = position
-        if self._file is not None and position is not None:
-            self._files.complete(self, position, self._file.status().changed_ns)
-        self.close()
-        self._finish()
+    def _is_complete(self, offset: int, still_s: float, now_s: float) -> bool:
+        """Whether a file of a folder or a pattern that has its name is complete, so that it holds no windows."""
+        assert self._file is not None
+        rules, status = self._rules, self._file.status()
+        if still_s < rules.settle_s or 0 <= now_s - status.written_ns / 1e9 < QUIET_S:
+            return False
+        writer = self._files.writer(self, status.device)
+        is_whole = self._file.seems_whole(offset)
+        if writer is Writer.OPEN:
+            return False
+        if writer is Writer.UNKNOWN and not (is_whole and self._file.has_end_mark(offset)):
+            return still_s >= (rules.idle_s or LONG_AGO_S)
+        if self._is_reopened and rules.idle_s:  # its writer opens it for each line
+            return now_s - status.written_ns / 1e9 >= rules.idle_s
+        return is_whole or still_s >= rules.rotate_wait_s
+
+    def _end_renamed(self, offset: int, tail: int, status: FileStatus, here: FileStatus | None, now_s: float) -> End:
+        """Decides about a file that was renamed or deleted, or is a copy."""
+        assert self._file is not None
+        rules, still_s = self._rules, self._still.seconds(status, now_s)
+        is_over = self.is_last or now_s == math.inf or self._is_copy or isinstance(self._file, PackedFile)
+        writer = Writer.NONE if is_over else self._files.writer(self, status.device)
+        if writer is not Writer.OPEN and self._file.status().size != status.size:  # it wrote once more, and closed
+            return End.AGAIN
+        is_closed = writer is Writer.NONE or (writer is Writer.UNKNOWN and still_s >= LONG_AGO_S)
+        if isinstance(self._file, OpenFile):
+            self._file.update_path()
+        if self._is_renamed:
+            patience_s = (writer is Writer.OPEN and rules.idle_s) or rules.rotate_wait_s
+            if not is_closed and still_s < patience_s:
+                return End.WAIT
+            return self._leave(self._end_of(offset if is_closed else offset - tail, is_complete=is_closed), Next(None))
+        is_ending = is_closed and not (self._is_endless and status.links)
+        seen = here and (here.key, here.size), is_closed
+        if not is_ending and seen == self._looked[0] and 0 <= now_s - self._looked[1] < rules.settle_s:
+            return End.WAIT
+        is_complete = is_closed or (writer is Writer.UNKNOWN and not tail)
+        end = self._end_of(offset if is_complete else offset - tail, is_complete=is_complete)
+        found = self._trail.find_next(end)
+        if found.file is None:
+            self._looked = seen, now_s
+            return self._leave(end, found) if is_ending else End.WAIT
+        if not is_closed:
+            is_newer = here is None or found.file.file.key != here.key or here.size > 0
+            self._newer_s = min(self._newer_s, now_s) if is_newer else math.inf
+            # While a writer changes over, its last rows in the old file come before its first ones in the new file.
+            waited_s = max(now_s - self._newer_s, now_s - status.written_ns / 1e9)
+            if not is_newer or waited_s < rules.settle_s:
+                self._looked = ((), 0.0) if is_newer else (seen, now_s)
+                found.file.close()
+                return End.WAIT
+        return self._leave(end, found)
+
+    def _end_of(self, offset: int, *, is_complete: bool = True) -> Position:
+        position = self.position(offset, is_complete=is_complete)
+        assert position is not None
+        return position
+
+    def _leave(self, end: Position, following: Next) -> End:
+        """Goes on behind a file."""
+        self.pass_by(end, is_followed=following.file is not None)
+        self._take_next(following)
+        if self._file is None and not self._is_endless:
+            self._finish()
+            return End.FINISHED if end.is_complete else End.PAUSED
+        return End.NEXT if end.is_complete else End.LEFT
+
+    def _leave_gone(self, offset: int, status: FileStatus) -> End:
+        """Goes on behind a file that was deleted while it had no descriptor, in its compressed copy if there is one."""
+        assert self._file is not None
+        has_more, end = self._file.has_more(offset, status), self._end_of(offset)
+        if not self.packing and self._take_copy(self._file.reached(), offset):
+            return End.AGAIN
+        if has_more:
+            why = "the file was deleted while it was closed, because there are more than may be open (ulimit -n)"
+            self._lose(f"{shown(end.path)}, byte {offset:,}", why, "put it back")
+        return self._leave(end, Next(None) if self._is_renamed else self._trail.find_next(end))
+
+    def _start_again(self, offset: int) -> End:
+        """Goes on in a copy of the emptied file if there is one, and otherwise with what was written after that."""
+        file = self._file
+        assert file is not None
+        emptied = msgspec.structs.replace(file.reached(), written_ns=self._written_ns)
+        end = self._end_of(offset)
+        self._files.empty(emptied)
+        if not self.packing and not self._is_copy and self._take_copy(emptied, offset):
+            return End.AGAIN
+        if isinstance(file, OpenFile) and file.is_behind and not self._trail.is_there(emptied):
+            self._lose(f"{shown(end.path)}, byte {offset:,}", "the file was emptied before it was read", _FIND_IT)
+        if emptied.offset == offset:
+            end = msgspec.structs.replace(end, check=emptied.check, checked=emptied.checked)
+        again, here = file.reopen(), status_of(self._path)
+        self._pass(end)
+        found = self._trail.find_next(end) if here is not None and here.key == again.file.key else Next(None)
+        if found.file is not None:
+            again.close()
+        self._take_next(found if found.file is not None else Next(again))
+        return End.TRUNCATED
 
     def finish(self) -> None:
         """Makes each file complete where it ends now, and the last one the end of the lineage."""
         self._is_endless, self.is_last = False, True
-        self._rules = msgspec.structs.replace(self._rules, settle_s=0.0, rotate_wait_s=0.0)
 
     def close(self) -> None:
         """Closes the present file."""
@@ -274,52 +477,68 @@ class Lineage:
             self._file.close()
             self._file = None
 
-    def _leave(self, end: Position, status: FileStatus, *, is_last: bool) -> End:
-        """Goes on behind a complete file."""
+    # ---- replaying ----------------------------------------------------------------------------------
+
+    def go_to(self, end: Position, *, is_at_start: bool) -> bool:
+        """Opens the file in which an earlier run has read up to a position. Returns whether that is another one.
+
+        Args:
+            is_at_start: nothing was read of the present file, which may thus be another one than in that run.
+        """
+        if end.number == self.number and self._file is not None and not (is_at_start and end.offset):
+            return False
+        end = remounted(end)
+        self.close()
+        self.number, self._last, self.header = end.number, end.previous or self._last, end.header or self.header
+        file = open_handle(self.handle, end) or self._trail.find(end)
+        if file is None and not end.offset and not end.is_complete:
+            self.open(end)
+        elif file is not None and not end.offset and self._is_overtaken(file, end):
+            self._open_behind_blank(end, file)
+        elif file is not None:
+            self._take(file)
+        elif end.offset and not self._take_copy(end):
+            self._take(self._trail.find(end.head))  # if nobody saw what stood before the end
+        return True
+
+    def pass_by(self, end: Position, *, is_followed: bool) -> None:
+        """Leaves the present file at a position.
+
+        Args:
+            is_followed: by a newer file, and not by the same one after it was emptied.
+        """
+        file = self._file
+        if file is not None:
+            status = file.status()
+            if end.file.key != status.key:  # a replay has found a copy
+                end = msgspec.structs.replace(end, file=remounted(end).file)
+            if is_followed and end.inner < 0 and not (self._is_copy and end.is_complete):
+                self._files.leave(self, end, file.handle if isinstance(file, OpenFile) else b"")
+            self._files.complete(self, end, status.changed_ns)
+        self._pass(end)
+
+    def end_at(self, position: Position | None) -> None:
+        """Ends where an earlier run has found that nothing comes any more. What was written since is found anew."""
+        self._last = position = position and msgspec.structs.replace(remounted(position), began=None, passed=None)
+        if self._file is not None and position is not None:
+            self._files.complete(self, position, self._file.status().changed_ns)
+        self.close()
+        self._finish()
+
+    # ---- changing files -----------------------------------------------------------------------------
+
+    def _pass(self, end: Position) -> None:
         self._last = end
         self._began = self._began or end.head
-        self._files.complete(self, end, status.changed_ns)
+        self.passed.append(end)
+        self.number += 1
         self.close()
-        if not is_last:
-            self._take(self._trail.find_next(end))
-            if self._file or self._is_endless:
-                return End.NEXT
-        return self._finish()
 
-    def _leave_gone(self, offset: int, status: FileStatus) -> End:
-        """Goes on behind a file that was deleted while it had no descriptor, in its compressed copy if there is one."""
-        assert self._file is not None
-        has_more, end = self._file.has_more(offset, status), self._file.position(offset, is_complete=True)
-        reached = self._file.reached()
-        if not self.packing and reached.offset == offset and self._take_packed(reached):
-            return End.WAIT
-        if has_more:
-            why = "the file was deleted while it was closed, because there are more than may be open (ulimit -n)"
-            self._lose(f"{shown(end.path)}, byte {offset:,}", why, "put it back")
-        return self._leave(end, status, is_last=False)
-
-    def _patience_s(self, status: FileStatus, offset: int, is_here: bool) -> float:
-        """Returns for how long the file must not have changed to be complete."""
-        assert self._file is not None
-        if self._is_left or not status.links:
-            return 0.0
-        if is_here and self._file.seems_whole(offset):
-            return self._rules.settle_s
-        return max(self._rules.settle_s, self._rules.rotate_wait_s)
-
-    def _start_again(self, offset: int) -> End:
-        """Goes on in a copy of the emptied file if that holds more than was read, and otherwise at the beginning."""
-        assert self._file is not None
-        emptied = self._file.reached()
-        copy = self._trail.find_copy(emptied, offset + 1)
-        if copy is not None:
-            self._take(copy)
-            self._is_left = True
-            return End.WAIT
-        self._files.empty(emptied)
-        self.truncations += 1
-        self._take(self._file.reopen())
-        return End.TRUNCATED
+    def _take_next(self, found: Next) -> None:
+        self._take(found.file)
+        if found.missing_before:
+            why = "the rotated file before this one was deleted or moved before it was read"
+            self._lose(f"{shown(found.missing_before)}", why, _FIND_IT)
 
     def _take(self, file: OpenFile | None) -> None:
         if file is None:
@@ -328,13 +547,14 @@ class Lineage:
             self._still = Stillness()
         self.close()
         file.share(self._files.descriptors)
-        self._file, self._is_left, self._original, self.packing = file, False, None, ""
+        self._file, self._is_copy, self._original, self.packing = file, False, None, ""
+        self._written_ns, self._newer_s, self._looked = file.identified_ns, math.inf, ((), 0.0)
         self._files.take(self)
 
     def _unpack(self) -> None:
         """Finds out whether the present file is compressed, or no input at all. An empty one does not show it."""
         file, rules = self._file, self._rules
-        if rules.is_raw or file is None or isinstance(file, PackedFile):
+        if rules.is_raw or file is None or isinstance(file, PackedFile) or not file.file.head_bytes:
             return
         head = os.pread(file.fd, HEAD_BYTES, 0)
         if rules.reader != "copy" and (content := content_of(file.path, head, is_text=rules.reader == "text")):
@@ -356,3 +576,8 @@ class Lineage:
         if not self._rules.skips_gaps:
             raise InputError(f"lost: {where}: {why}: {remedy}, or go on without it: on_gap='skip'")
         self._files.lose()
+
+
+def _before(blank: Position) -> Position:
+    """Returns the position behind which the files come that hold what was written since a log was empty."""
+    return blank.previous or msgspec.structs.replace(blank, written_ns=blank.written_ns + 1)

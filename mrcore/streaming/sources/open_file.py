@@ -6,6 +6,7 @@ For that, an open file remembers a place and what stands before it.
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 
 from xxhash import xxh3_64_intdigest
@@ -29,12 +30,15 @@ from mrcore.streaming.sources.identity import (
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from typing_extensions import Buffer
 
     from mrcore.streaming.sources.descriptors import Descriptors
 
 LOOKS = 3
 """How often a file is looked for before it is gone: somebody may rename it at that moment."""
+_ZEROS_BYTES = 256 << 10
 
 
 def open_file(path: bytes) -> OpenFile | None:
@@ -56,9 +60,19 @@ def open_file(path: bytes) -> OpenFile | None:
         raise
 
 
-def names_of(key: Key, path: bytes) -> list[bytes]:
-    """Returns the names that a file has beside a path."""
-    folder = os.path.dirname(path)
+@contextlib.contextmanager
+def opened(path: bytes) -> Iterator[OpenFile | None]:
+    """Does what :func:`open_file` does, and closes the file after the block."""
+    file = open_file(path)
+    try:
+        yield file
+    finally:
+        if file is not None:
+            file.close()
+
+
+def names_of(key: Key, folder: bytes) -> list[bytes]:
+    """Returns the names that a file has in a folder."""
     with reading(folder or b"."):
         try:
             entries = os.scandir(folder or b".")
@@ -76,6 +90,9 @@ class OpenFile:
         path: where it was opened, without links.
         file: which file it is.
         is_gone: whether it was deleted while it had no descriptor. Nobody can read it any more.
+        padding: how many NUL bytes it begins with. A writer without ``O_APPEND`` leaves them when its log is emptied.
+        identified_ns: the last write to it before it was identified.
+        is_behind: whether the last read has filled its buffer, so that there was more.
     """
 
     def __init__(self, path: bytes, fd: int) -> None:
@@ -85,9 +102,31 @@ class OpenFile:
         self._rested: FileStatus | None = None  # as it was when it gave up its descriptor
         if not self.status().is_regular:
             raise not_followed(path)
+        self.padding, self.is_behind = 0, False
+        self.identify()
+
+    def identify(self) -> None:
+        """Takes the file as it is now. For one that was empty, so that nothing would show that it is emptied again."""
+        self.identified_ns = self.status().written_ns
+        self.padding = self._count_padding()
         self.file = self._identify()
-        self._place = self.file.head_bytes
-        self._before = self.file.head, self._place
+        self._place = self.padding + self.file.head_bytes
+        self._before = self._seen = self._check(self._place)  # the second: before the last offset that was reached
+
+    @property
+    def handle(self) -> bytes:
+        """A path by which other processes can open the file while it is open here, even if it is deleted."""
+        return b"/proc/%d/fd/%d" % (os.getpid(), self.fd)
+
+    def update_path(self) -> None:
+        """Takes the name that the file has now, or had last."""
+        with contextlib.suppress(OSError):
+            path = os.readlink(b"/proc/self/fd/%d" % self.fd)
+            path = path if self.status().links else path.removesuffix(b" (deleted)")
+            folder, name = os.path.split(self.path)
+            if not self.is_gone and path != os.path.join(os.path.realpath(folder), name):
+                is_beside = os.path.dirname(path) == os.path.realpath(folder)
+                self.path = os.path.join(folder, os.path.basename(path)) if is_beside else path
 
     @property
     def fd(self) -> int:
@@ -140,7 +179,10 @@ class OpenFile:
             count = os.preadv(self.fd, [buffer], offset)
         except OSError as error:
             raise read_error(self.path, error) from error
-        return count if self._is_sound() else 0
+        if not self._place or not self._is_sound():  # bytes that are not identified could not be found again
+            return 0
+        self.is_behind = count == len(memoryview(buffer))
+        return count
 
     def reach(self, offset: int) -> bool:
         """Remembers what stands before an offset. Returns False if the file was emptied since the last call."""
@@ -149,7 +191,12 @@ class OpenFile:
             return True
         if before[1] < min(offset, HEAD_BYTES) or not self._is_sound():
             return False
-        self._place, self._before = offset, before
+        if offset >= self.padding + self.file.head_bytes:
+            if 0 < self.file.head_bytes < min(HEAD_BYTES, offset - self.padding):
+                file = self._identify()
+                self.file = file if self._is_sound() else self.file
+            self._place, self._before = offset, before
+        self._seen = before
         return True
 
     def reached(self) -> Position:
@@ -160,16 +207,17 @@ class OpenFile:
         """Returns the position behind what was read."""
         before = UNSEEN
         if self.reach(offset) and not self.is_gone:
-            before = self._before
-            if self.file.head_bytes < HEAD_BYTES:
-                self.file = self._identify()
+            before = self._seen
         return Position(self.file, self.path, offset, *before, self.status().written_ns, is_complete)
 
     def has(self, position: Position) -> bool:
         """Whether this file begins as the one of a position did, and the same bytes stand before the offset."""
-        file = position.file
-        is_alike = self._check(file.head_bytes) == (file.head, file.head_bytes)
-        return is_alike and self._check(position.offset) == (position.check, position.checked)
+        return self.begins_as(position.file) and self._check(position.offset) == (position.check, position.checked)
+
+    def begins_as(self, file: FileId) -> bool:
+        """Whether this file has the first bytes of another one. Those of 0.9.0 include the padding."""
+        heads = [self._read(file.head_bytes, offset) for offset in dict.fromkeys([self.padding, 0])]
+        return any((xxh3_64_intdigest(head), len(head)) == (file.head, file.head_bytes) for head in heads)
 
     def goes_on(self, position: Position) -> bool:
         """Whether reading may go on behind a position in this same file.
@@ -189,10 +237,14 @@ class OpenFile:
         """Whether the file may be complete: a line, a table, or nothing at all ends at an offset."""
         return not offset or self._read(8, max(0, offset - 8))[: min(8, offset)].endswith((b"\n", *TABLE_ENDS))
 
+    def has_end_mark(self, offset: int) -> bool:
+        """Whether the format shows that the file is complete at an offset."""
+        return self._read(8, max(0, offset - 8))[: min(8, offset)].endswith(TABLE_ENDS)
+
     def _open_again(self) -> int:
         """Returns a new descriptor; that of an empty file if this one is gone."""
         for look in range(LOOKS):
-            for path in names_of(self.file.key, self.path) if look else [self.path]:
+            for path in names_of(self.file.key, os.path.dirname(self.path)) if look else [self.path]:
                 with reading(path), contextlib.suppress(FileNotFoundError):
                     fd = open_apart(path, os.O_RDONLY | os.O_NONBLOCK)
                     if self._status_of(fd).key == self.file.key:
@@ -202,8 +254,25 @@ class OpenFile:
         return open_apart(os.devnull, os.O_RDONLY)
 
     def _identify(self) -> FileId:
-        status, (head, head_bytes) = self.status(), self._check(HEAD_BYTES)
-        return FileId(status.device, status.inode, status.born_ns, head, head_bytes)
+        status, head = self.status(), self._read(HEAD_BYTES, self.padding)
+        return FileId(status.device, status.inode, status.born_ns, xxh3_64_intdigest(head), len(head))
+
+    def _count_padding(self) -> int:
+        """Returns the offset of the first byte that is not NUL, or the size. Holes are skipped, not read."""
+        if self._read(1, 0) != b"\0":
+            return 0
+        offset, zeros = 0, bytes(_ZEROS_BYTES)
+        while True:
+            size = self.status().size
+            try:
+                offset = os.lseek(self.fd, offset, os.SEEK_DATA)
+            except OSError as error:
+                if error.errno == errno.ENXIO:  # the hole reaches to the end
+                    return size
+            piece = self._read(_ZEROS_BYTES, offset)
+            if piece != zeros:
+                return offset + len(piece) - len(piece.lstrip(b"\0"))
+            offset += len(piece)
 
     def _is_sound(self) -> bool:
         return self._check(self._place) == self._before

@@ -7,9 +7,9 @@ decompressor with its memory, or begin anew later. :class:`Decompressors` keeps 
 from __future__ import annotations
 
 import msgspec
-from xxhash import xxh3_64_intdigest
 
 from mrcore.formats.decompression import Decompressor, memory_of
+from mrcore.streaming.sources.copies import Text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,12 +52,16 @@ class PackedFile:
     """
 
     def __init__(self, file: OpenFile, packing: str, decompressors: Decompressors) -> None:
-        self.path = file.path
         self._packed, self._packing, self._decompressors = file, packing, decompressors
         self._text: Decompressor | None = None
         self._taken = self._seen = 0  # compressed bytes that the decompressor has taken, and those that any one has
         self._held, self._at = b"", 0  # text of the last read, because the next one may want a part of it again
         self._again = 0  # text that was decompressed a second time
+
+    @property
+    def path(self) -> bytes:
+        """Where it was opened."""
+        return self._packed.path
 
     @property
     def file(self) -> FileId:
@@ -148,6 +152,10 @@ class PackedFile:
         """Whether the file may be complete as it is. If its data ends too early, it is not."""
         return self._text is None or not self._text.is_cut
 
+    def has_end_mark(self, offset: int) -> bool:
+        """Whether the format shows that the file is complete."""
+        return self.seems_whole(offset)
+
     def reach(self, offset: int) -> bool:
         """Remembers what was read. Returns False if the file was emptied since the last call."""
         return self._packed.reach(self._seen)
@@ -184,8 +192,10 @@ class PackedFile:
             size += count
         return size
 
-    def holds(self, position: Position) -> bool:
-        """Whether the text is that of a plain file that was read up to a position."""
-        before = bytearray(max(1, position.checked))
-        is_there = self.read_into(before, position.offset - max(0, position.checked)) >= position.checked >= 0
-        return is_there and xxh3_64_intdigest(before[: position.checked]) == position.check
+    @property
+    def padding(self) -> int:
+        """How many NUL bytes the text begins with. Cost: these are decompressed."""
+        if self._text is not None and not self._at and self._held[:1] not in (b"", b"\0"):
+            return 0
+        self.leave()  # so that only one decompressor takes memory
+        return Text(self._packed, self._packing).measure_padding()

@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore.formats.compressed import has_packed_name
 from mrcore.storage.files import reading
-from mrcore.streaming.sources.copies import is_copy
+from mrcore.streaming.sources.copies import Match, compare
 from mrcore.streaming.sources.identity import FileStatus, Key, Position, end_of, status_of
 
 TYPE_CHECKING = False
@@ -35,9 +35,9 @@ class RotatedFiles:
     def add(self, end: Position) -> None:
         """Adds a file that was read to its end. Cost: a look at the names in its folder."""
         self._ends.pop(end.file.key, None)
-        oldest = next(iter(self._ends.values()), None)
-        if oldest is not None and not _find([oldest]):  # rotation deletes the oldest one when a new one comes
-            del self._ends[oldest.file.key]
+        folder = os.path.dirname(end.path)
+        beside = [self._ends.pop(key) for key, one in list(self._ends.items()) if os.path.dirname(one.path) == folder]
+        self._ends |= _find(beside)  # rotation deletes old files when a new one comes
         self._ends[end.file.key] = end
 
     def ends(self) -> list[Position]:
@@ -87,6 +87,6 @@ class _Folder:
         if status is not None and status.size >= end.offset:
             return msgspec.structs.replace(end, path=path)
         for path, status in self._packed.get(end.written_ns // _SECOND_NS, []):  # compression keeps that time
-            if is_copy(path, end):
+            if compare(path, end) is Match.EQUAL:
                 return end_of(path, status)
         return None

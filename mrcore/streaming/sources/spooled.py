@@ -30,7 +30,7 @@ class SpooledLines:
     """
 
     def __init__(self, spool: Spool, ended: Position | None) -> None:
-        self.packing, self.is_costly_to_leave, self.beginning = "", False, None
+        self.packing, self.header, self.is_costly_to_leave, self.beginning = "", b"", False, None
         self.name, self.fd, self.path = os.fsdecode(spool.path), -1, spool.path
         self._spool, self._number, self._is_last = spool, 0, False
         self.ended = ended
@@ -61,6 +61,10 @@ class SpooledLines:
         self._offset = position.offset
         return position.offset
 
+    def begin(self, *, is_replay: bool = False) -> int:
+        """Returns the offset of the first line of a part."""
+        return 0
+
     def read_into(self, buffer: Buffer, offset: int) -> int:
         """Reads from the present part; returns how many bytes."""
         self._offset = offset
@@ -82,7 +86,7 @@ class SpooledLines:
         self.ended = position
         self.close()
 
-    def end(self, offset: int, now_s: float) -> End:
+    def end(self, offset: int, now_s: float, tail: int = 0) -> End:
         """Says whether more may come behind an offset, and goes on to the next part if there is one."""
         is_complete = self._number < self._spool.live  # asked first, because then nothing is appended any more
         if offset != self._spool.sizes[self._number]:

@@ -1,54 +1,104 @@
-"""Finds the files of a lineage: the one at its path, those that had the path before, and copies of them."""
+"""Finds the files of a lineage: the one at its path, those that had the path before, and copies of them.
+
+The file of a position is recognized by its inode or its contents. Its present name and folder then show how the log is
+rotated, and so which files came after it.
+"""
 
 from __future__ import annotations
 
-from mrcore.formats.compressed import has_packed_name
-from mrcore.streaming.sources.copies import is_copy, may_go_on
+import contextlib
+import itertools
+import os
+import re
+import time
+from typing import NamedTuple
+
+from mrcore.streaming.sources.confinement import is_allowed
+from mrcore.streaming.sources.copies import Match, compare, compare_open, is_beginning_of
 from mrcore.streaming.sources.identity import HEAD_BYTES, FileStatus, Key, Position, resolved
 from mrcore.streaming.sources.open_file import OpenFile, names_of, open_file
-from mrcore.streaming.sources.rotation import has_original, original_names, rotated_from
+from mrcore.streaming.sources.rotation import (
+    TEMPORARY,
+    Rotated,
+    in_order,
+    original_names,
+    rotated_file,
+    rotated_in,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+FOLDERS_MAX = 200
+"""In how many folders near a log its rotated files are searched, if they are not where they are expected."""
+_ARCHIVE = re.compile(rb"(?i)old|archiv|rotat|backup|prev")
+_RENAMING_S, _RENAMING_LOOKS = 0.05, 10  # a missing number is looked for again, because logrotate renames one by one
+
+
+class Next(NamedTuple):
+    """What follows a file.
+
+    Attributes:
+        file: None: there is none yet.
+        missing_before: the path of this file if the numbers show that one before it was deleted; else empty.
+    """
+
+    file: OpenFile | None
+    missing_before: bytes = b""
 
 
 class Trail:
-    """Looks for files beside a path, or beside the file to which it leads if it is a link.
+    """Looks for the files of a path, or of the file to which it leads if it is a link.
 
     Args:
         is_free: whether a file may belong to this lineage, because no other one reads it or has read it.
+        olddirs: more folders with rotated files; a relative one begins at the folder of the log.
+
+    Raises:
+        InputError: from any method, if a folder or file cannot be read.
     """
 
-    def __init__(self, path: bytes, is_free: Callable[[FileStatus], bool]) -> None:
-        self._path, self._is_free = path, is_free
+    def __init__(self, path: bytes, is_free: Callable[[FileStatus], bool], olddirs: Sequence[bytes] = ()) -> None:
+        self._path, self._is_free, self._olddirs = path, is_free, olddirs
+        self._scheme: tuple[bytes, bytes] | None = None  # of the last rotated file that was recognized
 
     def find(self, position: Position) -> OpenFile | None:
-        """Opens the file that holds what comes behind a position: the same one under any name, or else a copy.
-
-        Raises:
-            InputError: a folder or file cannot be read.
-        """
-        if not position.file.head_bytes and not position.offset:
-            return self._find_empty(position)
-        found = self._open_same([self._path], position)  # nearly always: a folder may have very many other names
-        if found is not None:
-            return found
-        files = dict([*rotated_from(position.path), *self._files(position)])
-        same = [path for path, status in files.items() if status.key == position.file.key]
-        same = same or names_of(position.file.key, position.path)
-        found = self._open_same(same, position)
-        # Logs may all begin with the same lines. So without its original, a copy must have more than these.
-        if found is None and (same or (position.offset >= HEAD_BYTES and not position.is_complete)):
-            found = self._open_copy(files.items(), position, position.offset)
+        """Opens the file of a position under any name, if it still holds what was read."""
+        found = _open_same(dict.fromkeys([self._path, position.path]), position)  # nearly always
+        if found is None:
+            folders = itertools.chain(self._folders(position), self._nearby())
+            paths = (path for folder in folders for path in names_of(position.file.key, folder))
+            found = _open_same(paths, position)
         return found
+
+    def find_copy(self, position: Position, size_min: int = 0) -> tuple[OpenFile, Match] | None:
+        """Opens a copy, plain or compressed, that holds what was read up to a position.
+
+        Args:
+            size_min: of a plain one.
+        """
+        for files in self._copies(position):
+            # Logs may all begin with the same few lines. Then the first copy since the position is the right one.
+            for one in sorted(files, key=lambda one: one.status.written_ns, reverse=position.offset >= HEAD_BYTES):
+                is_later = one.status.written_ns // 10**9 >= position.written_ns // 10**9
+                is_short = not one.is_packed and one.status.size < size_min
+                if is_later and not is_short and not one.is_unfinished and (file := open_file(one.path)) is not None:
+                    is_older = one.status.written_ns % 10**9 > 0 and one.status.written_ns < position.written_ns
+                    is_doubtful = is_older and position.offset < HEAD_BYTES
+                    match = Match.OTHER if is_doubtful else compare_open(file, position)
+                    if match in (Match.EQUAL, Match.LONGER):
+                        self._scheme = one.scheme
+                        return file, match
+                    file.close()
+        return None
 
     def find_first(self, key: Key) -> OpenFile | None:
         """Opens the file that was found at the path, even if somebody has renamed it, or else the one that is there."""
         here = open_file(self._path)
         if here is not None and here.file.key == key:
             return here
-        for name in names_of(key, self._path):
+        for name in (name for folder in self._folders() for name in names_of(key, folder)):
             file = open_file(name)
             if file is not None and file.file.key == key:
                 if here is not None:
@@ -58,77 +108,164 @@ class Trail:
                 file.close()
         return here
 
-    def find_copy(self, position: Position, size_min: int) -> OpenFile | None:
-        """Opens the copy of a file that was emptied behind a position, if the copy has enough bytes."""
-        return self._open_copy(self._files(position), position, size_min)
-
-    def find_packed(self, position: Position) -> Iterator[OpenFile]:
-        """Opens the compressed files that seem to hold what comes behind a position in a plain one."""
-        for path, status in self._relatives(position):
-            if self._is_free(status) and not has_original(path) and may_go_on(path, position):
-                file = open_file(path)
-                if file is not None:
-                    yield file
-
-    def find_next(self, last: Position | None) -> OpenFile | None:
-        """Opens the first file that came after the last one; None if there is none yet."""
+    def find_next(self, last: Position | None) -> Next:
+        """Opens the first file that came after the last one."""
+        here = open_file(self._path)  # first: if it is rotated from now on, the open file notices
         if last is None:
-            return open_file(self._path)
-        files, here = self._files(last), resolved(self._path)
-        keys = [status.key for path, status in files if path != here]
-        if last.file.key in keys:
-            files = files[keys.index(last.file.key) + 1 :]
-        for path, status in files:
-            is_later = path == here or status.written_ns >= last.written_ns
-            is_old = has_packed_name(path) and (has_original(path) or is_copy(path, last))
-            if is_later and not is_old and self._is_free(status):
-                file = open_file(path)
-                if file is not None:
-                    return file
-        return None
+            return Next(here)
+        try:
+            found = self._find_rotated(last, here)
+        except BaseException:
+            if here is not None:
+                here.close()
+            raise
+        if here is None or (found.file is None and self._is_free(here.status())):
+            return found._replace(file=found.file or here)
+        here.close()
+        return found
 
-    def _files(self, last: Position) -> list[tuple[bytes, FileStatus]]:
-        """Returns the files that may belong to the lineage, the oldest first.
+    def has_more(self, last: Position) -> bool:
+        """Whether a rotated file was written to after a position."""
+        anchor, later = self._successors(last)
+        return bool(later) or (anchor is not None and compare(anchor.path, last) is Match.LONGER)
 
-        A link may lead to a new file each day. Then the ones between differ from it by the date in their names.
-        """
-        here = resolved(self._path)
-        is_switched = here != self._path and here != last.path
-        return rotated_from(original_names(here)[-1] if is_switched else here)
+    def is_there(self, position: Position) -> bool:
+        """Whether the file of a position, or a copy, is among the rotated files."""
+        return self._successors(position)[0] is not None
 
-    def _relatives(self, position: Position) -> list[tuple[bytes, FileStatus]]:
-        """Returns the same files, and those into which they may have been rotated once more."""
-        files = dict([*self._files(position), *rotated_from(original_names(resolved(self._path))[-1])])
-        return list(files.items())
-
-    def _open_same(self, paths: Iterable[bytes], position: Position) -> OpenFile | None:
-        for path in paths:
-            file = open_file(path)
-            if file is not None:
-                if file.file.key == position.file.key and file.goes_on(position):
-                    return file
+    def _find_rotated(self, last: Position, here: OpenFile | None) -> Next:
+        for look in range(_RENAMING_LOOKS, -1, -1):
+            before, files = self._successors(last)
+            for one in files:
+                is_missing = before is not None and _skips_number(before, one)
+                if is_missing and look:
+                    time.sleep(_RENAMING_S)
+                    break
+                file = open_file(one.path)
+                if file is None or file.file.key != one.status.key:  # renamed or compressed just now
+                    if file is not None:
+                        file.close()
+                    break
+                if not _is_beginning_of(file, one, here) and self._is_free(one.status):
+                    return Next(file, one.path if is_missing else b"")
                 file.close()
-        return None
+                before = before and one
+            else:
+                break
+        return Next(None)
 
-    def _open_copy(
-        self, files: Iterable[tuple[bytes, FileStatus]], position: Position, size_min: int
-    ) -> OpenFile | None:
-        for path, status in sorted(files, key=lambda file: -file[1].written_ns):
-            is_other = status.key != position.file.key and not has_packed_name(path)
-            if is_other and status.size >= size_min and status.written_ns >= position.written_ns:
-                file = open_file(path)
-                if file is not None:
-                    if file.has(position):
-                        return file
-                    file.close()
-        return None
+    def _successors(self, last: Position) -> tuple[Rotated | None, list[Rotated]]:
+        """Returns the rotated file that the last one has become, if it is there, and those behind it in their order."""
+        seen: list[Rotated] = []
+        anchor = None
+        for files in self._relatives(last):
+            files = [one for one in files if not one.is_unfinished]
+            anchor = _anchor_in(files, last)
+            seen = files if anchor is not None else [*seen, *files]
+            if anchor is not None or any(one.scheme == self._scheme for one in files):
+                break
+        if anchor is not None:
+            self._scheme = anchor.scheme
+        elif (gone := rotated_file(self._log(last), last.path, _NOWHERE)) is not None and gone.numbers:
+            self._scheme = gone.scheme
+        later = [one for one in seen if one.status.written_ns >= last.written_ns and one is not anchor]
+        own = in_order([one for one in (later if anchor is None else seen) if one.scheme == self._scheme])
+        own = own if anchor is None else own[own.index(anchor) + 1 :]
+        is_known = self._scheme is not None
+        others = [one for one in later if one.scheme != self._scheme and _may_follow(one, last, is_known=is_known)]
+        files = in_order([*own, *others]) if others else own
+        if anchor is None:  # then it was compressed in a way that we cannot look into, or has only just been copied
+            files = [one for one in files if one.status.written_ns > last.written_ns or not one.is_packed]
+        return anchor, files
 
-    def _find_empty(self, position: Position) -> OpenFile | None:
-        """Opens the file that was empty at a position, or the first copy that was made of it afterwards."""
+    def _log(self, position: Position) -> bytes:
+        """Returns the name of the log. A link may lead to a new file each day, whose names differ by the date."""
         here = resolved(self._path)
-        for path, status in self._relatives(position):
-            made_ns = status.written_ns if has_packed_name(path) else status.born_ns
-            is_new = made_ns > position.written_ns and path != here and not has_original(path)
-            if status.key == position.file.key or (is_new and self._is_free(status)):
-                return open_file(path)
-        return None
+        is_switched = here != self._path and here != position.path
+        return os.path.basename(original_names(here)[-1] if is_switched else here)
+
+    def _relatives(self, position: Position) -> Iterator[list[Rotated]]:
+        """Yields the rotated files in the folders where they are expected, and then those of other folders nearby."""
+        log, here = self._log(position), resolved(self._path)
+        yield [one for folder in self._folders(position) for one in rotated_in(folder, log) if one.path != here]
+        for folder in self._nearby():
+            if folder not in self._folders(position) and (files := rotated_in(folder, log)):
+                yield files
+
+    def _copies(self, position: Position) -> Iterator[list[Rotated]]:
+        """Yields the same, and what the file of a position may have become if it was a rotated one already."""
+        yield from self._relatives(position)
+        folder, name = os.path.split(position.path)
+        for log in dict.fromkeys([name, original_names(name)[-1]]):
+            if log != self._log(position):
+                yield rotated_in(folder, log)
+
+    def _folders(self, position: Position | None = None) -> list[bytes]:
+        folder = os.path.dirname(resolved(self._path))
+        found = [folder, *[os.path.normpath(os.path.join(folder, one)) for one in self._olddirs]]
+        found += [self._scheme[0]] if self._scheme else []
+        found += [os.path.dirname(position.path)] if position else []
+        return list({os.path.realpath(one): one for one in reversed(found)}.values())[::-1]
+
+    def _nearby(self) -> list[bytes]:
+        """Returns where ``olddir`` usually is: up to two levels below the log, or beside it under a telling name."""
+        folder, name = os.path.split(resolved(self._path))
+        beside = [one for one in _folders_in(os.path.dirname(folder)) if _ARCHIVE.search(os.path.basename(one))]
+        first = [*_folders_in(folder), *[one for one in beside if one != folder]][:FOLDERS_MAX]
+        found = itertools.islice(itertools.chain(first, *map(_folders_in, first)), FOLDERS_MAX)
+        return [one for one in found if not os.path.lexists(os.path.join(one, name))]  # else it has a log of its own
+
+
+_NOWHERE = FileStatus(0, 0, 0, 0, 0, 0, 0o100000, 0)  # of a regular file that is gone
+
+
+def _open_same(paths: Iterable[bytes], position: Position) -> OpenFile | None:
+    for path in paths:
+        file = open_file(path)
+        if file is not None:
+            if file.file.key == position.file.key and file.goes_on(position):
+                return file
+            file.close()
+    return None
+
+
+def _anchor_in(files: Sequence[Rotated], position: Position) -> Rotated | None:
+    """Returns the file that a position is in, or else the copy of it that was written most nearly at its time."""
+    same = [one for one in files if one.status.key == position.file.key and not one.path.endswith(TEMPORARY)]
+    if same and (same[0].status.born_ns or not position.offset or compare(same[0].path, position) is not Match.OTHER):
+        return same[0]
+    if position.offset < HEAD_BYTES:  # too little to tell it from older logs
+        files = [one for one in files if one.status.written_ns // 10**9 >= position.written_ns // 10**9]
+    nearest = sorted(files, key=lambda one: abs(one.status.written_ns - position.written_ns))
+    copies = (one for one in nearest[:8] if not one.path.endswith(TEMPORARY))
+    return next((one for one in copies if compare(one.path, position) is not Match.OTHER), None)
+
+
+def _may_follow(file: Rotated, last: Position, *, is_known: bool) -> bool:
+    """Whether a file is a rotated one although it lacks the scheme that is known, or none is."""
+    if file.path.endswith(TEMPORARY):
+        return file.status.key != last.file.key and not file.numbers
+    is_new = not file.status.born_ns or file.status.born_ns >= last.file.born_ns
+    return file.is_usual or (not is_known and is_new and (file.is_numbered or file.is_dated))
+
+
+def _skips_number(before: Rotated, file: Rotated) -> bool:
+    return before.scheme == file.scheme and file.is_numbered and before.numbers[0] - file.numbers[0] > 1
+
+
+def _is_beginning_of(file: OpenFile, rotated: Rotated, here: OpenFile | None) -> bool:
+    """Whether a file has nothing that the log does not have: it is the log, or a copy of a log that was not emptied."""
+    if here is None:
+        return False
+    if file.file.key == here.file.key:
+        return True
+    return rotated.status.born_ns >= here.file.born_ns and (not rotated.status.size or is_beginning_of(file, here))
+
+
+def _folders_in(folder: bytes) -> list[bytes]:
+    """Returns the first folders in a folder that we may read."""
+    with contextlib.suppress(OSError), os.scandir(folder or b".") as entries:
+        names = (one.name for one in entries if one.is_dir())
+        paths = [os.path.join(folder, name) for name in itertools.islice(names, FOLDERS_MAX)]
+        return sorted(one for one in paths if os.access(one, os.R_OK | os.X_OK) and is_allowed(one))
+    return []

@@ -30,6 +30,7 @@ class WakeUp:
         self.fd = open_watches()
         self._folders: dict[int, bytes] = {}
         self._watched: set[bytes] = set()
+        self._closed: dict[int, bool | None] = {}  # by the watch of a file; see was_closed()
 
     def watch_folder(self, path: bytes) -> None:
         """Watches a folder, unless it is watched already."""
@@ -41,11 +42,18 @@ class WakeUp:
 
     def watch_file(self, fd: int) -> int:
         """Watches an open file, whatever its name is. Returns the watch; -1: the system refused."""
-        return add_watch(self.fd, b"/proc/self/fd/%d" % fd, _MODIFY | _MASK_ADD)
+        watch = add_watch(self.fd, b"/proc/self/fd/%d" % fd, _MODIFY | _CLOSE_WRITE | _MASK_ADD)
+        self._closed[watch] = None
+        return watch
+
+    def was_closed(self, watch: int) -> bool | None:
+        """Whether a watched file was closed after the last write to it; None: neither has happened."""
+        return self._closed.get(watch)
 
     def end_watch(self, watch: int) -> None:
         """Ends the watch of a file, if there is one."""
         if watch >= 0:
+            self._closed.pop(watch, None)
             remove_watch(self.fd, watch)
 
     def take(self) -> tuple[set[bytes], bool]:
@@ -62,7 +70,9 @@ class WakeUp:
                 at += _HEAD.size + size
                 folder = self._folders.get(watch)
                 if events & _OVERFLOW:
-                    is_new = True
+                    is_new, self._closed = True, dict.fromkeys(self._closed)
+                elif watch in self._closed:
+                    self._closed[watch] = None if events & _IGNORED else bool(events & _CLOSE_WRITE)
                 elif folder is not None and events & _IGNORED:
                     self._watched.discard(self._folders.pop(watch))
                 elif folder is not None:

@@ -52,14 +52,14 @@ def test_a_file_that_is_not_there_yet_is_waited_for(log: Path) -> None:
 
 
 def test_a_rotated_log_is_read_to_its_end_before_the_new_one(log: Path) -> None:
-    log.write_text("one\n")
-    stream = LineStream(log)
-    stream.run()
-    rotate(log, "three\n")
-    assert stream.run(1) == []
-    append(log.with_name("app.log.1"), "two")
-    assert stream.run(4) == [], "its writer may go on for some time"
-    assert stream.run(5) == ["app.log: two", "app.log: three"]
+    with log.open("ab", 0) as writer:
+        writer.write(b"one\n")
+        stream = LineStream(log)
+        stream.run()
+        rotate(log, "three\n")
+        assert stream.run() == [], "its writer is given a moment to change over"
+        writer.write(b"two")
+    assert stream.run() == ["app.log: two", "app.log: three"]
 
 
 @pytest.mark.parametrize("times", [1, 2])
@@ -83,7 +83,7 @@ def test_an_emptied_log_is_read_from_its_beginning(log: Path, text: str) -> None
     stream.run()
     log.write_text(text)
     assert stream.run() == [f"app.log: {line}" for line in text.splitlines()]
-    assert stream.open[str(log)][0].truncations == 1
+    assert stream.followed.counters() == {"files_emptied": 1}
 
 
 @pytest.mark.parametrize("is_stopped", [False, True])
@@ -98,7 +98,6 @@ def test_what_was_not_read_before_a_log_was_emptied_is_read_in_its_copy(log: Pat
     if is_stopped:
         stream.restart()
     assert stream.run_on() == ["app.log: two", "app.log: three"]
-    assert stream.open[str(log)][0].truncations == 0
 
 
 def test_a_new_file_with_the_inode_of_a_deleted_one_is_new(log: Path) -> None:
