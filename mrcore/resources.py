@@ -22,7 +22,7 @@ _NO_LIMIT = 1 << 62  # version 1 shows a number above this
 _RECLAIMABLE = ("inactive_file", "active_file", "slab_reclaimable")  # tmpfs and shared memory are in none of them
 _NETWORK = (
     "nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "virtiofs", "vboxsf", "afs", "ceph", "lustre", "gpfs", "beegfs",
-    "panfs", "wekafs", "pvfs2", "gfs2", "ocfs2", "fuse",
+    "panfs", "wekafs", "pvfs2", "gfs2", "ocfs2", "fuse", "fuseblk",
 )  # fmt: skip
 _UNSYNC = 0x40  # STA_UNSYNC of <linux/timex.h>
 
@@ -92,7 +92,7 @@ def mount_options(path: str | bytes) -> list[str]:
 
 
 def is_network_file_system(path: str | bytes) -> bool:
-    """Whether other machines may use the files at a path. Any FUSE mount without a disk of its own counts."""
+    """Whether other machines may use the files at a path. Any FUSE mount counts, since its type does not say."""
     return file_system_type(path).partition(".")[0] in _NETWORK
 
 

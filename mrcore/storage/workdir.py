@@ -169,14 +169,19 @@ class WorkDir:
 
     def _remove(self) -> None:
         """Closes the lock after the files are gone but before the directory is, which it would keep on NFS."""
+        is_refused = False
         if self._named and self._lock >= 0:  # once the lock is closed, the files may be another job's
-            with contextlib.suppress(OSError):
+            try:
                 _remove_named(self.path)
+            except OSError as error:
+                is_refused = isinstance(error, PermissionError)  # FUSE without rename cannot delete an open file
         lock, self._lock = self._lock, -1
         if lock >= 0:
             os.close(lock)
         if self._named:
             with contextlib.suppress(OSError):
+                if is_refused:
+                    _remove_named(self.path)
                 remove_empty(self.path)
         else:
             remove_tree(self.path, ignore_errors=True)

@@ -158,6 +158,13 @@ def test_the_service_on_fuse_takes_a_database_out_of_wal_mode(direct):
         assert db.execute("SELECT what FROM audit WHERE number = 1").fetchone() == ("kept",)
 
 
+def test_a_file_system_without_rename_is_refused_without_leftovers(shell, tmp_path):
+    with mounted(tmp_path, "--rename-deny") as mount:
+        for output in ([f"{mount}/out/"], [f"{mount}/one", "--single"]):
+            assert shell.run("wordcount", shell.write("text", b"a"), "-o", *output).failed(4, "cannot write")
+        assert os.listdir(mount) == []
+
+
 def test_doctor_names_what_fuse_lacks_and_leaves_nothing(shell, direct):
     done = shell.run("doctor", f"{direct}/not/yet")
     assert done.status == 0

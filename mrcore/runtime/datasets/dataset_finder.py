@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import fnmatch
 import os
-import shutil
 import time
 
 from mrcore.errors import CorruptionError, InputError, OutputExistsError, shown
@@ -15,6 +14,7 @@ from mrcore.runtime.datasets.dataset_writer import check_name
 from mrcore.storage.files import publish, writing
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.remote_files import CLUSTER, FoundFile, RemoteFile
+from mrcore.storage.removal import remove_tree
 from mrcore.wire.dataset_messages import DatasetFound, FindDataset, list_name
 
 TYPE_CHECKING = False
@@ -103,7 +103,7 @@ def copy_dataset(cluster: Cluster, name: str, folder: bytes) -> int:
             size += _copy_part(_remote(name, found, number, is_raw=True).file, part.check, path)
         publish(work, folder)
     except BaseException:
-        shutil.rmtree(work, ignore_errors=True)
+        remove_tree(work, ignore_errors=True)
         raise
     return size
 

@@ -215,10 +215,14 @@ class FileSink(Unresumed):
         self._forget_old()
         if self._fd >= 0:
             if _is_at(self._fd, self._temporary):  # else it was renamed just before an interrupt
-                with contextlib.suppress(FileNotFoundError):
+                with contextlib.suppress(OSError):
                     os.unlink(self._temporary)
+            is_left = _is_at(self._fd, self._temporary)  # FUSE without rename cannot delete an open file
             os.close(self._fd)
             self._fd = -1
+            if is_left:
+                with contextlib.suppress(OSError):
+                    os.unlink(self._temporary)
 
 
 class DescriptorSink(Unresumed):
