@@ -72,6 +72,7 @@ PAGES: dict[str, dict[str, How]] = {
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
     "docs/tuning.md": {},
     "docs/native.md": {},
+    "docs/bad-rows.md": {},
     "docs/csv.md": {},
     "docs/json.md": {},
     "docs/batches.md": {},
