@@ -16,6 +16,8 @@ another process has the last row of that window (``latency.py``).
 ``bounded``: whether a stream keeps more and more (``bounded.py``).
 ``snapshots``: what a snapshot each second costs, and how long rows wait for one (``snapshots.py``).
 ``workers``: two files are read by one worker, and by several (``workers.py``).
+``functions``: a Python filter before a window, beside a plain Python loop (``functions.py``).
+``budget``: the peak resident memory of each kind of stream (``budget.py``).
 
 Run: benchmarks/streams/bench_streams.py catch-up --events 10000000 --keys 1000 --pairs 3
      benchmarks/streams/bench_streams.py throughput --events 10000000 --pairs 3
@@ -28,6 +30,8 @@ Run: benchmarks/streams/bench_streams.py catch-up --events 10000000 --keys 1000 
      benchmarks/streams/bench_streams.py bounded --keys 50000 --seconds 60
      benchmarks/streams/bench_streams.py snapshots --events 60000000 --keys 100000 --pairs 4
      benchmarks/streams/bench_streams.py workers --events 3000000 --keys 1000 --workers 2
+     benchmarks/streams/bench_streams.py functions --events 2000000 --keys 1000000 --memory 64MiB --formats csv jsonl
+     benchmarks/streams/bench_streams.py budget --keys 1000000 --memory 64MiB
 """
 
 from __future__ import annotations
@@ -41,8 +45,10 @@ import time
 from pathlib import Path
 
 from bounded import bounded
+from budget import KINDS, budget
 from changing import changing
 from events import write_events
+from functions import functions
 from jobs import JOBS, WORDS
 from large_state import large
 from latency import latency
@@ -85,7 +91,7 @@ def main() -> None:
     """Runs one of them."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     kinds = ["catch-up", "throughput", "changing", "peers", "latency", "recovery", "large", "bounded", "snapshots"]
-    parser.add_argument("what", choices=[*kinds, "words", "workers"])
+    parser.add_argument("what", choices=[*kinds, "words", "workers", "functions", "budget"])
     parser.add_argument("--events", type=int, default=10_000_000)
     parser.add_argument("--jobs", nargs="+", choices=[*JOBS, WORDS], default=list(JOBS), help="of throughput and peers")
     parser.add_argument("--python", default=sys.executable, help="that has the peers")
@@ -95,7 +101,8 @@ def main() -> None:
     parser.add_argument("--pairs", type=int, default=3)
     parser.add_argument("--rate", type=int, default=100_000, help="events a second")
     parser.add_argument("--workers", type=int, help="of latency and workers")
-    parser.add_argument("--memory", default="256MiB", help="of large")
+    parser.add_argument("--memory", default="256MiB", help="of large, functions and budget")
+    parser.add_argument("--kinds", nargs="+", choices=list(KINDS), default=list(KINDS), help="of budget")
     parser.add_argument("--seconds", type=int, default=60, help="of latency; ten windows close in each")
     parser.add_argument("--end", choices=["file", "view"], default="file", help="of latency")
     parser.add_argument("--snapshot", default="10s", help="of latency: how often the state is written down")
@@ -121,6 +128,11 @@ def main() -> None:
             bounded(folder, asked.keys, asked.seconds)
         elif asked.what == "snapshots":
             snapshots(folder, asked.events, asked.keys, asked.pairs)
+        elif asked.what == "functions":
+            for form in asked.formats:
+                functions(folder, asked.events, asked.keys, asked.pairs, asked.memory, form)
+        elif asked.what == "budget":
+            budget(folder, asked.keys, asked.memory, asked.kinds)
         elif asked.what == "words":
             count_words(folder, asked.events, asked.pairs)
         elif asked.what == "workers":

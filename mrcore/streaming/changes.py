@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 
 from mrcore.kernels.merge import Merge
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
-from mrcore.streaming.sorted_runs import RunsInMemory, run_in_memory, run_of, spill_path
+from mrcore.streaming.sorted_runs import RunsInMemory, SortedRun, run_in_memory, run_of, spill_path
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -15,7 +16,6 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.kernels.grouping import States
-    from mrcore.streaming.sorted_runs import SortedRun
 
 RUNS_MAX = 16
 """Most runs of one kind, in memory or on disk, that wait for the end of the epoch. More are merged into one."""
@@ -38,8 +38,16 @@ class Changes(RunsInMemory):
         self._kind = kind or ("sum" if states is None else "states")
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
-        """Takes a run."""
-        super().segment(partition, blocks, count)
+        """Takes a run. Its blocks go straight to a file when they do not fit."""
+        held, left, room = list[bytes](), map(bytes, blocks), self._memory
+        for block in left:
+            held.append(block)
+            room -= len(block)
+            if room < 0:
+                self.runs.append(SortedRun(itertools.chain(held, left), self._memory + 1))
+                break
+        else:
+            self.runs.append(run_in_memory(held))
         self.fit()
 
     def add(self, block: bytes) -> None:

@@ -10,6 +10,7 @@ from mrcore.engine.row_pipeline import IDS_SHARE
 from mrcore.engine.row_spec import Clock
 from mrcore.streaming.fed_rows import FedFunctions, FedRows
 from mrcore.streaming.group_functions import FunctionsBehind
+from mrcore.streaming.late_sessions import LateSessionRows
 from mrcore.streaming.native_sessions import NativeSessions
 from mrcore.streaming.native_windows import NativeWindows
 from mrcore.streaming.passed_elements import PassedElements, PassedFunctions
@@ -26,6 +27,7 @@ from mrcore.streaming.program import (
 from mrcore.streaming.python_groups import GroupFunctions, PythonGroups
 from mrcore.streaming.python_windows import PythonWindows, RowFunctions
 from mrcore.streaming.repeated_rows import WithoutRepeats
+from mrcore.streaming.row_windows import LateForSessions
 from mrcore.streaming.running_counts import RunningCounts
 from mrcore.streaming.running_groups import RunningGroups
 from mrcore.streaming.running_pairs import PairFunctions, RunningPairs
@@ -107,6 +109,8 @@ def _operator_of(
         assert isinstance(program, PythonProgram) and program.source is not None
         return PythonGroups(functions, program.source, memory, folder)
     assert isinstance(functions, RowFunctions) and isinstance(program, PythonProgram)
+    if isinstance(windows := functions.windows(), LateForSessions):
+        return LateSessionRows(functions, windows, memory, folder)
     return PythonWindows(functions, whole)
 
 

@@ -153,22 +153,7 @@ class SessionWindows:
 
 
 class LateForSessions(SessionWindows):
-    """The same, of which only those rows are due that came too late. So it keeps no others."""
-
-    def advance(self, watermark: int, slowest: str = "") -> list[Due]:
-        """See :class:`Windows`."""
-        late = []
-        for row in self._queue.take(watermark, slowest):
-            self._close(row.watermark)
-            key, time, value = row.event
-            if self._sessions.take(key, time, row.watermark) is None:
-                late.append(value)
-        self._close(watermark)
-        return [Due(Window(watermark, watermark), None, tuple(late), "late")] if late else []
-
-    def _close(self, watermark: int) -> None:
-        self._sessions.advance(watermark)
-        self._sessions.forget(watermark)
+    """Stands for :mod:`mrcore.streaming.late_sessions` in a program, and is in snapshots up to version 3."""
 
 
 def _in_order(rows: list[Any]) -> tuple[Any, ...]:

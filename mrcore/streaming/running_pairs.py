@@ -76,6 +76,7 @@ class RunningPairs(Timeless):
         self._functions, self._program, self._memory = functions, functions.reading.program, memory // 2
         self._changes = Changes(memory // 8, folder, kind="values")
         self._store = PairStore(scheme_of(self._program, 1, self._memory))
+        self._store.has_ranges = True  # the sample from which they would be chosen is outside of the budget
         self._values, self._stored = ValueCodec(dumps, loads), RunningValues(memory * 3 // 8, folder)
         assert self._program.shuffle is not None
         self._shuffle, self._aggregate = self._program.shuffle, cast("Any", self._program.shuffle.aggregate)
@@ -110,7 +111,6 @@ class RunningPairs(Timeless):
         """Takes a sorted run of pairs; see :class:`mrcore.engine.combiner.Runs`."""
         self._places[self._place] = None
         self._changes.segment(partition, (put_before(block, self._place) for block in blocks), count)
-        self._changes.fit()
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
         self._collect()

@@ -96,10 +96,12 @@ class RunningValues(TableAndRuns[_Table]):
     Args:
         memory: bytes that they may take.
         folder: takes what does not fit.
+        is_expired: whether a value, and any that its key had before, means the same as none. Merges drop these.
     """
 
-    def __init__(self, memory: int, folder: bytes) -> None:
+    def __init__(self, memory: int, folder: bytes, is_expired: Callable[[Stored], bool] | None = None) -> None:
         super().__init__(_Table(memory), "values", folder)
+        self._is_expired = is_expired
 
     def update(
         self, changes: Iterable[tuple[bytes, New]], combine: Callable[[bytes, Stored | None, New], Stored | None]
@@ -166,6 +168,8 @@ class RunningValues(TableAndRuns[_Table]):
         return read_groups(Merge(runs, "records", room=BLOCK_SIZE, kind="values"), pickle.loads)  # the files are ours
 
     def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes], Callable[[], int]]:
-        count = itertools.count()
-        numbered = zip(self._groups_of(runs), count, strict=False)
+        count, is_expired = itertools.count(), self._is_expired
+        groups = enumerate(self._groups_of(runs))  # the first one stays, because a run is never empty
+        kept = (one for at, one in groups if is_expired is None or not at or not is_expired(one[1][0]))
+        numbered = zip(kept, count, strict=False)
         return blocks_of(record_of(key, values[0]) for (key, values), _ in numbered), count.__next__

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import re
 from collections import Counter
 from pathlib import Path
 from types import ModuleType
@@ -57,3 +58,17 @@ def test_workers_share_files(throughput: ModuleType, tmp_path: Path, capsys: pyt
     lines = capsys.readouterr().out.splitlines()
     assert [line.split(":")[0] for line in lines] == ["1 workers", "2 workers"]
     assert len({line.split(";")[1] for line in lines}) == 1
+
+
+def test_a_filter_and_a_loop_agree(throughput: ModuleType, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    importlib.import_module("functions").functions(tmp_path, 2000, 500, 1, "64MiB", "csv")
+    assert "2,000 rows, 500 keys, the same in both" in capsys.readouterr().out
+
+
+@pytest.mark.soak
+def test_streams_keep_their_budget(throughput: ModuleType, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    budget = importlib.import_module("budget")
+    kinds = [kind for kind in budget.KINDS if kind != "map_batches"]  # pyarrow alone is larger
+    budget.budget(tmp_path, 400_000, "64MiB", kinds)
+    peaks = [int(peak) for peak in re.findall(r"(\d+) private", capsys.readouterr().out)]
+    assert len(peaks) == 2 * len(kinds) and max(peaks) <= 64
