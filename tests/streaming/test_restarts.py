@@ -142,6 +142,22 @@ def test_a_rotated_log_that_a_shell_adds_to_the_inputs_is_not_read_again(folder)
     assert ids(folder) == [1, 2, 3, 4]
 
 
+@pytest.mark.parametrize("name", ["a.log", "*.log"])
+@pytest.mark.parametrize("has_snapshot", [False, True])
+def test_on_gap_skips_a_log_that_was_deleted_after_a_crash(folder, name, has_snapshot):
+    write(folder / "other.log", 3)
+    paths = [f"logs/{name}", "other.log"]
+    if has_snapshot:
+        run(folder, paths, 3)
+    write(folder / "logs" / "a.log", 4)
+    write(folder / "other.log", 5)
+    run(folder, paths, 5, crash, snapshot="1h")
+    os.unlink("logs/a.log")
+    write(folder / "logs" / "a.log", 6, 7, 8, 9)
+    start(paths, on_gap="skip").drain()
+    assert ids(folder) == [1, 2, 3, 4, 5, 6, 7, 8, 9]
+
+
 def test_to_remove_an_input_needs_an_upgrade(folder):
     write(folder / "logs" / "b.log", 3)
     run(folder, ["logs/b.log", "logs/a.log"], 3, crash)

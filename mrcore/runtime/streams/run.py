@@ -40,6 +40,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
+    from mrcore.epochs.records import Record
     from mrcore.plan.kept_schema import KeptSchema
     from mrcore.runtime.streams.epoch_sinks import StreamEnd
     from mrcore.runtime.streams.loop import Workers
@@ -182,10 +183,10 @@ def _opened(plan: StreamPlan, state: StateFolder) -> Iterator[tuple[StreamLoop, 
         yield loop, output
 
 
-def _recover(plan: StreamPlan, identity: Identity, program: StreamProgram) -> None:
+def _recover(plan: StreamPlan, identity: Identity, records: list[Record], program: StreamProgram) -> None:
     """Makes the epochs behind the last snapshot again, and ends them with a snapshot, before any new row is read."""
     with StateFolder(plan.state, identity, plan.sync) as state:
-        state.program = program
+        state.records, state.program = records, program
         with _opened(plan, state) as (loop, _):
             loop.stop(drains=False)
             loop.run()

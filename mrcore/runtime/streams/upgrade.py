@@ -30,6 +30,7 @@ from mrcore.streaming.fed_rows import SURPLUS
 from mrcore.streaming.partition_time import StreamClock
 from mrcore.streaming.program import PythonProgram
 from mrcore.streaming.sources.changed_inputs import shared_file, with_inputs
+from mrcore.streaming.sources.lost_epochs import lost_partitions, without_lost
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.streams.stream_inputs import Input, Match
     from mrcore.streaming.program import StreamProgram
 
-    Recover = Callable[[StreamPlan, Identity, StreamProgram], None]
+    Recover = Callable[[StreamPlan, Identity, list[Record], StreamProgram], None]
 
 _ANEW = "name another state and another output"
 
@@ -51,7 +52,7 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
 
     Args:
         wanted: what a new state would say.
-        recover: does step 2 with a program, and with a plan that has its functions.
+        recover: does step 2 with records and a program, and with a plan that has its functions.
 
     Raises:
         UsageError: the state cannot go on with this start.
@@ -65,15 +66,23 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     if current != found:
         with StateFolder(plan.state, found, plan.sync) as state:
             state.replace(current, with_inputs(state.records, _paths(found), dict(enumerate(_paths(current)))))
-    if not plan.settings.upgrade and final == current:
+    skips_gaps = plan.settings.on_gap == "skip" and plan.code.listener is None
+    if not plan.settings.upgrade and final == current and not skips_gaps:
         return current
     with StateFolder(plan.state, current, plan.sync) as state:
         records = state.records
-    if any(isinstance(record, Epoch) and record.is_last for record in records):
+    epochs = [record for record in records if isinstance(record, Epoch)]
+    if epochs and epochs[-1].is_last:
         return current  # it was drained
-    is_other = plan.settings.upgrade or final.program != current.program
-    if is_other and any(isinstance(record, Epoch) for record in records):
-        _recover(plan, current, final, recover)
+    olddirs = () if plan.settings.olddir is None else (plan.settings.olddir,)
+    if lost := lost_partitions(records, olddirs) if skips_gaps else {}:
+        _recover(_unchecked(plan), current, final, without_lost(records, lost), recover)
+        name = shown(next(iter(lost.values())).name)
+        _note(plan, f"{name} is gone, so open windows and totals lack what it gave between last snapshot and crash")
+    elif epochs and (plan.settings.upgrade or final.program != current.program):
+        _recover(plan, current, final, records, recover)
+    elif not plan.settings.upgrade and final == current:
+        return current
     with StateFolder(plan.state, current, plan.sync) as state:
         left = {number: one for number, one in enumerate(match.inputs) if number not in match.removed}
         records = with_inputs(state.records, _paths(current), {number: one.path for number, one in left.items()})
@@ -156,7 +165,11 @@ def _without_surplus(record: Record) -> Record:
     return replace(record, runs=tuple([run for run in record.runs if not run.file.endswith(SURPLUS.decode())]))
 
 
-def _recover(plan: StreamPlan, current: Identity, final: Identity, recover: Recover) -> None:
+def _unchecked(plan: StreamPlan) -> StreamPlan:
+    return plan._replace(options=plan.options._replace(checks_replay=False))
+
+
+def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list[Record], recover: Recover) -> None:
     """Ends the journal with a snapshot, with the old functions if they can be had."""
     digest = _digest(current.program)
     ends = [end._replace(compact=0) if isinstance(end, FolderEnd) else end for end in plan.ends]
@@ -166,12 +179,12 @@ def _recover(plan: StreamPlan, current: Identity, final: Identity, recover: Reco
     old = old or (load_functions(plan.state, digest) if digest else None)
     if old is not None or not digest:
         with contextlib.suppress(CorruptionError, UserCodeError):  # a class has changed, or a file that they read
-            recover(plan._replace(code=plan.code._replace(functions=old)), current, current.program)
+            recover(plan._replace(code=plan.code._replace(functions=old)), current, records, current.program)
             return
     if not plan.settings.upgrade:
-        recover(plan, current, current.program)
+        recover(plan, current, records, current.program)
         return
-    recover(plan._replace(options=plan.options._replace(checks_replay=False)), current, final.program)
+    recover(_unchecked(plan), current, records, final.program)
     _note(plan, "the old program could not be run again, so the new one has rebuilt the state since its snapshot")
 
 

@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 from msgspec.structs import replace
+from xxhash import xxh3_64_intdigest
 
 from mrcore.epochs.records import Snapshot
 from mrcore.errors import InputError
@@ -75,9 +76,9 @@ def with_inputs(records: Sequence[Record], before: Sequence[bytes], now: Mapping
     if not isinstance(records[0], Snapshot):
         records = [Snapshot(0, (), 0, TIME_MIN, ()), *records]
     assert isinstance(records[0], Snapshot)
-    state = change.state(_decode(records[0].found, check_of(before)))
+    state = change.state(_decode(records[0].found, _check_of(before)))
     first, *epochs = [replace(record, partitions=change.cuts(record.partitions)) for record in records]
-    current = [_position(cut) for record in (first, *epochs) for cut in record.partitions]
+    current = [position_of(cut) for record in (first, *epochs) for cut in record.partitions]
     state.ended += change.read_already(state, [position for position in current if position is not None])
     return [replace(first, found=msgspec.msgpack.encode(state, order="deterministic")), *epochs]
 
@@ -98,7 +99,7 @@ class _Change:
         begun = [(place, *rest) for old, *rest in state.begun if (place := self._place(old)) is not None]
         ended = [(path, self._position(end)) for old, end in state.ended if (path := self._path(old)) is not None]
         renamed = [(log, self._position(end)) for old, end in state.renamed if (log := self._path(old)) is not None]
-        paths = check_of(list(self._now.values()))
+        paths = _check_of(list(self._now.values()))
         return replace(state, paths=paths, memory=memory, begun=begun, ended=ended, renamed=renamed)
 
     def cuts(self, cuts: Sequence[PartitionCut]) -> tuple[PartitionCut, ...]:
@@ -106,7 +107,7 @@ class _Change:
         made = []
         for cut in cuts:
             if (name := self._path(cut.name.encode(), lambda path: name_of(path).encode())) is not None:
-                position = _with_positions(_position(cut), self._position)
+                position = _with_positions(position_of(cut), self._position)
                 encoded = msgspec.msgpack.encode(position) if cut.position else b""
                 made.append(replace(cut, name=name.decode(), position=encoded))
         return tuple(made)
@@ -162,7 +163,8 @@ def _moved(path: bytes, old: bytes, new: bytes) -> bytes:
     return new + path[len(old) :] if (path + b"/").startswith(old + b"/") else path
 
 
-def _position(cut: PartitionCut) -> Position | None:
+def position_of(cut: PartitionCut) -> Position | None:
+    """Returns how far a partition was read; None if it has no file yet."""
     found: Position | None = msgspec.msgpack.decode(cut.position, type=Position | None) if cut.position else None
     return found
 
@@ -177,7 +179,6 @@ def _with_positions(value: Any, change: Callable[[Position], Position]) -> Any:
     return change(made) if isinstance(made, Position) else made
 
 
-def check_of(paths: Sequence[bytes]) -> int:
-    from xxhash import xxh3_64_intdigest
-
+def _check_of(paths: Sequence[bytes]) -> int:
+    """Returns the checksum by which the state of followed files knows its inputs."""
     return xxh3_64_intdigest(b"\0".join(paths))
