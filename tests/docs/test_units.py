@@ -62,7 +62,7 @@ class TracedCluster(Cluster):
         self._processes.append(subprocess.Popen(command, cwd=self._folder, env=self._variables))
 
 
-@pytest.mark.parametrize("log", ["raft", "pbft"])
+@pytest.mark.parametrize("log", ["raft", pytest.param("pbft", marks=pytest.mark.soak)])
 def test_coordinators_and_a_worker(tmp_path, log):
     (tmp_path / "text").write_text("a b a\n")
     with TracedCluster(tmp_path, log) as cluster:
