@@ -34,7 +34,8 @@ export function StreamPage({ id, me }) {
   return html`<${Answered} answer=${answer}>${(stream) => html`
     <${Heading} stream=${stream} path=${path} me=${me} changed=${answer.again} />
     ${stream.error && html`<${Notice} tone="bad">${stream.error}<//>`}
-    ${stream.restart_at && html`<${Notice} tone="warn">The service restarts it at <${When} at=${stream.restart_at} />.<//>`}
+    ${stream.restart_at && html`<${Notice} tone="warn">
+      The service restarts it at <${When} at=${stream.restart_at} />.<//>`}
     <${Traceback} of=${stream} />
     <${Summary} stream=${stream} />
     ${stream.series.length > 1 && html`<div class="halves thirds">
