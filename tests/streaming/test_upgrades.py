@@ -1,6 +1,7 @@
 """``upgrade=True`` changes the program of a stream, and keeps its positions, its open windows and its output."""
 
 import json
+import socket
 import threading
 
 import pytest
@@ -119,6 +120,26 @@ def test_what_the_state_cannot_survive_is_refused_and_changes_nothing(tmp_path, 
         start(change(rows(tmp_path)), tmp_path, upgrade=True).wait()
     start(counts(timed(rows(tmp_path))), tmp_path).drain()
     assert totals(tmp_path) == {"ann": 3, "bob": 3}
+
+
+def test_a_stream_that_listens_is_upgraded_with_another_spelling_of_its_spool(tmp_path):
+    def run(spool, line, least, **how):
+        heard = mr.listen(f"unix:{tmp_path}/in", spool=tmp_path / spool, format="csv", schema=SCHEMA)
+        stream = start(heard.where(mr.col("ts") > least).select("ts"), tmp_path, **how)
+        stream.begun_state()
+        with socket.socket(socket.AF_UNIX) as sender:
+            sender.connect(f"{tmp_path}/in")
+            sender.sendall(line)
+        return stream
+
+    stream = run("spool", b"1,ann\n", 0)
+    until(lambda: lines_of(tmp_path / "out"))
+    crash(stream)
+    (tmp_path / "link").symlink_to(tmp_path / "spool")
+    stream = run("link", b"2,ann\n3,ann\n", 2, upgrade=True)
+    until(lambda: len(lines_of(tmp_path / "out")) > 1)
+    stream.stop()
+    assert lines_of(tmp_path / "out") == ["1", "3"]
 
 
 def test_epochs_with_other_columns_are_not_merged(tmp_path, monkeypatch):

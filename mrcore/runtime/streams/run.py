@@ -8,6 +8,8 @@ import os
 import secrets
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from mrcore.epochs.options import Options
 from mrcore.errors import OutputExistsError, plain_text, shown
 from mrcore.formats.paths import followed_paths
@@ -156,7 +158,9 @@ def _identity_of(plan: StreamPlan) -> Identity:
 
 
 @contextlib.contextmanager
-def _opened(plan: StreamPlan, state: StateFolder) -> Iterator[tuple[StreamLoop, EpochSinks]]:
+def _opened(
+    plan: StreamPlan, state: StateFolder, reporter: type[Reports] = Reports
+) -> Iterator[tuple[StreamLoop, EpochSinks]]:
     """Opens the ends and the source of a stream, and yields its loop, which has not run."""
     if not is_shared(state.program):  # which may be that of an earlier start
         plan = plan._replace(workers=1)
@@ -177,17 +181,24 @@ def _opened(plan: StreamPlan, state: StateFolder) -> Iterator[tuple[StreamLoop, 
         )  # fmt: skip
         opened.callback(letters.clear)
         start = functools.partial(_start_workers, template, plan, state, output, meter, letters)
-        reports = Reports(totals, is_command=plan.is_command, letters=letters.path)
+        reports = reporter(totals, is_command=plan.is_command, letters=letters.path)
         loop = StreamLoop(plan.options, plan.workers, open_source, start, state, output, meter, reports, letters)
         opened.callback(lambda: loop.source.close())  # the last one
         yield loop, output
+
+
+class _NoReports(Reports):
+    """Leaves the reports of a recovery to the run that follows it."""
+
+    def _note(self, text: str) -> None:
+        pass
 
 
 def _recover(plan: StreamPlan, identity: Identity, records: list[Record], program: StreamProgram) -> None:
     """Makes the epochs behind the last snapshot again, and ends them with a snapshot, before any new row is read."""
     with StateFolder(plan.state, identity, plan.sync) as state:
         state.records, state.program = records, program
-        with _opened(plan, state) as (loop, _):
+        with _opened(plan, state, _NoReports) as (loop, _):
             loop.stop(drains=False)
             loop.run()
 
@@ -251,5 +262,6 @@ def _open_source(plan: StreamPlan, state: StateFolder, found: bytes) -> Source:
             paths, on_gap=settings.on_gap, is_raw=state.program.raw, state=found, memory=memory, idle_s=idle_s,
             olddirs=() if settings.olddir is None else (settings.olddir,),
         )  # fmt: skip
-    state.spooled = source = ListeningSource(plan.code.listener, is_durable=plan.sync == "epoch", state=found)
+    listener = replace(plan.code.listener, spool=state.identity.paths[0].path)
+    state.spooled = source = ListeningSource(listener, is_durable=plan.sync == "epoch", state=found)
     return source

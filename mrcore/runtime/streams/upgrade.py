@@ -25,7 +25,7 @@ from mrcore.runtime.streams.output_folder import FolderEnd
 from mrcore.runtime.streams.served_end import ServedEnd
 from mrcore.runtime.streams.state_folder import READABLE, StateFolder, read_begun
 from mrcore.runtime.streams.stored_functions import load_functions
-from mrcore.runtime.streams.stream_inputs import match_inputs
+from mrcore.runtime.streams.stream_inputs import Match, match_inputs
 from mrcore.streaming.fed_rows import SURPLUS
 from mrcore.streaming.partition_time import StreamClock
 from mrcore.streaming.program import PythonProgram
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from mrcore.epochs.records import Record
     from mrcore.runtime.streams.run import StreamPlan
     from mrcore.runtime.streams.state_folder import Identity
-    from mrcore.runtime.streams.stream_inputs import Input, Match
+    from mrcore.runtime.streams.stream_inputs import Input
     from mrcore.streaming.program import StreamProgram
 
     Recover = Callable[[StreamPlan, Identity, list[Record], StreamProgram], None]
@@ -202,8 +202,10 @@ def _check(plan: StreamPlan, found: Identity, wanted: Identity) -> Match:
     if not _has_same_ends(plan, found, wanted):
         raise refusal(f"its output: {found.output} -> {wanted.output}")
     match = match_inputs(found.paths, wanted.paths)
-    if plan.code.listener is not None and (match.removed or len(match.inputs) > len(found.paths)):
-        raise refusal(f"its inputs: {', '.join(found.inputs)} -> {', '.join(wanted.inputs)}")
+    if plan.code.listener is not None:  # its spool keeps the first spelling, which names its partition
+        if [os.path.realpath(one.path) for one in found.paths] != [one.resolved for one in wanted.paths]:
+            raise refusal(f"its inputs: {', '.join(found.inputs)} -> {', '.join(wanted.inputs)}")
+        match = Match(found.paths, ())
     left = [one.path for number, one in enumerate(match.inputs) if number not in match.removed]
     for path in [match.inputs[number].path for number in match.removed]:
         if (file := shared_file(path, left)) is not None:
