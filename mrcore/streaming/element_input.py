@@ -1,7 +1,8 @@
 """Runs what partitions have through Python functions, one element after the other, as map tasks of batch jobs do.
 
-A careful worker (:mod:`mrcore.streaming.bad_rows`) runs a row or line at a time, and holds back what the functions make
-of it until all have returned. A function of batches gets halves of a batch on which it has failed, down to single rows.
+A careful worker (:mod:`mrcore.streaming.bad_rows`) goes on behind a row on which a function fails. If the functions may
+make several elements of a row or line, it runs one at a time, and holds these back until all functions have returned.
+A function of batches gets halves of a batch on which it has failed, down to single rows.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
 
 WORDS_MAX = 100
 """If functions fail on more words of a line, all of it is skipped."""
+_LINE = re.compile(rb"[^\n]*\n|[^\n]+")
 
 
 class Reading(NamedTuple):
@@ -78,6 +80,9 @@ class ElementInput:
         self._retried: tuple[int, int] | None = None  # the last line that ran again without some words
         self._feed: Any
         self._keys: KeyFeed | None = None
+        program, keys = reading.program, reading.keys
+        self._yields = bool(program.batches) or any(kind in ("flat_map", "map_record") for kind, _ in program.steps)
+        self._has_words = keys is not None and (keys.tokenizer != "lines" or not is_plain(keys))
         self._connect(Chain((*record_steps(reading.program, self.ctx), *last), sink, self.ctx))
 
     def _connect(self, chain: Chain) -> None:
@@ -139,17 +144,20 @@ class ElementInput:
     def _hold_back(self) -> Chain:
         """Ends the chain with a list, and returns what takes the elements in it."""
         steps = record_steps(self._reading.program, self.ctx)
-        yields = self._reading.program.batches or any(kind in ("flat_map", "map_record") for kind, _ in steps)
-        hold = (lambda made: self._made.append(_copied(made))) if yields else self._made.append
+        hold = (lambda made: self._made.append(_copied(made))) if self._yields else self._made.append
         self._connect(Chain((*steps, ("filter", hold)), Sink(), self.ctx))
         return Chain(self._last, self._sink, self.ctx)
 
     def _take_carefully(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
+        rows = self._rows_of(batch)
+        if not (self._rest or self._yields or self._has_words) and (rows is not None or self._keys is not None):
+            self._take_around(batch if rows is None else rows, first, bad)
+            return
         rest = self._rest = self._rest or self._hold_back()
         # A piece is a range of rows or lines, of which these are the places in the batch.
         places: Sequence[int] = range(batch.rows + 1) if self._keys is None else _places_of_lines(batch)
         left, again = self._pieces(places, first, bad.history.known), list[tuple[int, int]]()
-        rows, feed, made = self._rows_of(batch), self._feed, self._made
+        feed, made = self._feed, self._made
         while True:
             try:
                 with UserCode(self.where, self._memory):
@@ -168,6 +176,32 @@ class ElementInput:
                 assert piece is not None
                 if not self._recover(error, piece, again, first + start - bad.first, bad):
                     return
+
+    def _take_around(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
+        """Runs a list of rows, or lines, of which each gives one element at most: a failure leaves nothing behind."""
+        feed, start = self._feed, 0
+        feed.skip = bad.history.known or None
+        while start < len(batch):
+            try:
+                with UserCode(self.where, self._memory):
+                    if self._keys is None:
+                        feed.feed(batch[start:], list(range(first + start, first + len(batch))))
+                    else:
+                        self._run(batch[start:], first + start)
+                break
+            except UserCodeError as error:
+                if not bad.skip_failed(feed.offset - bad.first, error, self._reason_of(error)):
+                    break
+                at = feed.offset - first
+                start = at + 1 if self._keys is None else next(_LINE.finditer(batch, at)).end()
+        feed.skip = None
+
+    def _reason_of(self, error: UserCodeError) -> str:
+        """Returns why the element at work has failed, or raises the error if that is not to blame."""
+        reason = bad_rows.reason_of(error, self.where())
+        if not bad_rows.is_of_row(error) or reason == str(error):  # the sink may run a function on many rows
+            raise error
+        return reason
 
     def _pieces(self, places: Sequence[int], first: int, known: frozenset[int]) -> Iterator[tuple[int, int]]:
         """Yields what to run at a time, without the rows that are known to fail."""
@@ -204,12 +238,10 @@ class ElementInput:
         """Skips the row that has failed, or adds to the pieces to run again. Returns False to stop before the piece."""
         (start, stop), keys = piece, self._reading.keys
         is_passed = self._passing >= 0 and len(self._made) > 1  # the sink has refused one of several elements
-        reason, words = bad_rows.reason_of(error, self.where()), self._feed.skip or set()
-        is_elsewhere = reason == str(error)  # the sink has run a function on the values of many rows
-        if not bad_rows.is_of_row(error) or is_elsewhere or (is_passed and stop - start > 1):
+        reason, words = self._reason_of(error), self._feed.skip or set()
+        if is_passed and stop - start > 1:
             raise error
-        has_words = keys is not None and (keys.tokenizer != "lines" or not is_plain(keys))
-        retries = has_words and self._passing < 0 and self._reading.program.batches is None
+        retries = self._has_words and self._passing < 0 and self._reading.program.batches is None
         failed = {*words, self._feed.offset}
         if keys is not None:
             self._connect(self._chain)  # the expanders may hold a part of the line
@@ -228,7 +260,7 @@ class ElementInput:
 
 def _places_of_lines(text: memoryview) -> list[int]:
     """Returns where each line begins, and the end of the last one."""
-    return [0, *[line.end() for line in re.finditer(rb"[^\n]*\n|[^\n]+", text)]]
+    return [0, *[line.end() for line in _LINE.finditer(text)]]
 
 
 def _copied(element: Any) -> Any:

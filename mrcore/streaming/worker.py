@@ -495,7 +495,13 @@ class StreamWorker:
                 collections.deque(strands[0][0], maxlen=0)
             elif operator.keeps_keys or any(closed):
                 rows = operator.rows(strands)
-                outputs += stage_rows(rows, self._settings.staged, name, self._output, ahead=self._ahead)
+                try:
+                    outputs += stage_rows(rows, self._settings.staged, name, self._output, ahead=self._ahead)
+                except OverflowError as error:
+                    raise MrcoreError(
+                        f"a sum left the range of int64: epoch {epoch}: begin anew with another state and another "
+                        "output, and sum floats, by cast(float) of the column"
+                    ) from error
         outputs += self._added.take_outputs() if self._added else ()
         self._epoch = epoch + 1
         counters = [pair for one in self._operators.values() for pair in one.counters().items()]

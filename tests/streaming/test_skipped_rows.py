@@ -164,6 +164,12 @@ def test_an_expression_that_fails_on_a_late_row(tmp_path):
     assert (ids_in(tmp_path), [json.loads(one["text"])["id"] for one in letters(tmp_path)]) == ([4], [HUGE])
 
 
+def test_a_sum_that_overflows_is_an_error_with_a_remedy(tmp_path):
+    (tmp_path / "a.csv").write_text("ts,n\n" + f"1,{HUGE // 4}\n" * 3)
+    with pytest.raises(mr.MrcoreError, match=r"a sum left the range of int64: .*cast\(float\)"):
+        submit(windows_of(tmp_path / "a.csv"), tmp_path, skip_bad=1).drain()
+
+
 def test_a_function_that_merges_values_is_not_blamed_on_a_row(tmp_path):
     (tmp_path / "a.log").write_text("1\n0\n")
     pairs = mr.read_text(tmp_path / "a.log", follow=True).map(lambda line: ("key", int(line)))
