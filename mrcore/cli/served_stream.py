@@ -67,10 +67,11 @@ class ServedStream:
 
         confine_links(self._order.roots, os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder()))))
         skipping = Skipping(followed_paths(text_paths((), all_files=all_files), ()))  # tables skip more
-        for path in [os.fsencode(one) for one in paths if os.path.isdir(one) or glob.has_magic(one)]:
-            found = []
-            with contextlib.suppress(InputError):  # the stream says that, if it lasts
-                found = [one for one, _ in list_files(path, skipping, is_bounded=False)]
+        for path in map(os.fsencode, paths):
+            found = [path] if os.path.isfile(path) else []
+            if os.path.isdir(path) or glob.has_magic(path):
+                with contextlib.suppress(InputError):  # the stream says that, if it lasts
+                    found += [one for one, _ in list_files(path, skipping, is_bounded=False)]
             for one in found:
                 if os.path.realpath(one) != one and (file := open_file(one)) is not None:
                     file.close()

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
+
 from mrcore.config import parse_size, show_size
 from mrcore.errors import UsageError
 from mrcore.service.allowed import is_under
 from mrcore.service.command_line import WORDS_BYTES_MAX, CommandLines
 from mrcore.service.messages import Submission
 from mrcore.service.output_checks import check_place
-from mrcore.service.refusal import bad_request
+from mrcore.service.refusal import Refusal, bad_request
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -57,8 +60,19 @@ class StreamLines(CommandLines):
                 raise UsageError(f"memory {asked}: this service has {show_size(self._settings.memory)}: ask for less")
             yield f"--memory={memory}"
 
+    def _input(self, given: str) -> str:
+        """Returns an allowed path. A link to a log stays a link, because rotation may point it elsewhere.
+
+        The stream checks where it leads whenever it opens it.
+        """
+        path, (folder, name) = self.allowed.resolve(given), os.path.split(given)
+        with contextlib.suppress(Refusal):
+            if os.path.islink(link := os.path.join(self.allowed.resolve(folder), name)) and not os.path.isdir(path):
+                return link
+        return path
+
     def _stream_places(self, new: NewStream) -> list[str]:
-        inputs = [self.allowed.resolve(one) for one in new.inputs]
+        inputs = [self._input(one) for one in new.inputs]
         if new.verb == "run":
             return [self.job_file(Submission(file=new.file, bundle=new.bundle)), *inputs, "--", *new.arguments]
         if new.file or new.bundle or new.arguments:
