@@ -118,6 +118,8 @@ def stream_of(
     workers = resources.workers or 1
     if not 1 <= workers <= WORKERS_MAX:
         raise UsageError(f"{workers} workers: a stream has from 1 to {WORKERS_MAX}")
+    if workers > 1 and not code.is_shared and not is_command:  # which says so itself
+        note_unused(["workers"], "this kind of stream, which one process reads")
     workers = workers if code.is_shared else 1
     if memory < MEMORY_MIN * workers:
         raise UsageError(f"a stream with {memory:,} bytes of memory: it needs {MEMORY_MIN * workers >> 20} MiB or more")
