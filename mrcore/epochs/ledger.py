@@ -162,6 +162,8 @@ class Ledger:
     def begin(self, now_us: int) -> list[Action]:
         """Returns what to do first: restore the state, and read again what was read since then."""
         self._cut_us = self._early_us = self._snapshot_us = now_us
+        if self._options.is_paced:  # the time lies between epochs, so the first one need not wait
+            self._cut_us -= self._options.epoch_us
         last = self._journal[-1] if self._journal else self._snapshot
         return [Retract(last.epoch), *self._restore(now_us)]
 

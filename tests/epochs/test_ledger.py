@@ -84,7 +84,8 @@ def with_rows(due, **options):
     """A ledger whose worker has read all that is there. Its rows come out at a watermark, which it has reached."""
     ledger = Ledger(Options(**{"snapshot_us": MINUTE_US, **options}))
     ledger.begin(0)
-    ledger.handle(Found(("a",)), 0)
+    for event in (CutWanted(), CutDone(0, 1, (), 0), Staged(0, 1, ()), Found(("a",))):
+        ledger.handle(event, 0)
     assert ledger.handle(Reported(0, (Progress("a", 5, "finished"),), due, 1, has_rows=True), 1) == []
     return ledger
 
@@ -99,14 +100,20 @@ def test_an_epoch_lasts_its_least_time(due, options):
     assert ledger.handle(Found(("a",)), 10) == [], "although the file has grown again"
     assert ledger.wait_us(10) == 99_990
     assert ledger.handle(Ticked(), 99_999) == []
-    assert ledger.handle(Ticked(), 100_000) == [Cut(0, 1, None)]
+    assert ledger.handle(Ticked(), 100_000) == [Cut(0, 2, None)]
 
 
 @pytest.mark.parametrize("event", [StopWanted(), StopWanted(drains=True), CutWanted()])
 def test_a_stop_a_drain_and_a_cut_do_not_wait_for_the_least_time_of_an_epoch(event):
     ledger = with_rows(5, is_paced=True)
     ledger.handle(Found(()), 1)
-    assert ledger.handle(event, 2) == [Cut(0, 1, None)]
+    assert ledger.handle(event, 2) == [Cut(0, 2, None)]
+
+
+def test_the_first_epoch_waits_for_no_other():
+    ledger = Ledger(Options(epoch_us=MINUTE_US, is_paced=True))
+    ledger.begin(0)
+    assert ledger.handle(Reported(0, (), TIME_MIN, 1, has_rows=True), 1) == [Cut(0, 1, None)]
 
 
 def test_a_file_that_has_grown_again_holds_windows_while_it_waits_for_the_end_of_a_long_epoch():
