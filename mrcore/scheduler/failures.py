@@ -63,11 +63,13 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
     pause_ns = min(options.backoff_ns << min(failures - 1, 32), options.backoff_ns_max)
     core.pause(attempt, core.now_ns + pause_ns)
     until_ns = core.now_ns + pause_ns + core.config.lease_ns
-    failed_on = stage.failed_on.setdefault(task, {})
-    failed_on[worker.name] = _NEVER_NS if failure is FailureClass.DISK_FULL else until_ns
-    if failure is FailureClass.DISK_FULL and not _has_other_disk(core, worker, failed_on):
-        doom(core, job, text, attempt.id)
-        return
+    stage.failed_on.setdefault(task, {})[worker.name] = until_ns
+    if failure is FailureClass.DISK_FULL:
+        full = stage.failed_on.setdefault(task, {})
+        full[worker.name] = _NEVER_NS
+        if not _has_other_disk(core, worker, full):
+            doom(core, job, text, attempt.id)
+            return
     if record and ledger.charged[task, record] > 1:
         if job.ledger.skipped < options.skip_bad_max:
             core.journal(RecordSkipped(name, index, task, record))
@@ -82,10 +84,9 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
 def _has_other_disk(core: Core, worker: Worker, failed_on: dict[str, int]) -> bool:
     """Whether a task may find room elsewhere. Workers that keep no outputs all write into the folder of the job."""
     return worker.keeps_outputs and any(
-        other.state in (workers_of.LIVE, workers_of.AVOIDED) and other.build == worker.build
-        and failed_on.get(name) != _NEVER_NS
+        other.state == workers_of.LIVE and other.build == worker.build and failed_on.get(name) != _NEVER_NS
         for name, other in core.workers.items()
-    )  # fmt: skip
+    )
 
 
 def _note(core: Core, worker: Worker, attempt: Attempt, failure: FailureClass) -> None:

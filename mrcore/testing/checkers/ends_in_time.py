@@ -2,15 +2,31 @@
 
 from __future__ import annotations
 
+from mrcore.ids import FailureClass
+from mrcore.scheduler import events as of
+from mrcore.scheduler.actions import AppendJournal
+from mrcore.scheduler.records import JobEnded
 from mrcore.testing.checkers.law import Law
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.scheduler.actions import Action
     from mrcore.testing.stories.story import Story
 
 
 class EndsInTime(Law):
     """Compares outcomes with those that the scenario allows."""
+
+    def __init__(self) -> None:
+        self._has_ended_by_full_disk = False  # then jobs that read this one fail, too
+
+    def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
+        """Notes a job that a full disk has ended, which no scenario can foresee."""
+        if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
+            records = [action.record for action in actions if isinstance(action, AppendJournal)]
+            self._has_ended_by_full_disk |= any(isinstance(record, JobEnded) for record in records)
 
     def on_end(self, story: Story) -> None:
         """Checks that each job has ended, and that the client was told the same outcome."""
@@ -19,7 +35,7 @@ class EndsInTime(Law):
             outcome = story.outcomes[plan.name]
             if not outcome:
                 self.broken(f"{plan.name} has not ended after {story.ended_ns / 1e9:.0f} s")
-            if outcome not in plan.outcomes:
+            if outcome not in plan.outcomes and not (outcome == "failed" and self._has_ended_by_full_disk):
                 self.broken(f"{plan.name} {outcome}, and may have {' or '.join(plan.outcomes)}")
             if told.get(plan.name, outcome) != outcome:
                 self.broken(f"{plan.name} {outcome}, and somebody was told that it {told[plan.name]}")

@@ -3,7 +3,7 @@
 The scheduler charges an attempt to its task in the same answer, if the attempt fails by itself, its process dies or it
 reads nothing for too long. After a task has failed twice on a record, its attempts skip the record, as long as the job
 allows more skips; if it does not, and a user's function failed, the job fails. The job also fails with the last failure
-that a task may have, and not before.
+that a task may have, and not before, unless it has found a full disk.
 """
 
 from __future__ import annotations
@@ -91,6 +91,8 @@ class LimitsKept(Promise):
                 self.broken(f"{job} goes on as it was: {what}")
         wanted = [what for _, what in self._wanted]
         doomed = {job for job, what in self._wanted if isinstance(what, str)}
+        if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
+            doomed.add(event.attempt.job)
         for record in records:
             if isinstance(record, RecordSkipped) and record not in wanted:
                 self.broken(f"no reason to skip: {record}")
