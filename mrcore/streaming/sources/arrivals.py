@@ -20,17 +20,24 @@ import msgspec
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import has_packed_name
 from mrcore.streaming.sources.copies import Match, compare, is_beginning_of
-from mrcore.streaming.sources.identity import HEAD_BYTES, FileStatus, Key, Position, resolved, status_of
-from mrcore.streaming.sources.known_files import KnownFiles, Place
+from mrcore.streaming.sources.identity import HEAD_BYTES, FileStatus, Key, Position, end_of, resolved, status_of
+from mrcore.streaming.sources.known_files import Finished, KnownFiles, Place
 from mrcore.streaming.sources.open_file import opened
 from mrcore.streaming.sources.renamed_logs import log_of
-from mrcore.streaming.sources.rotation import Rotated, has_log_name, original_names, rotated_file, stem_of
-from mrcore.streaming.sources.stillness import Stillness
+from mrcore.streaming.sources.rotation import (
+    Rotated,
+    has_log_name,
+    is_rotated_name,
+    original_names,
+    rotated_file,
+    stem_of,
+)
+from mrcore.streaming.sources.stillness import LONG_AGO_S, Stillness
 from mrcore.streaming.sources.writers import Writer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
+    from collections.abc import Collection, Iterable, Sequence
 
     from mrcore.streaming.sources.at_work import AtWork, Partition
     from mrcore.streaming.sources.lineage import Rules
@@ -88,7 +95,7 @@ class _Relatives:
         plain = os.path.splitext(name)[0]
         if series := self._by_series.get(_NUMBER.sub(b"/", plain)):
             found += [(one, rotated_file(plain, path, listed.status)) for one in series]
-        return [(one, rotated) for one, rotated in found if rotated and (rotated.is_packed or rotated.numbers)]
+        return [(one, new) for one, new in found if new and (new.is_packed or new.numbers) and one.path != path]
 
 
 class Arrivals:
@@ -103,6 +110,19 @@ class Arrivals:
         self.gaps = self.unsettled = 0
         self._known, self._at_work, self._rules = known, at_work, rules
         self._waiting: dict[bytes, tuple[Stillness, float]] = {}  # with the time at which each was first seen
+
+    def check_inodes(self, listed: Iterable[Listed]) -> None:
+        """Takes known files as gone whose inodes belong to other files now. Only birth times would rule that out."""
+        for each in listed:
+            known = None if each.status.born_ns else self._known.find(each.key)
+            if known is not None and not known.is_still(each.status):
+                end, path = known.position, each.place[1]
+                if end.file.head_bytes and not has_packed_name(path):
+                    is_other = end.path != path and compare(path, end) not in (Match.EQUAL, Match.LONGER)
+                else:  # nobody appends to a compressed log
+                    is_other = has_packed_name(path) and (end.path != path or has_log_name(path))
+                if is_other:
+                    self._known.retire(known)
 
     def sort_out(
         self, listed: Collection[Listed], closed: Collection[bytes], now_s: float, *, is_hurried: bool
@@ -126,25 +146,26 @@ class Arrivals:
             path = each.place[1]
             still, since_s = before.get(path) or (Stillness(), now_s)
             known = self._known.find(each.key)
-            others = [] if known is not None and _is_same(each, known.position) else relatives.of(each)
-            others = [(one, rotated) for one, rotated in others if one.path != path]
+            others = [] if known is not None and each.status.born_ns else relatives.of(each)
             if path in closed and not others:
                 still.end(each.status)
-            is_still = still.seconds(each.status, now_s, by_age=False) >= self._rules.settle_s
+            still_s = still.seconds(each.status, now_s, by_age=False)
+            has_waited = max(still_s, 0.0 if has_packed_name(path) else now_s - since_s) >= self._rules.settle_s
             if others:
-                is_due = (is_still or (is_hurried and not self._has_writer(path))) and not _must_wait(others)
+                verdict = self._judge(each, others, still_s, has_waited=has_waited, is_hurried=is_hurried)
             else:
-                is_due = is_still or each.counts_at_once or has_log_name(path) or known is not None
-                is_due |= now_s - since_s >= self._rules.settle_s and not has_packed_name(path)
-            if not is_due:
+                is_due = has_waited or each.counts_at_once or has_log_name(path) or known is not None
+                verdict = (False, None) if is_due else None
+            if verdict is None:
                 self._waiting[path] = still, since_s
-                continue
-            is_copy, start = _compare_with(each, others)
-            if is_copy:
-                self._known.assume(each.place, each.folder, each.status, is_covered=False)
+            elif verdict[0]:
+                self._assume(each, is_covered=False)
                 del unread[each.place]
             else:
-                found.append(Arrival(each.place, each.folder, each.key, start or self._start_of(each, others), still))
+                is_rotated = known is None and any(rotated.is_likely for _, rotated in others)
+                start = None if is_rotated else self._start_of(each)
+                start = max(filter(None, [start, verdict[1]]), key=lambda one: one.offset, default=None)
+                found.append(Arrival(each.place, each.folder, each.key, start, still))
         self.unsettled = len(self._waiting)
         return found, unread
 
@@ -157,7 +178,7 @@ class Arrivals:
             if partition is None:
                 is_watched = each.key in self._at_work.renamed
                 if is_watched and self._known.find(each.key) is None:
-                    self._known.assume(each.place, each.folder, each.status, is_covered=True)
+                    self._assume(each, is_covered=True)
                 if (each.key in taken and not is_watched) or self._is_read(each) or is_watched:
                     continue
                 new.append(each)
@@ -174,12 +195,8 @@ class Arrivals:
         found = [_Relative(end.path, end) for end in dict.fromkeys(ends)]
         begun = [each for each in self._at_work.partitions.values() if each.key is not None or each.is_continued]
         found += [_Relative(resolved(log_of(one.place[1]) or one.place[1]), one.lineage.reached, one) for one in begun]
-        starts = [(each.place[1], self._start_of(each, [])) for each in new]  # of complete logs that have changed
+        starts = [(each.place[1], self._start_of(each)) for each in new]  # of complete logs that have changed
         return found + [_Relative(path, None) for path, start in starts if start is not None and start.path == path]
-
-    def _has_writer(self, path: bytes) -> bool:
-        with opened(path) as file:
-            return file is not None and self._at_work.writers.of(file.fd, file.file.device) is Writer.OPEN
 
     def _is_read(self, listed: Listed) -> bool:
         """Whether a file was read to its end, and nobody has written to it since."""
@@ -200,32 +217,54 @@ class Arrivals:
                     "while the stream was stopped: put a new copy in its place, or leave it out: on_gap='skip'"
                 )
             self.gaps += 1
-        self._known.assume(place, folder, status, is_covered=is_covered)
+        self._assume(listed, is_covered=is_covered)
         return True
 
-    def _start_of(self, listed: Listed, others: Collection[object]) -> Position | None:
+    def _assume(self, listed: Listed, *, is_covered: bool) -> None:
+        """Takes a file as read. A log without a birth time gets checksums, because its inode will be given again."""
+        path, status = listed.place[1], listed.status
+        end = end_of(path, status)
+        if not status.born_ns and has_log_name(path) and not has_packed_name(path):
+            with opened(path) as file:
+                if file is not None and file.status() == status:
+                    end = file.position(status.size, is_complete=True)
+        self._known.assume(Finished(end, listed.place, listed.folder, status.changed_ns), is_covered=is_covered)
+
+    def _judge(
+        self, listed: Listed, others: Sequence[tuple[_Relative, Rotated]], still_s: float, *, has_waited: bool,
+        is_hurried: bool,
+    ) -> tuple[bool, Position | None] | None:  # fmt: skip
+        """Returns what :func:`_compare_with` does; None: that cannot be told yet."""
+        likely = [(one, rotated) for one, rotated in others if rotated.is_likely]
+        if not (has_waited or is_hurried or (listed.status.size and not likely)) or _must_wait(likely):
+            return None
+        with opened(listed.place[1]) as file:
+            writer = Writer.NONE if file is None else self._at_work.writers.of(file.fd, file.file.device)
+        is_unfinished = writer is Writer.UNKNOWN and any(rotated.is_unfinished for _, rotated in others)
+        patience_s = LONG_AGO_S if is_unfinished else 0.0 if is_hurried else self._rules.settle_s
+        is_growing = writer is Writer.OPEN or still_s < patience_s
+        if is_growing and any(rotated.is_packed for _, rotated in others):
+            return None
+        verdict = _compare_with(listed, others)
+        return None if is_growing and verdict != (False, None) else verdict
+
+    def _start_of(self, listed: Listed) -> Position | None:
         """Returns where to go on. After rotation, the file that was read at the path before may not be listed."""
-        known = self._known.find(listed.key)
-        if known is not None:
-            return None if others else known.position  # with others: it only has the inode of a deleted file
-        is_log = listed.is_matched or has_log_name(listed.place[1])
-        is_rotated = len(original_names(listed.place[1])) > 1 and has_log_name(listed.place[1])
-        last = self._known.last_at(listed.place[1]) if is_log and not others and not is_rotated else None
-        return None if last is None or last.file.key in self._at_work.renamed else last
-
-
-def _is_same(listed: Listed, known: Position) -> bool:
-    """Whether a file with the key of a known one is that one. Without birth times, a new file may get its inode."""
-    is_certain = bool(listed.status.born_ns) or not known.file.head_bytes
-    return is_certain or compare(listed.place[1], known) is not Match.OTHER
+        path = listed.place[1]
+        if (known := self._known.find(listed.key)) is not None:
+            return known.position
+        last = self._known.last_at(path)
+        is_log = last is not None and (listed.is_matched or has_log_name(path)) and not is_rotated_name(path)
+        return last if is_log and last is not None and last.file.key not in self._at_work.renamed else None
 
 
 def _must_wait(others: Iterable[tuple[_Relative, Rotated]]) -> bool:
-    """Whether a file is still being compressed, or the lineage of its log has yet to come to the present file."""
+    """Whether the lineage of a log has yet to come to the present file."""
     for one, rotated in others:
-        if rotated.is_unfinished and (one.partition is not None or has_log_name(one.path)):
-            return True
-        if one.position is None or (one.partition is not None and not _is_in_place(one.path, one.position)):
+        if one.partition is not None and log_of(one.partition.place[1]) is not None:
+            if rotated.is_packed:
+                return True
+        elif one.position is None or (one.partition is not None and not _is_in_place(one.path, one.position)):
             return True
     return False
 
@@ -240,14 +279,14 @@ def _compare_with(listed: Listed, others: Iterable[tuple[_Relative, Rotated]]) -
     """Returns whether a file only holds what was read or will be read elsewhere, and else from where on it is new."""
     path, starts = listed.place[1], list[Position]()
     for one, rotated in others:
-        assert one.position is not None
+        if one.position is None:
+            continue
         match = compare(path, one.position)
         if rotated.is_packed and match is Match.EQUAL:
             return True, None
         if _is_in_place(one.path, one.position):
             is_likely = has_log_name(one.path) or rotated.is_numbered or one.position.offset >= HEAD_BYTES
-            is_rotated = rotated.is_usual or rotated.is_numbered or rotated.is_dated
-            if is_likely and is_rotated and _is_beginning_of(path, one.path):
+            if is_likely and rotated.is_likely and _is_beginning_of(path, one.path):
                 return True, None
         elif match is Match.EQUAL or (match is Match.SHORTER and has_log_name(one.path)):
             return True, None

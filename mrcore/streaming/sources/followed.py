@@ -26,13 +26,13 @@ from mrcore.storage.mapped import STDIN
 from mrcore.streaming.sources.arrivals import Arrivals, Listed
 from mrcore.streaming.sources.at_work import AtWork, Begun, Partition
 from mrcore.streaming.sources.cut import path_now
-from mrcore.streaming.sources.identity import Key, Position, name_of, not_followed, status_of
+from mrcore.streaming.sources.identity import FileId, Key, Position, name_of, not_followed, status_of
 from mrcore.streaming.sources.known_files import Finished, KnownFiles, Memory, Place
 from mrcore.streaming.sources.lineage import Lineage, Rules
 from mrcore.streaming.sources.listing import list_files
 from mrcore.streaming.sources.remount import remounted, remounted_key
 from mrcore.streaming.sources.renamed_logs import log_of
-from mrcore.streaming.sources.rotation import has_log_name
+from mrcore.streaming.sources.rotation import has_log_name, is_rotated_name
 from mrcore.streaming.sources.stillness import Stillness
 from mrcore.streaming.sources.trail import Trail
 from mrcore.streaming.sources.wake_up import WakeUp
@@ -42,7 +42,7 @@ FILES_FEW, PAUSE_S = 10_000, 0.0002
 takes some 10 µs for each, and thus a small part of the time."""
 SKIPPED_S = 10.0
 """A file that comes later is told of when it was skipped for so many seconds: most are renamed before that."""
-_NO_KEY = 0, 0
+_NO_KEY, _NO_FILE = (0, 0), FileId(0, 0, 0, 0, 0)
 
 
 class _State(msgspec.Struct, array_like=True):
@@ -51,7 +51,7 @@ class _State(msgspec.Struct, array_like=True):
     paths: int  # XXH3-64 of the paths
     memory: Memory = msgspec.field(default_factory=Memory)
     begun: list[Begun] = []
-    ended: list[tuple[bytes, Position]] = []  # files that the user named, if a stream was killed while it was drained
+    ended: list[tuple[bytes, Position]] = []  # files that the user named, that are not there yet or were drained
     renamed: list[tuple[bytes, Position]] = []  # logs, and how far a renamed file of each was read
     olddirs: tuple[bytes, ...] = ()
 
@@ -242,6 +242,8 @@ class Followed:
                 if key is not None and key not in seen:
                     named.append((number, path))
                     seen.add(key)
+                elif key is None and path not in self._at_work.partitions:  # it may come and be rotated unseen
+                    self._at_work.ended.setdefault(path, Position(_NO_FILE, path, 0, 0, 0, time.time_ns(), True))
                 continue
             if is_folder:
                 folders[path] = self._look_into(path)
@@ -273,7 +275,7 @@ class Followed:
         """Returns the partitions of files that the user named and nobody reads."""
         ended, made = self._at_work.ended, list[Partition]()
         for place in named:
-            has_ended = place[1] in ended and self._is_last_look
+            has_ended = place[1] in ended and ended[place[1]].file != _NO_FILE and self._is_last_look
             if place[1] not in self._at_work.partitions and not has_ended:
                 made.append(self._add(place, start=ended.get(place[1])))
         return made
@@ -305,6 +307,7 @@ class Followed:
 
     def _sort_out(self, listed: list[Listed], now_s: float, started_ns: int, *, is_first: bool) -> list[Partition]:
         """Returns the new partitions among the files of folders and patterns."""
+        self._arrivals.check_inodes(listed)
         gone = self._known.begin_look({each.key for each in listed})
         made = self._follow_gone(gone, listed)
         is_hurried = is_first or self._is_last_look
@@ -326,8 +329,9 @@ class Followed:
             if file.place is None or file.place[1] in present or file.place[1] in self._at_work.partitions:
                 continue
             path, end = file.place[1], file.position
-            is_log = self._known.last_at(path) is end and has_log_name(path) and end.file.key not in self._at_work.renamed
-            if is_log and Trail(path, lambda status: True, self._rules.olddirs).has_more(end):
+            is_log = self._known.last_at(path) is end and has_log_name(path) and not is_rotated_name(path)
+            trail = Trail(path, lambda status: True, self._rules.olddirs)
+            if is_log and end.file.key not in self._at_work.renamed and trail.has_more(end):
                 made.append(self._add(file.place, file.folder or _NO_KEY, end.file.key, end))
         return made
 

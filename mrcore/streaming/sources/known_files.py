@@ -13,13 +13,14 @@ from collections import deque
 
 import msgspec
 
-from mrcore.streaming.sources.identity import FileStatus, Key, Position, end_of
+from mrcore.streaming.sources.identity import FileStatus, Key, Position
 from mrcore.streaming.sources.rotated_files import RotatedFiles
 from mrcore.streaming.sources.rotation import has_log_name
 
 LAST_MAX = 100
 """Finished files of which the next start knows where they ended."""
-RECENT_MAX = 2000
+LOGS_MAX = 2000
+"""The same for logs that are still there, which rotation renames; and for those that have gone, in memory alone."""
 
 SLACK_NS = 100_000_000
 """More than a tick of any file system's clock."""
@@ -97,13 +98,14 @@ class KnownFiles:
 
     def __init__(self, memory: Memory) -> None:
         self.emptied = deque(memory.emptied, LAST_MAX)
-        self.recent = deque[Position](maxlen=RECENT_MAX)
+        self.recent = deque[Position](maxlen=LOGS_MAX)
         self.rotated = RotatedFiles(memory.rotated)
         self._files = {each.file.key: Finished(each, (0, each.path)) for each in memory.last}
         self.expected = {one.file.key for index, one in enumerate(memory.last) if index not in memory.gone}
         replaced = set(memory.replaced)
         self._latest = {one.path: one.file.key for index, one in enumerate(memory.last) if index not in replaced}
         self._last = dict.fromkeys(self._files)  # those that are written down, the latest last
+        self._logs: dict[Key, None] = {}  # those that are written down besides
         self._mark = memory.mark
         self._forgotten_ns = memory.forgotten_ns  # the last write to any finished file that is not written down
         self._is_first_look = True
@@ -116,7 +118,7 @@ class KnownFiles:
 
     def last(self) -> list[Position]:
         """Returns where the last files ended."""
-        return [self._files[key].position for key in self._last]
+        return [self._files[key].position for key in (*self._logs, *self._last)]
 
     def all(self) -> list[Finished]:
         """Returns all files of folders and patterns, and some of those that are :attr:`rotated`."""
@@ -130,7 +132,7 @@ class KnownFiles:
 
     def add(self, finished: Finished) -> None:
         """Adds a file that was read to its end."""
-        self._files[finished.position.file.key] = finished
+        self._put(finished)
         if finished.place is None:
             self.rotated.add(finished.position)
         else:
@@ -143,17 +145,31 @@ class KnownFiles:
         if file is not None and (file.position.offset, file.position.check) == (end.offset, end.check):
             del self._files[end.file.key]
             self._last.pop(end.file.key, None)
+            self._logs.pop(end.file.key, None)
 
-    def assume(self, place: Place, folder: Key, status: FileStatus, *, is_covered: bool) -> None:
-        """Adds a file that need not be read, although nobody in this life of the program has seen its end.
+    def assume(self, file: Finished, *, is_covered: bool) -> None:
+        """Adds a file that need not be read, although nobody in this life of the program has read it.
 
         Args:
             is_covered: whether the mark says so for the next start, too.
         """
-        self._files[status.key] = Finished(end_of(place[1], status), place, folder, status.changed_ns)
-        self._latest[place[1]] = status.key
+        self._put(file)
+        self._latest[file.position.path] = file.position.file.key
         if not is_covered:
-            self._write_down(status.key)
+            self._write_down(file.position.file.key)
+
+    def retire(self, file: Finished) -> None:
+        """Gives a file a key that no other one has: it was deleted, and a new file has its inode."""
+        end = file.position
+        self.forget(end)
+        identity = msgspec.structs.replace(end.file, born_ns=max(1, end.written_ns))
+        file.position = msgspec.structs.replace(end, file=identity)
+        self._files[identity.key] = file
+        self._write_down(identity.key)
+        if end.file.key in self.expected:
+            self.expected.add(identity.key)
+        if self._latest.get(end.path) == end.file.key:
+            self._latest[end.path] = identity.key
 
     def begin(self, place: Place) -> None:
         """Says that a file is read from now on, and that the caller writes down which it is until it is finished."""
@@ -207,12 +223,19 @@ class KnownFiles:
     def memory(self) -> Memory:
         """Returns what the next start has to know."""
         self._advance()
-        gone = [index for index, key in enumerate(self._last) if not self._files[key].is_there]
+        gone = [index for index, key in enumerate((*self._logs, *self._last)) if not self._files[key].is_there]
         last = self.last()
         replaced = [index for index, one in enumerate(last) if self._latest.get(one.path) != one.file.key]
         return Memory(self._mark, last, list(self.emptied), self._forgotten_ns, self.rotated.ends(), gone, replaced)
 
+    def _put(self, finished: Finished) -> None:
+        file, before = finished.position.file, self._files.get(finished.position.file.key)
+        if before is not None and not file.born_ns and before.position.file.head_bytes and before.position.file != file:
+            self.emptied.append(before.position)  # it may be another file, whose inode was given again
+        self._files[file.key] = finished
+
     def _write_down(self, key: Key) -> None:
+        self._logs.pop(key, None)
         self._last.pop(key, None)
         self._last[key] = None
 
@@ -246,6 +269,8 @@ class KnownFiles:
                 del self._files[key]
                 if has_log_name(file.position.path):
                     self.recent.append(file.position)
+            elif len(self._logs) < LOGS_MAX and has_log_name(file.place[1]):
+                self._logs[key] = None
             elif mark.covers(file.place, file.folder, file.changed_ns):
                 self._forgotten_ns = max(self._forgotten_ns, file.position.written_ns, file.position.file.born_ns)
             else:

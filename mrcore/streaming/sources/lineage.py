@@ -30,7 +30,7 @@ from mrcore.streaming.sources.open_file import OpenFile, open_file
 from mrcore.streaming.sources.packed_file import PackedFile
 from mrcore.streaming.sources.remount import remounted
 from mrcore.streaming.sources.renamed_logs import log_of, open_handle
-from mrcore.streaming.sources.rotation import has_log_name
+from mrcore.streaming.sources.rotation import has_log_name, is_rotated_name
 from mrcore.streaming.sources.stillness import LONG_AGO_S, Stillness
 from mrcore.streaming.sources.trail import Next, Trail
 from mrcore.streaming.sources.writers import Writer
@@ -136,7 +136,8 @@ class Lineage:
         self.header, self._is_log = b"", found is None or has_log_name(path)
         self.handle, self.expects_start, self.is_last = b"", False, False
         self._rules, self._files, self._found, self._start = rules, files, found, start
-        self._is_renamed = log_of(path) is not None  # then it has just one file
+        self._is_renamed = log_of(path) is not None
+        self._has_successors = not self._is_renamed and (found is None or not is_rotated_name(path))
         self._path = log_of(path) or path
         self._trail = Trail(self._path, self._may_take, rules.olddirs)
         self._is_endless = found is None and not self._is_renamed
@@ -196,7 +197,7 @@ class Lineage:
             self._is_reopened = start.is_complete and file.status().size > start.offset and start.inner < 0
             self._unpack()
             return self._file.go_on(start) if isinstance(self._file, PackedFile) else start.offset
-        if is_blank and not self._is_renamed:
+        if is_blank and self._has_successors:
             self._open_behind_blank(start, file)
         elif self._take_copy(start):
             return start.start
@@ -206,6 +207,9 @@ class Lineage:
 
     def _may_take(self, status: FileStatus) -> bool:
         return self._files.is_free(self, status)
+
+    def _find_next(self, last: Position | None) -> Next:
+        return self._trail.find_next(last) if self._has_successors else Next(None)
 
     def _open_first(self) -> None:
         if self._is_renamed:  # a replay of a partition that has found nothing
@@ -221,7 +225,7 @@ class Lineage:
 
     def _is_overtaken(self, file: OpenFile, blank: Position) -> bool:
         """Whether a log that was empty may have been written to, copied and emptied again."""
-        return file.path == blank.path and file.status().written_ns > blank.written_ns and not self._is_renamed
+        return file.path == blank.path and file.status().written_ns > blank.written_ns and self._has_successors
 
     def _open_behind_blank(self, blank: Position, file: OpenFile | None) -> None:
         """Opens the first file with what was written since the log was empty. No checksum can tell which that is."""
@@ -240,8 +244,7 @@ class Lineage:
     def _open_behind_lost(self, start: Position) -> None:
         self._files.empty(start)
         self._last, self.number = start, self.number + 1
-        if not self._is_renamed:
-            self._take_next(self._trail.find_next(start))
+        self._take_next(self._find_next(start))
         self._began = start if self._file is None else None
         is_rotated_out = self._file is not None and self.path != resolved(self._path)
         if not start.is_complete or self.expects_start or is_rotated_out:
@@ -279,7 +282,7 @@ class Lineage:
                 blank = self.position(0)
                 file.identify()
                 self._written_ns = max(self._written_ns, status.written_ns)
-                if blank is not None and not is_replay and not self._is_renamed:
+                if blank is not None and not is_replay and (self._is_log or self._last or self._start):
                     self._catch_up(blank)
         self._unpack()
         if self._file is None or not self._file.file.head_bytes or self._rules.is_raw or has_binary_name(self.path):
@@ -290,7 +293,7 @@ class Lineage:
         """Goes on in a copy that was made since the log was last seen empty, if there is one."""
         here = status_of(self._path)
         if here is not None and here.key == self.key:
-            found = self._trail.find_next(_before(blank))
+            found = self._find_next(_before(blank))
             if found.file is not None and found.file.file.key != self.key:
                 self._take_next(found)
             elif found.file is not None:
@@ -349,8 +352,10 @@ class Lineage:
         """
         file = self._file
         if file is None:
-            if (self._last is not None or self._is_endless) and not self._is_renamed:
-                self._take_next(self._trail.find_next(self._last))
+            is_due = not self._is_endless or not 0 <= now_s - self._looked[1] < self._rules.rotate_wait_s
+            if (self._last is not None or self._is_endless) and (is_due or os.path.exists(self._path)):
+                self._looked = (), now_s
+                self._take_next(self._find_next(self._last))
             return End.AGAIN if self._file else End.WAIT if self._is_endless else self._finish()
         status = file.status()
         if not file.reach(offset):
@@ -406,7 +411,7 @@ class Lineage:
             return End.WAIT
         is_complete = is_closed or (writer is Writer.UNKNOWN and not tail)
         end = self._end_of(offset if is_complete else offset - tail, is_complete=is_complete)
-        found = self._trail.find_next(end)
+        found = self._find_next(end)
         if found.file is None:
             self._looked = seen, now_s
             return self._leave(end, found) if is_ending else End.WAIT
@@ -444,7 +449,7 @@ class Lineage:
         if has_more:
             why = "the file was deleted while it was closed, because there are more than may be open (ulimit -n)"
             self._lose(f"{shown(end.path)}, byte {offset:,}", why, "put it back")
-        return self._leave(end, Next(None) if self._is_renamed else self._trail.find_next(end))
+        return self._leave(end, self._find_next(end))
 
     def _start_again(self, offset: int) -> End:
         """Goes on in a copy of the emptied file if there is one, and otherwise with what was written after that."""
@@ -461,7 +466,7 @@ class Lineage:
             end = msgspec.structs.replace(end, check=emptied.check, checked=emptied.checked)
         again, here = file.reopen(), status_of(self._path)
         self._pass(end)
-        found = self._trail.find_next(end) if here is not None and here.key == again.file.key else Next(None)
+        found = self._find_next(end) if here is not None and here.key == again.file.key else Next(None)
         if found.file is not None:
             again.close()
         self._take_next(found if found.file is not None else Next(again))
@@ -510,8 +515,7 @@ class Lineage:
         file = self._file
         if file is not None:
             status = file.status()
-            if end.file.key != status.key:  # a replay has found a copy
-                end = msgspec.structs.replace(end, file=remounted(end).file)
+            end = end if end.file.key == status.key else remounted(end)
             if is_followed and end.inner < 0 and not (self._is_copy and end.is_complete):
                 self._files.leave(self, end, file.handle if isinstance(file, OpenFile) else b"")
             self._files.complete(self, end, status.changed_ns)
@@ -519,7 +523,8 @@ class Lineage:
 
     def end_at(self, position: Position | None) -> None:
         """Ends where an earlier run has found that nothing comes any more. What was written since is found anew."""
-        self._last = position = position and msgspec.structs.replace(remounted(position), began=None, passed=None)
+        position = position and msgspec.structs.replace(remounted(position), began=None, passed=None)
+        self._last = position
         if self._file is not None and position is not None:
             self._files.complete(self, position, self._file.status().changed_ns)
         self.close()
@@ -528,7 +533,7 @@ class Lineage:
     # ---- changing files -----------------------------------------------------------------------------
 
     def _pass(self, end: Position) -> None:
-        self._last = end
+        self._last = end = msgspec.structs.replace(end, passed=None)
         self._began = self._began or end.head
         self.passed.append(end)
         self.number += 1

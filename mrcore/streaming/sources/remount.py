@@ -20,7 +20,7 @@ def remounted(position: Position) -> Position:
     file, status = position.file, status_of(position.path)
     if status is None and not file.born_ns:
         status = _status_beside(position)
-    if status is None or status.device == file.device:
+    if status is None or status.device == file.device or not file.inode:
         return position
     file = msgspec.structs.replace(file, device=status.device)
     if status.inode != file.inode and status.is_regular and _is_same(position, status):

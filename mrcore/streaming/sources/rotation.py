@@ -61,6 +61,11 @@ class Rotated(NamedTuple):
         return digits >= 6 or (digits > 0 and name.rstrip(b"/").endswith((b"-", b".", b"_")))
 
     @property
+    def is_likely(self) -> bool:
+        """Whether the name is more than that of a sibling, such as ``app2.log`` beside ``app.log``."""
+        return self.is_packed or self.is_usual or self.is_numbered or self.is_dated
+
+    @property
     def is_unfinished(self) -> bool:
         """Whether it is compressed, and its original is still there, so that it may lack its end."""
         return self.is_packed and os.path.lexists(os.path.splitext(self.path)[0])
@@ -76,6 +81,14 @@ def original_names(path: bytes) -> tuple[bytes, ...]:
         if before not in (b"", name):
             return path, os.path.join(folder, before)
     return (path,)
+
+
+def is_rotated_name(path: bytes) -> bool:
+    """Whether a path is that of a rotated log, so that the next file to have it does not continue this one."""
+    if has_packed_name(path):
+        return True
+    names = original_names(path)
+    return len(names) > 1 and has_log_name(path) and (_ADDED.search(path) is not None or os.path.lexists(names[1]))
 
 
 def has_log_name(path: bytes) -> bool:

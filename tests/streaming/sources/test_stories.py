@@ -17,7 +17,7 @@ from line_stream import LineStream
 from mrcore.kernels.process import file_status
 from mrcore.streaming.sources import identity, open_file, wake_up
 
-SEEDS = some([[0, 7, 8, 14, 19, 3020, 3025], range(20, 200)], 0)  # the first ones have shown defects
+SEEDS = some([[0, 7, 8, 14, 19, 27, 3020, 3025], range(20, 200)], 0)  # the first ones have shown defects
 DESCRIPTORS = 1000, 1
 
 
