@@ -193,7 +193,8 @@ def _may_end_in_a_line(fd: int, source: Input, state: FileState, form: object) -
 def _is_complete(fd: int, snapshot: Snapshot, form: object) -> bool:
     """Whether the planned bytes are known to end with a row. Of compressed or recoded text that is not known."""
     path, size = snapshot.path, snapshot.state.size
-    if size and (getattr(form, "encoding", "") or _packing(fd, path)):
+    encoding: str = getattr(form, "encoding", "")
+    if size and (encoding or _packing(fd, path)):
         return False
     return _end_of_rows(fd, path, size, form) == size
 

@@ -1,10 +1,12 @@
 """A batch job on a file that somebody appends to reads the lines that were complete at planning."""
 
+import contextlib
 import gzip
 import os
 import zlib
 
 import pytest
+from log_writer import held_by_writer
 from native_verbs import counts, run_verb
 
 import mrcore as mr
@@ -73,21 +75,20 @@ def test_lines_that_are_completed_or_added_after_planning_are_left_out(tmp_path,
 def test_half_a_line_of_a_writer_that_pauses_is_left_out_with_a_note(tmp_path, capsys, form):
     lines, half, _, read, expected = FORMS[form]
     path = tmp_path / f"in.{form}"
-    with open(path, "ab", buffering=0) as writer:
-        writer.write(lines + half)
+    with held_by_writer(path, lines + half):
         assert read(path).collect(mr.Inline()) == expected
     assert capsys.readouterr().err.count(f"its incomplete last line is left out ({len(half)} bytes)") == 1
 
 
-def test_a_finished_file_keeps_its_last_line_even_if_it_is_open_as_temporary_files_are(tmp_path):
-    with open(tmp_path / "in", "w+b", buffering=0) as file:
+@pytest.mark.parametrize("mode", ["wb", "ab", "w+b"])
+def test_a_file_keeps_its_last_line_while_the_program_itself_has_it_open(tmp_path, mode):
+    with open(tmp_path / "in", mode, buffering=0) as file:
         file.write(b"a\nb")
         assert mr.read_text(tmp_path / "in").collect(mr.Inline()) == [b"a", b"b"]
 
 
 def test_half_a_row_decides_no_type(tmp_path):
-    with open(tmp_path / "in.csv", "ab", buffering=0) as writer:
-        writer.write(b"name,n\na,-1\nb,-")
+    with held_by_writer(tmp_path / "in.csv", b"name,n\na,-1\nb,-"):
         assert mr.read_csv(tmp_path / "in.csv").collect(mr.Inline()) == [{"name": "a", "n": -1}]
 
 
@@ -128,7 +129,7 @@ def test_of_a_gzip_log_the_complete_lines_count(tmp_path, is_open):
     first = packer.compress(b"word\n" * COUNT + b"wo") + packer.flush(zlib.Z_SYNC_FLUSH)
     path.write_bytes(gzip.compress(b"word\n") + first)
     control = once(Planned, lambda: append(path, packer.compress(b"rd\n") + packer.flush()))
-    with open(path, "ab" if is_open else "rb"):
+    with held_by_writer(path, b"") if is_open else contextlib.nullcontext():
         assert collect(mr.read_text(path).words().count(), control) == [(b"word", COUNT + 1)]
 
 

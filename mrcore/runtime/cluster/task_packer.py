@@ -93,7 +93,7 @@ class TaskPacker:
         attached = self._attached()
         sheet = Sheet(
             self._job, os.uname().nodename, tuple(files), self._inputs(specs), modules, folder, self._trace,
-            attached and (attached.name, attached.size),
+            None if attached is None else (attached.name, attached.size),
         )  # fmt: skip
         sheet_blob, sheet_path = self._write(encode_sheet(sheet))
         sent = [

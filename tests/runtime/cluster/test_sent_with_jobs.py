@@ -6,6 +6,7 @@ import sys
 
 import cloudpickle
 import pytest
+from log_writer import held_by_writer
 
 import mrcore as mr
 from mrcore.dataflow.executors import options_of
@@ -114,8 +115,7 @@ def test_workers_read_a_growing_log_as_it_was_planned(cluster, tmp_path, monkeyp
             file.write(b"more\n")
         return line
 
-    with open(log, "ab", buffering=0) as writer:
-        writer.write(b"line\n" * 6 + b"half")
+    with held_by_writer(log, b"line\n" * 6 + b"half"):
         lines = mr.read_text(f"{socket.gethostname()}:{log}" if way == "remote" else log).map(grow)
         assert mr.run([lines.collect(run=False)], executor=executor, split=10)[0].elements == [b"line"] * 6
 
