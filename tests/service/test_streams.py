@@ -114,6 +114,16 @@ def test_a_stream_outlives_the_service_goes_on_after_a_stop_and_a_kill_and_is_dr
     assert all(b"%s stream" % what in audit for what in (b"started", b"stopped", b"killed", b"drained", b"deleted"))
 
 
+def test_bad_rows_go_to_a_dead_letter_file_under_an_allowed_root(service):
+    stream = clicks(service, "bad", options={"skip-bad": "1%", "skipped": "../outside.jsonl"})
+    (service.data / "bad" / "a.csv").write_bytes(ROWS + b"junk\n")
+    assert service.ask("POST", "streams", stream).status == 403
+    stream["options"] |= {"skipped": "bad.jsonl", "drain": True}
+    seen(service, post(service, "streams", stream)["id"], state="drained")
+    assert counts(service, "bad") == ["ann,1", "ann,1", "bob,1"]
+    assert (service.data / "bad.jsonl").read_text().count('"text":"junk"') == 1
+
+
 def test_one_that_cannot_begin_says_why(service):
     identity = post(service, "streams", clicks(service, "wrong", file="job.py:wrong"))["id"]
     stream = seen(service, identity, state="failed", can_start=True)
