@@ -102,7 +102,7 @@ class FedRows:
         self._input = ElementInput(feeding.reading, sink, memory, last)
         # Rows are ordered by their numbers. Where a function makes several of one, all later numbers move up.
         self._surplus = 0
-        self._base = 0  # plus the rows that the sink has taken: the partition and the number of the next row
+        self._base: int = 0  # plus the rows that the sink has taken: the partition and the number of the next row
         self._error: Exception | None = None
 
     def __getattr__(self, name: str) -> Any:
