@@ -38,8 +38,7 @@ WIRE_KNOWS = {"errors", "ids"}  # of mrcore; so that a worker's first message co
 
 SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "telemetry", "views", "service"}
 SERVICE_KNOWS |= {"resources"}  # the cores and the memory of its machine
-HISTORY = ("mrcore.storage.history", "mrcore.storage.stream_records", "mrcore.storage.output_owners")
-HISTORY += ("mrcore.storage.output_guard",)  # so that a submission is refused at once
+HISTORY = ("mrcore.storage.history", "mrcore.storage.stream_records", "mrcore.storage.output_")  # and whose a place is
 PRIMITIVES = ("mrcore.kernels.process", "mrcore.storage.files", "mrcore.storage.locks", "mrcore.storage.removal")
 
 CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import json
 import time
-from typing import NamedTuple
+from typing import BinaryIO, NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ class _Connection(io.RawIOBase):
         return len(data)
 
 
-def _read_head(reader: io.BufferedReader) -> tuple[int, dict[str, str]]:
+def _read_head(reader: BinaryIO) -> tuple[int, dict[str, str]]:
     """Skips answers from 100 to 199, which only say that another one follows."""
     left = HEAD_BYTES_MAX
     while left > 0:
@@ -80,7 +80,7 @@ def _read_head(reader: io.BufferedReader) -> tuple[int, dict[str, str]]:
     raise OSError("its answer is no HTTP")
 
 
-def _read_body(reader: io.BufferedReader, headers: dict[str, str]) -> bytes:
+def _read_body(reader: BinaryIO, headers: dict[str, str]) -> bytes:
     if "chunked" in headers.get("transfer-encoding", "").lower():
         body = b""
         while 0 < (size := int(reader.readline(256).partition(b";")[0], 16)) <= BODY_BYTES_MAX - len(body):
