@@ -118,7 +118,7 @@ class Arrivals:
             if known is not None and not known.is_still(each.status):
                 end, path = known.position, each.place[1]
                 if end.file.head_bytes and not has_packed_name(path):
-                    is_other = end.path != path and compare(path, end) not in (Match.EQUAL, Match.LONGER)
+                    is_other = compare(path, end) not in (Match.EQUAL, Match.LONGER)
                 else:  # nobody appends to a compressed log
                     is_other = has_packed_name(path) and (end.path != path or has_log_name(path))
                 if is_other:
