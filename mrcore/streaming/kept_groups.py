@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from mrcore.kernels.merge import Merge, find_key, first_key
 from mrcore.storage.run_footer import Segment
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -142,7 +142,7 @@ class KeptGroups:
         self._held, self._filed = [], [*kept, made]
 
     def _merge(self, runs: list[Iterator[bytes]]) -> Merge:
-        return Merge(runs, "records", kind="states", states=self._states)
+        return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=self._states)
 
 
 def _chunks(blocks: Iterable[Buffer]) -> Iterator[list[bytes]]:

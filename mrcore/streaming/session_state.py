@@ -141,7 +141,7 @@ class SessionState:
         return runs
 
     def _merge(self, runs: list[Iterable[Buffer]]) -> Merge:
-        return Merge(runs, "records", kind="states", states=self._states)
+        return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=self._states)
 
 
 def _empty(buffer: SortBuffer, runs: Changes | RunsWithin) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 from bisect import bisect_right
 
@@ -13,6 +14,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from mrcore.storage.run_footer import Segment
+
+INDEX_BYTES = 1 << 20
+"""Most bytes of the keys by which the blocks of a run are found."""
 
 
 class StoredTotals:
@@ -29,7 +33,7 @@ class StoredTotals:
         self._reader = RunReader(path)
         self._segment = self._reader.segment(number)
         self.size = self._segment.raw_bytes
-        self._keys: list[bytes] = []  # the first one of each block, when it is known
+        self._keys: list[bytes] = []  # the first one of each place, when it is known
         self._places: list[Segment] = []
 
     def blocks(self) -> Iterator[bytes | memoryview]:
@@ -52,15 +56,20 @@ class StoredTotals:
                 return
 
     def _look(self) -> None:
-        """Notes where each block is, and with which key it begins."""
-        segment = self._segment
+        """Notes where blocks are, and with which keys they begin; only every so many, if the keys are too large."""
+        segment, stride, size = self._segment, 1, 0
+        for number, block in enumerate(self.blocks()):
+            if number % stride == 0:
+                self._keys.append(first_key(block))
+                size += len(self._keys[-1])
+            if size > INDEX_BYTES and len(self._keys) > 1:
+                self._keys, stride = self._keys[::2], 2 * stride
+                size = sum(map(len, self._keys))
         found = [(at, raw_size) for at, raw_size, _ in self._reader.block_sizes(segment)]
-        ends = [*[at for at, _ in found[1:]], segment.offset + segment.size]
-        self._places = [
-            segment._replace(offset=at, size=end - at, raw_bytes=raw_size, block_max=raw_size)
-            for (at, raw_size), end in zip(found, ends, strict=True)
-        ]
-        self._keys = [first_key(block) for block in self.blocks()]
+        starts = [*[at for at, _ in found[::stride]], segment.offset + segment.size]
+        for number, (at, end) in enumerate(itertools.pairwise(starts)):
+            sizes = [raw_size for _, raw_size in found[number * stride : (number + 1) * stride]]
+            self._places.append(segment._replace(offset=at, size=end - at, raw_bytes=sum(sizes), block_max=max(sizes)))
 
     def close(self) -> None:
         """Closes the file."""

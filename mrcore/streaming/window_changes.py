@@ -11,7 +11,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.kernels.merge import Merge
-from mrcore.storage.runfile import RunReader, RunWriter
+from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
 from mrcore.streaming.group_functions import text_of
 from mrcore.streaming.kept_groups import KeptGroups
 from mrcore.streaming.late_groups import LateGroups
@@ -132,7 +132,8 @@ class WindowChanges(WindowedRows):
         return parts[0] if len(parts) == 1 else self._merge(parts)
 
     def _merge(self, runs: Sequence[Iterable[Buffer]], changed_from: int = 0) -> Merge:
-        return Merge(runs, "records", kind="states", states=self._state.states, changed_from=changed_from)
+        states = self._state.states
+        return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=states, changed_from=changed_from)
 
     def write(self, path: bytes) -> Sequence[StateRun]:
         late = self._late.groups

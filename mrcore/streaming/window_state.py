@@ -13,7 +13,7 @@ from mrcore.engine.time_zones import days_of
 from mrcore.kernels.gather import GroupReader
 from mrcore.kernels.grouping import States
 from mrcore.kernels.merge import Merge
-from mrcore.storage.runfile import RunWriter
+from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 from mrcore.streaming.pane_parts import PaneRun, RunFile
 from mrcore.streaming.pane_tables import PaneTables, window_bounds, window_key
 from mrcore.streaming.sorted_runs import RunsInMemory, SortedRun, SpillPaths, run_in_memory, run_of, runs_in
@@ -244,4 +244,4 @@ class WindowState:
             self._is_clean = True
 
     def _merge(self, runs: Iterable[Iterable[Buffer]]) -> Merge:
-        return Merge(runs, "records", kind="states", states=self.states)
+        return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=self.states)

@@ -49,7 +49,10 @@ def stories():
         yield seed, steps, [draw.choice((0, 1)) for _ in steps], [(step[0], row) for step in read for row in step[1]]
 
 
-def test_values_come_back_from_spills_and_snapshots(tmp_path):
+@pytest.mark.parametrize("index_bytes", [7, 1000])
+def test_values_come_back_from_spills_and_snapshots(tmp_path, monkeypatch, index_bytes):
+    monkeypatch.setattr("mrcore.streaming.stored_totals.INDEX_BYTES", index_bytes)
+    monkeypatch.setattr("mrcore.streaming.running_values.BLOCK_SIZE", 10)
     draw, expected, stored = random.Random(1), {}, RunningValues(0, bytes(tmp_path))
     for epoch in range(30):
         changes = [(key, b"%d," % epoch) for key in sorted({b"%d" % draw.randrange(40) for _ in range(9)})]
