@@ -63,7 +63,7 @@ class Deferred:
         return made.resolve() if method in ENDS and keywords.get("run", True) else made
 
     @property  # type: ignore[misc]
-    def __class__(self) -> type:  # type: ignore[override]
+    def __class__(self) -> type:
         """Makes ``isinstance`` answer as it does for what this stands for."""
         if self._calls and self._calls[-1].method in ENDS:
             from mrcore.dataflow.sink import Sink

@@ -292,7 +292,9 @@ class Ends(Generic[T_co]):
             from mrcore.dataflow.streams import note_unused, stream_to
 
             note_unused([] if split is None else ["split"])
-            return stream_to(self._sink("submit", "", path, how), executor, stream).start()
+            handle = stream_to(self._sink("submit", "", path, how), executor, stream)
+            handle.start()
+            return handle
         if stream or not run:
             raise TypeError(f"submit() got an unexpected keyword argument {min(stream, default='run')!r}")
         return start(self._job("submit", path, how, split, executor), lambda results: results[0])
