@@ -6,6 +6,7 @@ As in :mod:`mrcore.engine.sampling`, the splitters decide only how even the part
 from __future__ import annotations
 
 import contextlib
+from typing import NamedTuple
 
 import msgspec
 
@@ -35,6 +36,18 @@ ROW_GROUPS = 8  # least to look into, if files have so many; each costs some mil
 _PASSED = (Doubt, InputError, BudgetError)  # of rows that are no sample; a task may have room for a longer one
 
 
+class SampledFile(NamedTuple):
+    """The fields of a :class:`mrcore.formats.inputs.Input`, in a form that msgspec decodes."""
+
+    path: bytes
+    size: int | None
+    raw: bool
+    state: FileState | None
+    packing: str
+    content: str
+    is_growing: bool = False
+
+
 class RowKeys(msgspec.Struct, frozen=True):
     """Keys that are to be divided into ranges: those of groups, or those in the text of the only column.
 
@@ -48,7 +61,7 @@ class RowKeys(msgspec.Struct, frozen=True):
         folder: of the job's files.
     """
 
-    files: tuple[tuple[bytes, int | None, bool, FileState | None, str, str, bool], ...]
+    files: tuple[SampledFile, ...]
     partitions: int
     rows: RowSource
     grouping: Grouping | None = None

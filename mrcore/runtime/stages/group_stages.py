@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore.engine.row_sampling import RowKeys
+from mrcore.engine.row_sampling import RowKeys, SampledFile
 from mrcore.engine.row_spec import Pieces
 from mrcore.engine.spec import (
     FindSessions,
@@ -118,7 +118,8 @@ class GroupStages:
         self._steps.executor.fetch([part.path for side in wanted for part in left.read_by(index, side.stage)])
         sides = side_sources(left, index, wanted)
         rows = RowSource((), read.form, read.columns, skips=1 << 30, steps=read.steps, sides=sides)
-        files, folder = tuple(sizing.splits[index, 0].inputs), self._steps.execution.work.path
+        files = tuple([SampledFile(*source) for source in sizing.splits[index, 0].inputs])
+        folder = self._steps.execution.work.path
         splitters = find_splitters(
             RowKeys(files, partitions, rows, grouping, memory=self._steps.grant.memory, folder=folder)
         )

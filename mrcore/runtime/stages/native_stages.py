@@ -90,12 +90,13 @@ class NativeStages:
         if text.column is None:
             splitters = plan_splitters(inputs, partitions, tasks.keys)
         else:
-            from mrcore.engine.row_sampling import RowKeys
+            from mrcore.engine.row_sampling import RowKeys, SampledFile
             from mrcore.runtime.workers.asking import find_splitters
 
             assert text.form is not None
             rows = RowSource((), text.form, (text.column,), skips=1 << 30)
-            splitters = find_splitters(RowKeys(tuple(inputs), partitions, rows, text=tasks.keys))
+            files = tuple([SampledFile(*source) for source in inputs])
+            splitters = find_splitters(RowKeys(files, partitions, rows, text=tasks.keys))
         return len(splitters) + 1, splitters
 
     def _shuffle(self, index: int, tasks: NativeTasks) -> list[LeftPart]:
