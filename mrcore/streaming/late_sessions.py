@@ -12,7 +12,6 @@ import pickle
 import struct
 from typing import Any
 
-from mrcore.engine.pickling import dumps, loads
 from mrcore.kernels.groups import read_groups
 from mrcore.kernels.merge import Merge
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
@@ -85,7 +84,7 @@ class _Sessions:
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
         turn = _TURN.pack(row.watermark - TIME_MIN, row.partition.encode(), *divmod(row.position, 1 << 32))
-        self._new.append((turn, event := dumps(row.event)))
+        self._new.append((turn, event := pickle.dumps(row.event)))
         self._size, self.due = self._size + len(turn) + len(event), min(self.due, row.watermark + 1)
         if self._size >= CHUNK_BYTES:
             self._sort()
@@ -102,7 +101,8 @@ class _Sessions:
     def advance(self, watermark: int) -> Iterator[Due]:
         border = None if watermark == TIME_MAX else (watermark - TIME_MIN).to_bytes(8)
         for block in self._take_before(border):
-            rows = [(_TURN.unpack(turn)[0] + TIME_MIN, *loads(events[0])) for turn, events in read_groups([block])]
+            events = read_groups([block])
+            rows = [(_TURN.unpack(turn)[0] + TIME_MIN, *pickle.loads(event)) for turn, (event,) in events]
             for number in self._late_among(rows):
                 yield Due(Window(rows[number][2], rows[number][2]), None, (rows[number][3],), "late")
         self.waiting.runs = [run for run in self.waiting.runs if not run.is_empty]

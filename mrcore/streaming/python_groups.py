@@ -10,7 +10,6 @@ import itertools
 import pickle
 from typing import Any, NamedTuple
 
-from mrcore.engine.pickling import dumps, loads
 from mrcore.engine.row_pipeline import RowPipeline
 from mrcore.engine.row_spec import columns_after
 from mrcore.engine.user_code import UserCode, UserErrors
@@ -88,7 +87,7 @@ class PythonGroups(Timeless):
                 for number, read in enumerate(self._rows_of(batch), first):  # noqa: B007 - errors name the number
                     for row in functions.before(read):
                         groups.setdefault(functions.key_of(row), []).append(functions.kept(row))
-            records = [record_of(key, dumps({partition: self._fold(groups[key])})) for key in sorted(groups)]
+            records = [record_of(key, pickle.dumps({partition: self._fold(groups[key])})) for key in sorted(groups)]
         self._changes.add(b"".join(records))
 
     def _group_carefully(
@@ -150,13 +149,13 @@ class PythonGroups(Timeless):
 
     def _with(self, key: bytes, before: Any, new: list[bytes]) -> bytes:
         """Returns the states of a group that has got rows, and leaves them in ``_states``."""
-        states: dict[int, list[Any]] = {} if before is None else loads(before)
+        states: dict[int, list[Any]] = {} if before is None else pickle.loads(before)
         for part in new:
-            for partition, later in loads(part).items():
+            for partition, later in pickle.loads(part).items():
                 states.setdefault(partition, []).extend(later)
         with UserErrors(_of_a_group):
             self._states = {partition: self._functions.aggregate.merge(one, []) for partition, one in states.items()}
-        return dumps(self._states)
+        return pickle.dumps(self._states)
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
         return self._groups.write(path)
@@ -169,7 +168,7 @@ class PythonGroups(Timeless):
 
     def _of_rows(self, rows: list[tuple[tuple[int, int], Any]]) -> bytes:
         by_partition = itertools.groupby(sorted(rows, key=lambda placed: placed[0]), lambda placed: placed[0][0])
-        return dumps({partition: self._fold([row for _, row in placed]) for partition, placed in by_partition})
+        return pickle.dumps({partition: self._fold([row for _, row in placed]) for partition, placed in by_partition})
 
 
 def _of_a_group() -> str:

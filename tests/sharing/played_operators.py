@@ -1,4 +1,5 @@
 """Operators of streams without files: a test gives them rows, closes windows and restarts them in any order."""
+# mypy: ignore-errors
 
 import json
 
