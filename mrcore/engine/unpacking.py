@@ -21,7 +21,7 @@ from mrcore.engine.spec import RowSource, TextSource
 from mrcore.engine.text_feed import check_window, feed_span, too_long
 from mrcore.errors import InputError
 from mrcore.formats.compressed import CompressedError
-from mrcore.formats.decompression import Decompressor, is_before_cut, memory_of, planned_text, reader_of
+from mrcore.formats.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of
 from mrcore.formats.inputs import STREAM
 from mrcore.storage.files import is_file_locked, open_apart, reading, writing
 from mrcore.storage.mapped import open_input
@@ -188,7 +188,7 @@ def _text_of(
 ) -> tuple[Reading, Decompressor | None]:  # fmt: skip
     """Returns what reads the text of a file, and what unpacks it, unless the user states its encoding."""
     encoding = "" if rows is None else rows.form.encoding
-    if encoding or span.is_growing or is_before_cut(span) or not memory_of(span.packing):
+    if encoding or span.is_growing or is_followed_log(span) or not memory_of(span.packing):
         return planned_text(packed, span, encoding), None
     read = reader_of(packed, span.state)
     is_start = span.entry is None or not span.entry[0]

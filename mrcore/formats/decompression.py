@@ -308,7 +308,7 @@ def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
 
     Before the cut of a stream, NUL bytes at the beginning are no text, as they are none for the stream.
     """
-    is_cut = is_before_cut(file)
+    is_cut = is_followed_log(file)
     if is_cut and not memory_of(file.packing):
         with contextlib.suppress(OSError):  # then the hole is read
             os.lseek(fd, 0, os.SEEK_DATA)
@@ -316,9 +316,10 @@ def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
     return _without_padding(text) if is_cut else text
 
 
-def is_before_cut(file: Planned) -> bool:
-    """Whether an input is a followed file, of which a job reads what a stream has read."""
-    return file.state is not None and file.state.mtime_ns == GROWS and not file.raw
+def is_followed_log(file: Planned) -> bool:
+    """Whether an input is a followed file, whose text is taken as a stream takes it."""
+    is_followed = file.is_growing if file.state is None else file.state.mtime_ns == GROWS  # inference drops the state
+    return is_followed and not file.raw
 
 
 def _without_padding(read: Reading) -> Reading:
@@ -585,7 +586,7 @@ def open_head(source: Input, least: int, encoding: str = "") -> Iterator[Head]:
     buffer, size, lines = bytearray(_PIECE), 0, 0  # `lines`: bytes up to the last end of a line
     is_stream, unpacker = source.is_stream, None
     with contextlib.ExitStack() as opened:
-        if source.packing and not (is_stream or encoding or is_before_cut(source)):  # a task says if it is cut
+        if source.packing and not (is_stream or encoding or is_followed_log(source)):  # a task says if it is cut
             fd = opened.enter_context(open_packed(source))
             unpacker = Decompressor(reader_of(fd), source.packing, source.path, may_grow=True)
             read: Reading = unpacker.readinto
@@ -637,6 +638,10 @@ def open_start(source: Input, most: int) -> Iterator[Reading]:
     """
     if source.is_stream:
         with _open_stream_head(source, most, "", line=False) as read:
+            yield read
+        return
+    if is_followed_log(source):
+        with open_text(source) as read:
             yield read
         return
     with open_packed(source) as fd:

@@ -14,6 +14,7 @@ reader, of which the paths tell (:mod:`mrcore.formats.paths`).
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import glob
 import os
@@ -21,7 +22,7 @@ import stat
 import zlib
 from typing import NamedTuple
 
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, MrcoreError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE, has_packed_name, packing_of
 from mrcore.formats.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
 from mrcore.formats.epoch_folders import CURRENT, without_replaced
@@ -233,7 +234,11 @@ class _Found:
         content = "" if reader == "copy" else content_of(source.path, head, is_text=reader == "text")
         if content:
             return source._replace(content=content, raw=reader == "text")
-        return source._replace(packing=packing_of(source.path, head))
+        source = source._replace(packing=packing_of(source.path, head))
+        if self._paths.is_followed and source.state is not None and _is_padded(source, head):
+            state = source.state._replace(mtime_ns=GROWS)  # whose readers skip the padding
+            return source._replace(state=state, packing=source.packing or RECODED, is_growing=True)
+        return source
 
     def add_remote(self, host: str, place: bytes) -> None:
         """Adds files on the disk of a worker, in the order that they have there."""
@@ -303,6 +308,18 @@ class _Found:
             return False
         others.append(path)
         return True
+
+
+def _is_padded(source: Input, head: bytes) -> bool:
+    """Whether a text begins with NUL, as a log does that was emptied under a writer without ``O_APPEND``."""
+    if source.packing:
+        from mrcore.formats.decompression import open_start
+
+        first = bytearray(b"?")
+        with contextlib.suppress(MrcoreError), open_start(source, 1) as read:  # its reader will say what is wrong
+            read(memoryview(first))
+        return first == b"\0"
+    return head.startswith(b"\0")
 
 
 def without_extras(paths: list[bytes]) -> list[bytes]:

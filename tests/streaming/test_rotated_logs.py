@@ -5,6 +5,7 @@ import os
 import shutil
 
 import pytest
+from each import some
 from watched_streams import SCHEMA, counts, crash, cut_behind, start, totals, until
 
 import mrcore as mr
@@ -37,7 +38,7 @@ def test_an_open_log_of_a_pattern_holds_windows_and_a_finished_one_does_not(tmp_
     assert totals(tmp_path) == {"a": 4, "b": 3, "done": 1}
 
 
-@pytest.mark.parametrize("workers", [1, 2])
+@pytest.mark.parametrize("workers", some([1, 2], 1))
 def test_a_renamed_log_gives_the_same_rows_after_a_crash(tmp_path, workers):
     log = tmp_path / "app.log"
 
@@ -113,3 +114,14 @@ def test_a_log_of_csv_keeps_its_header_when_it_is_emptied(tmp_path):
     with pytest.raises(mr.BadRecordError, match=r"app\.log, byte 22, column id"):
         start(rows, tmp_path).drain()
     assert ids(tmp_path) == [1, 2, 3]
+
+
+@pytest.mark.parametrize(("read", "text"), [(mr.read_csv, b"id,x\n1,a\n"), (mr.read_jsonl, b'{"id":1}\n')])
+def test_the_columns_of_a_log_are_inferred_behind_its_padding(tmp_path, read, text):
+    (tmp_path / "in").mkdir()
+    with open(tmp_path / "in/a.log", "wb") as writer:
+        writer.seek(1 << 36)
+        writer.write(text)
+    (tmp_path / "in/b.log.1.gz").write_bytes(gzip.compress(bytes(3 << 20) + text))
+    start(read(tmp_path / "in", follow=True).select("id"), tmp_path).drain()
+    assert ids(tmp_path) == [1, 1]

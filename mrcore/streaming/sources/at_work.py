@@ -73,8 +73,8 @@ class AtWork:
         known = self._known.find(status.key)
         if status.key in self.renamed or (known is not None and known.is_still(status)):
             return False
-        others = [each for each in self.partitions.values() if each.lineage is not lineage]
-        return all(status.key != (each.key or each.found) for each in others)
+        key = status.key
+        return all(each.lineage is lineage for each in self.partitions.values() if (each.key or each.found) == key)
 
     def take(self, lineage: Lineage | LentLineage) -> None:
         """Takes note that a lineage has opened a file."""

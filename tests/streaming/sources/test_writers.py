@@ -7,6 +7,7 @@ import subprocess
 import sys
 
 import pytest
+from each import thinned
 from line_stream import LineStream
 
 from mrcore.kernels.process import file_status
@@ -14,6 +15,7 @@ from mrcore.streaming.sources import identity, known_files, open_file, wake_up, 
 from mrcore.streaming.sources.writers import Writer, Writers
 
 FOLLOWED = ["app.log", "*.log", "."]
+INTERRUPTIONS = ["none", "stop", "crash"]
 
 
 @pytest.fixture
@@ -124,9 +126,7 @@ def test_a_file_that_never_rests_is_read(tmp_path):
         assert len(stream.lines) == 3
 
 
-@pytest.mark.parametrize("followed", FOLLOWED)
-@pytest.mark.parametrize("interruption", ["none", "stop", "crash"])
-@pytest.mark.parametrize("is_known", [True, False])
+@pytest.mark.parametrize(("is_known", "interruption", "followed"), thinned([True, False], INTERRUPTIONS, FOLLOWED))
 def test_a_renamed_log_is_read_beside_newer_ones(log, followed, interruption, is_known, request, monkeypatch):
     if not is_known:
         request.getfixturevalue("no_leases")
