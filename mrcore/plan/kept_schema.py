@@ -64,5 +64,5 @@ def with_kept_dialect(form: RowForm, kept: RowForm) -> RowForm:
 
 
 def _joined(first: tuple[Column, ...], second: tuple[Column, ...]) -> tuple[Column, ...]:
-    names = {column.name for column in first}
-    return (*first, *[column for column in second if column.name not in names])
+    known = {column.name for column in first}
+    return (*first, *[column for column in second if column.name not in known])
