@@ -73,7 +73,8 @@ def test_a_writer_that_breaks_the_lease_does_not_kill_the_stream(log):
         writers.try_lease(os.open(sys.argv[1], os.O_RDONLY))
     """
     assert signal.getsignal(signal.SIGIO) == signal.SIG_DFL
-    assert subprocess.run([sys.executable, "-c", code, log], check=True, capture_output=True).stdout == b"broken\n"
+    result = subprocess.run([sys.executable, "-P", "-c", code, log], check=True, capture_output=True)
+    assert result.stdout == b"broken\n"
 
 
 @pytest.mark.parametrize("followed", FOLLOWED[1:])
