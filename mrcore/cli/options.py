@@ -193,7 +193,7 @@ def options_of(arguments: argparse.Namespace) -> Options:
 
 
 def _number_or_text(text: str) -> int | str:
-    from mrcore.engine.skip_limit import number_or_text
+    from mrcore.skip_limit import number_or_text
 
     return number_or_text(text)
 

@@ -67,14 +67,14 @@ def _libraries_of(module: str) -> list[Library]:
     places = [] if spec is None else [spec.origin] if spec.origin else list(spec.submodule_search_locations or ())
     if not any(map(is_installed, places)):
         return []
-    names = [module] if _version(module, module) else sorted(set(_distributions().get(module, [""])))
-    return [(module, name, version) for name in names if (version := _version(module, name))]
+    found = [module] if _version(module, module) else sorted(set(_distributions().get(module, [""])))
+    return [(module, name, version) for name in found if (version := _version(module, name))]
 
 
 @functools.cache
 def _distributions() -> dict[str, list[str]]:
     """Returns the names of distributions by module, as ``scikit-learn`` for ``sklearn``. It reads all their lists."""
-    return {module: list(filter(None, names)) for module, names in metadata.packages_distributions().items()}
+    return {module: list(filter(None, found)) for module, found in metadata.packages_distributions().items()}
 
 
 def _version(module: str, distribution: str) -> str:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import errno
 import os
 import re
-import re
 import signal
 import sys
 import traceback

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mrcore import config, resources
-from mrcore.engine.skip_limit import SKIPS_MAX, SkipLimit, parse_skip_bad
 from mrcore.errors import BudgetError, UsageError
+from mrcore.skip_limit import SKIPS_MAX, SkipLimit, parse_skip_bad
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ import re
 from typing import Any, NamedTuple
 
 from mrcore.config import parse_size
-from mrcore.engine.skip_limit import SkipLimit, number_or_text, parse_skip_bad
 from mrcore.errors import MrcoreError, UsageError
+from mrcore.skip_limit import SkipLimit, number_or_text, parse_skip_bad
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -95,7 +95,7 @@ def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
     cuts = [files.cut for files in graph.inputs if files.cut]
     if not cuts or options.retries.skip_bad != 0:
         return options
-    from mrcore.engine.skip_limit import SKIPS_MAX
+    from mrcore.skip_limit import SKIPS_MAX
     from mrcore.streaming.sources.cut import Cut
 
     skipped = min(SKIPS_MAX, sum([Cut.decode(cut).skipped for cut in cuts]))

@@ -255,8 +255,8 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
         if before == now:
             continue
         if name == "files":
-            names = {*(before or {}).items()} ^ {*(now or {}).items()}
-            return f"the data file {min(names)[0]} is new, gone or changed"
+            changed = {*(before or {}).items()} ^ {*(now or {}).items()}
+            return f"the data file {min(changed)[0]} is new, gone or changed"
         if name == "reducers" and isinstance(before, list) and isinstance(now, list) and len(before) != len(now):
             return f"the job has {len(now)} results, had {len(before)}"
         what = {"verb": "the job", "name": "the job", "n": "-n"}.get(

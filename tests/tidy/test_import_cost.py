@@ -48,7 +48,7 @@ def test_help_loads_no_dependency_and_no_engine(tmp_path: Path) -> None:
     )
     modules = loaded_by(ask, tmp_path)
     assert tops(modules) & EVERY_DEPENDENCY == set()
-    modules = set(modules) - {"mrcore.plan", "mrcore.plan.stream_options"}  # the table of the flags of streams
+    modules = set(modules) - {"mrcore.plan", "mrcore.plan.stream_options", "mrcore.skip_limit"}  # for flags
     packages = {module.split(".")[1] for module in modules if module.startswith("mrcore.")}
     assert packages <= {"cli", "errors", "config", "notes", "terminal", "urls", "version"}
 

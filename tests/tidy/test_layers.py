@@ -10,7 +10,7 @@ from source_tree import Breach, Rule, Tree, breaches, imports, module_name, read
 
 LAYERS = {
     "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
-    "terminal": 0,
+    "terminal": 0, "skip_limit": 0,
     "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1, "findings": 1,
     "epochs": 2,
     "storage": 3,
@@ -39,7 +39,11 @@ WIRE_KNOWS = {"errors", "ids"}  # of mrcore; so that a worker's first message co
 SERVICE_KNOWS = {"errors", "ids", "version", "config", "urls", "telemetry", "views", "service"}
 SERVICE_KNOWS |= {"resources"}  # the cores and the memory of its machine
 HISTORY = ("mrcore.storage.history", "mrcore.storage.stream_records", "mrcore.storage.output_")  # and whose a place is
-PRIMITIVES = ("mrcore.kernels.process", "mrcore.storage.files", "mrcore.storage.locks", "mrcore.storage.removal")
+PRIMITIVES = (
+    "mrcore.kernels.process", "mrcore.storage.attachments", "mrcore.storage.files", "mrcore.storage.locks",
+    "mrcore.storage.removal", "mrcore.storage.secret_files",
+)  # fmt: skip
+STANDARD = {*sys.stdlib_module_names, "annotationlib"}  # also what newer Pythons have
 
 CORE = {"numpy", "xxhash", "lz4", "cloudpickle", "msgspec"}
 THIRD_PARTY = {  # packages that name what they use; all others may use all of CORE
@@ -143,7 +147,7 @@ def dependencies_stay_home(tree: Tree) -> Iterator[Breach]:
             home = HOMES[target]
             if not (home and f"{importer}.".startswith(f"{home}.")) and not (not home and typing_only):
                 yield Breach(path, f"imports {module}, whose home is {home or 'a stub file'}")
-        elif target not in sys.stdlib_module_names and target not in THIRD_PARTY.get(package, CORE):
+        elif target not in STANDARD and target not in THIRD_PARTY.get(package, CORE):
             yield Breach(path, f"imports {module}, which {package or 'mrcore'} may not depend on")
 
 
