@@ -367,7 +367,7 @@ def _without_lines(code: types.CodeType) -> tuple[bytes, tuple[Any, ...]]:
         one for one, then in itertools.pairwise(steps)
         if then.opname == "STORE_NAME" and then.argval in ("__firstlineno__", "__static_attributes__")
     ]  # fmt: skip
-    if sys.version_info < (3, 14):
+    if "LOAD_SMALL_INT" not in dis.opmap:  # Python 3.13
         blanked = {one.arg for one in varying}
         return code.co_code, tuple(None if at in blanked else one for at, one in enumerate(code.co_consts))
     # Only a line number above 255 is a constant, and it moves all others. So they count in the order of their use.
