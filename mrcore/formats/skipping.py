@@ -3,7 +3,8 @@
 Every reader skips the bookkeeping of other programs. Readers of tables also skip names that begin with ``.`` or ``_``,
 as Hadoop and pyarrow do, and documentation. A file that the user names, or a folder ``name=value``, is never skipped.
 Streams also skip what somebody may still be writing, and rename later. The bookkeeping beside mrcore's own output is no
-input with any option (:mod:`mrcore.formats.inputs`).
+input with any option (:mod:`mrcore.formats.inputs`), nor are deleted files that are still open
+(:mod:`mrcore.storage.removal`).
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import re
 
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import has_packed_name
+from mrcore.storage.removal import is_leftover
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,9 +58,11 @@ class Skipping:
         Raises:
             InputError: it is the log of a table whose folder holds deleted rows.
         """
+        folder, _, name = path.rpartition(b"/")
+        if name.startswith(b".") and is_leftover(name):
+            return True
         if self._paths.all_files:
             return False
-        folder, _, name = path.rpartition(b"/")
         if is_folder and self._is_table and (kind := _format_by_log(path)):
             raise _versioned(kind, folder or b".")
         is_skipped = name in _FOLDERS if is_folder else _is_bookkeeping(name)
@@ -78,8 +82,6 @@ class Skipping:
         Args:
             asked: the names in what the user typed. A pattern such as ``_*`` asks for names that begin so.
         """
-        if self._paths.all_files:
-            return False
         match = match.rstrip(b"/")
         folder = match.rpartition(b"/")[0]
         if self._last[:2] != (folder, asked):  # most matches are in the same folder as the one before
@@ -99,7 +101,9 @@ def _is_asked(path: bytes, asked: Sequence[bytes]) -> bool:
     name = path.rpartition(b"/")[2]
     if not name or name in asked:
         return True
-    return name[0] in b"._~" and any(part[:1] == name[:1] and fnmatch.fnmatchcase(name, part) for part in asked)
+    if name[0] not in b"._~" or is_leftover(name):
+        return False
+    return any(part[:1] == name[:1] and fnmatch.fnmatchcase(name, part) for part in asked)
 
 
 def _is_bookkeeping(name: bytes) -> bool:

@@ -12,6 +12,9 @@ import pyarrow.parquet as pq
 import pytest
 
 import mrcore as mr
+from mrcore.formats.paths import followed_paths, text_paths
+from mrcore.formats.skipping import Skipping
+from mrcore.streaming.sources.listing import list_files
 
 HERE = mr.Inline()
 BOOKKEEPING = [
@@ -111,6 +114,22 @@ def test_patterns_skip_what_they_do_not_ask_for(capsys):
     with pytest.raises(mr.InputError, match=r"no file matches but what is skipped.*all_files=True"):
         mr.read_csv("in/*.md")
     assert values(mr.read_csv("in/*.md", all_files=True)) == [8]
+
+
+@pytest.mark.parametrize("all_files", [False, True])
+def test_deleted_files_that_are_still_open_are_input_only_by_name(capsys, all_files):
+    deleted = ["in/.fuse_hidden0000000400000001", "in/sub/.nfs000000000012ab3400000001", "in/.mrcore-trash-0/ab/c.csv"]
+    put({"in/a.csv": "v\n1\n", **dict.fromkeys(deleted, "v\n2\n")})
+    for paths in ("in", "in/**", "in/*"):
+        assert mr.read_text(paths, all_files=all_files).collect(HERE) == [b"v", b"1"]
+        assert values(mr.read_csv(paths, all_files=all_files)) == [1]
+    assert capsys.readouterr().err == ""
+    for pattern in ("in/.*", "in/.*/*/*", "in/sub/.n*"):
+        with pytest.raises(mr.InputError, match=r"no file matches$"):
+            mr.read_text(pattern, all_files=all_files).collect(HERE)
+    followed = Skipping(followed_paths(text_paths(["in"], all_files=all_files), ()))
+    assert [path for path, _ in list_files(b"in", followed, is_bounded=False)] == [b"in/a.csv"]
+    assert mr.read_text([deleted[0], "in/.mrcore-trash-0/*"], all_files=all_files).collect(HERE) == [b"v", b"2"] * 2
 
 
 def test_own_bookkeeping_is_skipped_in_silence_also_behind_a_shell(capsys):
