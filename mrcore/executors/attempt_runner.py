@@ -206,10 +206,11 @@ class Runner:
 
     def _failed(self, start: StartAttempt, error: MrcoreError, paths: Mapping[str, bytes]) -> Outcome:
         lost: tuple[tuple[str, LossReason], ...] = ()
+        inputs = start.inputs if paths else ()  # it may have failed before it knew their paths
         if isinstance(error, CorruptionError):
-            lost = _missing(paths, start.inputs) or _damaged(paths, start.inputs)
+            lost = _missing(paths, inputs) or _damaged(paths, inputs)
         elif isinstance(error, InputError):  # an output that was given up when the task had begun is no bad input
-            lost = _missing(paths, start.inputs)
+            lost = _missing(paths, inputs)
         record = getattr(error, "record", None)
         return Outcome(
             failure=FailureClass.CORRUPT_INPUT if lost else class_of(error),

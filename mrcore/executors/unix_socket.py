@@ -77,6 +77,15 @@ def connect(folder: bytes) -> socket.socket:
     return peer
 
 
+def inodes_of(folder: bytes) -> list[int]:
+    """Returns the inodes of a directory and of its socket, as far as these exist. They change if one is replaced."""
+    found = []
+    with contextlib.suppress(FileNotFoundError, NotADirectoryError):
+        found.append(os.stat(folder).st_ino)
+        found.append(os.stat(os.path.join(folder, SOCKET)).st_ino)
+    return found
+
+
 def is_ours(peer: socket.socket) -> bool:
     """Whether the process at the other end belongs to the user that this one belongs to."""
     data = peer.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)

@@ -149,3 +149,20 @@ def test_no_memory_is_a_budget_error(shell, workers, memory):
         file.truncate(64 << 20)
     done = shell.run("wordcount", "-j", workers, "word", *ONCE, prefix=["prlimit", f"--as={memory}"])
     assert done.failed(5, "out of memory")
+
+
+@pytest.mark.parametrize("then", ["yield line, 1", "os._exit(1)"], ids=["the worker goes on", "the worker dies"])
+def test_a_job_fails_if_its_output_is_removed_while_it_runs(shell, tmp_path, then):
+    out = tmp_path / "removed"
+    code = f"""
+import os, shutil
+import mrcore as mr
+class Job(mr.MapReduce):
+    def map(self, line, ctx):
+        shutil.rmtree({str(out)!r})
+        {then}
+        yield line, 1
+"""
+    done = shell.run("run", shell.write("job.py", code.encode()), shell.write("in", b"a\n"), "-j", "1", "-o", str(out))
+    assert done.failed(3, "removed/_work")
+    assert not out.exists()

@@ -12,10 +12,10 @@ import os
 import select
 import time
 
-from mrcore.errors import MrcoreError, WorkerLostError, reason
+from mrcore.errors import InputError, MrcoreError, WorkerLostError, reason, shown
 from mrcore.executors.attach import Attach
 from mrcore.executors.job_events import RecordAtWork
-from mrcore.executors.unix_socket import is_ours
+from mrcore.executors.unix_socket import inodes_of, is_ours
 from mrcore.executors.worker_process import start_error
 from mrcore.runtime.control.wire_adapter import record_name
 from mrcore.runtime.transport.unix import LocalConnection
@@ -77,6 +77,7 @@ class LocalSupply:
         self._connections: dict[LocalConnection, None] = {}  # all of them, also those of strangers
         self._numbers = 0
         self._closed = False
+        self._inodes = inodes_of(settings.socket_folder)
         self._watch(listener.fileno(), self._accept)
 
     def _watch(self, fd: int, work: Callable[[], None]) -> None:
@@ -156,6 +157,8 @@ class LocalSupply:
             elif slot.session is None:
                 if now - slot.started > REGISTER_S:
                     self.kill(slot)
+                elif now - slot.started > BREAK_S:
+                    self._check_socket()
             elif slot.broken is not None and now - slot.broken > BREAK_S:
                 self._end_broken(slot)
             elif any(now > until for until in slot.stops.values()) or self._is_lost(slot):
@@ -164,6 +167,11 @@ class LocalSupply:
                 slot.heard_ns = now_ns
                 self._coordinator.keep_alive(slot.session, list(slot.attempts), now_ns)
         self.start_missing()
+
+    def _check_socket(self) -> None:
+        """Raises InputError if new processes cannot register, because the job's socket was removed."""
+        if inodes_of(folder := self._settings.socket_folder) != self._inodes:
+            raise InputError(f"the job's files were removed while it ran: {shown(folder)}: run the job again")
 
     def _watch_record(self, slot: WorkerSlot, now: float) -> None:
         """Reports a function that is at one record for long: once a second, and when it has gone on."""
