@@ -15,11 +15,12 @@ from mrcore.engine.expressions import Col
 from mrcore.engine.pruning import may_fail
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Csv
-from mrcore.plan.nodes import GroupBy, Node, Select, Table, Where, Write, rebuild, walk
+from mrcore.plan.nodes import Apply, GroupBy, Node, Select, Table, Where, Write, rebuild, walk
 from mrcore.plan.properties import before_steps, columns_of, fields_of
 from mrcore.plan.row_functions import value_of_column, wide_names
 from mrcore.plan.row_makers import Named
 from mrcore.plan.row_streams import run_steps, step_of
+from mrcore.plan.row_writes import may_write
 from mrcore.plan.stream_reading import reading_of
 from mrcore.plan.time_nodes import Clocked, InSessions
 from mrcore.plan.untyped_columns import UntypedGroups
@@ -82,12 +83,21 @@ def typed_end(end: Node, steps: RowSteps) -> Write | None:
     """
     fed = fed_node(steps)
     fields = fields_of(fed)
-    if fields is None:
+    is_table = getattr(end, "format", "") in ("parquet", "arrow")  # whose columns cannot take other types
+    if fields is None or (not is_table and _may_change_types(fed)):
         return None
     table = _table_of([Column(one.name, one.type) for one in fields])
     made = rebuild(end, lambda node: table if node.digest == fed.digest else node)
     assert isinstance(made, Write)
     return made
+
+
+def _may_change_types(rows: Node) -> bool:
+    """Whether a filter may write to the rows, behind the last step that says which types they have."""
+    for node in reversed(walk(rows)):
+        if isinstance(node, Apply) and (node.kind != "filter" or may_write(node.code)):
+            return node.kind == "filter"
+    return False
 
 
 def has_plain_columns(program: FedProgram, steps: RowSteps) -> bool:

@@ -118,3 +118,17 @@ def test_a_snapshot_of_python_windows_goes_on_in_native_ones(tmp_path, windows, 
                 moved.code = native
         assert tables[0] == tables[1], seed
         assert (type(moved.operator).__name__, moved.late) == ("FedRows", python.late), seed
+
+
+def halve(row):
+    row["n"] /= 2
+    return True
+
+
+@pytest.mark.parametrize("keeps", [halve, lambda row: halve(row), lambda row: not row.update(n=row["n"] / 2)])
+def test_a_filter_may_change_the_type_of_a_value(tmp_path, keeps):
+    (tmp_path / "a.csv").write_text("t,n\n1,1\n2,2\n")
+    rows = mr.read_csv(tmp_path / "a.csv", follow=True).filter(keeps).with_time("t", unit="s")
+    sums = rows.window(mr.Tumbling("10s")).agg(total=mr.sum("n"))
+    mr.submit([sums.write_jsonl(tmp_path / "out", run=False)], state=tmp_path / "state").drain()
+    assert [row["total"] for row in mr.read_jsonl(tmp_path / "out").collect()] == [1.5]
