@@ -3,13 +3,30 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import sys
 
 from mrcore.errors import shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+_REWRITE: contextvars.ContextVar[Callable[[str], str]] = contextvars.ContextVar("rewrite", default=str)
 
 
 def note(text: str) -> None:
     """Prints one line on standard error, with control characters escaped. Only the user's own process calls this."""
     if sys.stderr is not None:
         with contextlib.suppress(OSError, ValueError):  # nobody reads standard error: the job continues
-            print(f"mrcore: note: {shown(text)}", file=sys.stderr, flush=True)
+            print(f"mrcore: note: {shown(_REWRITE.get()(text))}", file=sys.stderr, flush=True)
+
+
+@contextlib.contextmanager
+def rewritten_notes(rewrite: Callable[[str], str]) -> Iterator[None]:
+    """Passes the notes that this thread prints in a block through a function."""
+    token = _REWRITE.set(rewrite)
+    try:
+        yield
+    finally:
+        _REWRITE.reset(token)

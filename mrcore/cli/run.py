@@ -65,6 +65,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         own_process(arguments)
     start_workers(arguments)
     from mrcore.cli.graph_run import graph_for, perform, report, sink_of
+    from mrcore.plan.reader_flags import naming_arguments
     from mrcore.storage.attachments import attachments_of, variables_set
 
     if arguments.json and arguments.output is None:
@@ -72,14 +73,15 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
     attachments = attachments_of(arguments.env, arguments.file)
-    with prints_are_notes() as stdout:
+    with prints_are_notes() as stdout, naming_arguments():
         with variables_set({} if attachments is None else attachments.variables()):
             job = load_job(arguments)
         sink = sink_of(arguments, stdout)
         options = options_of(arguments)._replace(task=job.resources, attachments=attachments)
         graph = graph_for(job.plan, arguments, sink, job.name)
         result = None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
-    report(graph, options, arguments, result)
+    with naming_arguments():
+        report(graph, options, arguments, result)
     return 0
 
 

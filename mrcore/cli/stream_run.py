@@ -67,10 +67,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.run import own_process, prints_are_notes
     from mrcore.dataflow.executors import Local
     from mrcore.dataflow.streams import stream_to
+    from mrcore.plan.reader_flags import naming_arguments
 
     if arguments.requests.is_installed:
         own_process(arguments)
-    with prints_are_notes():
+    with prints_are_notes(), naming_arguments():
         how = {"state": arguments.state, **stream_options_of(arguments)}
         handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), how, is_command=True)
         if handle.workers < (arguments.workers or 1) and not arguments.quiet:

@@ -160,8 +160,11 @@ def as_flags(text: str) -> str:
 @contextlib.contextmanager
 def spelled(*, is_command: bool) -> Iterator[None]:
     """Makes the errors of a block name options as the user can type them."""
+    from mrcore.plan.reader_flags import naming_arguments
+
     try:
-        yield
+        with naming_arguments():
+            yield
     except MrcoreError as error:
         if is_command and error.args and isinstance(error.args[0], str):
             error.args = (as_flags(error.args[0]), *error.args[1:])

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from mrcore.epochs.options import Options
 from mrcore.errors import OutputExistsError, plain_text, shown
 from mrcore.formats.paths import followed_paths
+from mrcore.notes import note
 from mrcore.plan.stream_options import StreamSettings, spelled
 from mrcore.plan.stream_programs import StreamCode
 from mrcore.runtime.listening.source import ListeningSource
@@ -121,6 +122,9 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
         check_output(path, kind, [own for own, _ in places])
     if (letters := plan.settings.skipped) is not None:
         check_output(letters, None, [own for own, _ in places])
+    if (olddir := plan.settings.olddir) is not None and not os.path.isdir(olddir):
+        name = "--olddir" if plan.is_command else "olddir="
+        note(f"{name}: no such folder: {shown(olddir)}: unless rotation makes it, check the name")
     with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
         identity = fit_state(plan, wanted, _recover)
         with StateFolder(plan.state, identity, plan.sync) as state, _opened(plan, state) as (loop, output):

@@ -1,0 +1,69 @@
+"""Rewrites messages for users whose own code calls the reader: ``--type id=float`` becomes ``types={'id': 'float'}``.
+
+Readers word their remedies for verbs such as ``convert``. ``mrcore run`` and streams do not have those flags.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+
+from mrcore.errors import MrcoreError, UserCodeError
+from mrcore.notes import rewritten_notes
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+_SWITCHES = {
+    "fill": "fill=True", "lazy-quotes": "lazy_quotes=True", "drop-empty-rows": "drop_empty_rows=True",
+    "no-detect": "detect=False", "no-header": "header=False",
+}  # fmt: skip
+_RENAMED = {"type": "types", "null": "nulls", "skip-lines": "skip_lines"}
+_WITH_VALUE = "type|null|skip-lines|header|schema|encoding|delimiter|quote|escape|comment|decimal|thousands|duplicates"
+# A value as a shell takes it. Words with which a sentence goes on behind a bare flag are none.
+_VALUE = r"""(?:'[^']*'|"'")+|(?!(?:or|for|if) )[^\s'(]+?(?=[,:;]?(?:\s|$)|\. )"""
+_FLAG = rf"(?<!\S)--(?:({'|'.join(_SWITCHES)})|({_WITH_VALUE})(?![\w-])(?:[ =]({_VALUE}))?)(?![\w-])"
+_OR_SCHEMA = ". If the reader has a schema=, state the type there"
+
+
+def as_arguments(text: str) -> str:
+    """Returns a message with the reader's arguments in place of flags."""
+    made = re.sub(rf"{_FLAG}(?: {_FLAG})*", _arguments, text)
+    if made == text:
+        return text
+    # Many messages had both forms.
+    return re.sub(r"(?<!\S)(\w+=.*?)(?: \(\1\)|,? or \1)", r"\1", made)
+
+
+def _arguments(flags: re.Match[str]) -> str:
+    return ", ".join(map(_argument, re.finditer(_FLAG, flags[0])))
+
+
+def _argument(found: re.Match[str]) -> str:
+    import shlex
+
+    switch, flag, word = found.groups()
+    if switch:
+        return _SWITCHES[switch]
+    name = _RENAMED.get(flag, flag)
+    if word is None:
+        return f"{name}="
+    text = "".join(shlex.split(word)) if word.startswith("'") else word
+    column, _, kind = text.rpartition("=")
+    values = {"type": {column: kind}, "null": [text], "header": text.split(",")}
+    if flag == "delimiter" and text == "tab":
+        text = "\t"
+    return f"{name}={text}" if flag == "skip-lines" else f"{name}={values.get(flag, text)!r}"
+
+
+@contextlib.contextmanager
+def naming_arguments() -> Iterator[None]:
+    """Applies :func:`as_arguments` to the notes and errors of a block."""
+    try:
+        with rewritten_notes(as_arguments):
+            yield
+    except MrcoreError as error:
+        if error.args and isinstance(text := error.args[0], str) and not isinstance(error, UserCodeError):
+            error.args = (as_arguments(text) + _OR_SCHEMA * (" --type " in text), *error.args[1:])
+        raise
