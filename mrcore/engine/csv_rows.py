@@ -66,6 +66,7 @@ class CsvRows:
         self.columns = Columns([column.type for column in source.columns], msgspec.json.decode, formats)
         self._readers: dict[Header, CsvReader] = {}
         self._fields = 0  # of the file that was opened last
+        self._or_skip = "or leave the row out" + " with --skip-bad" * bool(source.spans)  # streams say how
 
     def open(self, fd: int, path: bytes, *, may_grow: bool = False) -> tuple[CsvReader, int] | None:
         """Returns a kernel that reads the file, and the offset of its first row; None: the file has no header (yet).
@@ -74,9 +75,13 @@ class CsvRows:
             InputError: the file lacks a column.
             BadRecordError: its header is no row.
         """
-        header = read_header(fd, path, self._form, may_grow=may_grow)
+        return self.open_below(read_header(fd, path, self._form, may_grow=may_grow), path)
+
+    def open_below(self, header: Header, path: bytes) -> tuple[CsvReader, int] | None:
+        """Does the same for a header that was read already."""
         self._fields = header.leading + len(header.names)
-        return (self._reader_of(header._replace(end=0, title=b""), path), header.end) if header.names else None
+        plain = header._replace(end=0, title=b"", first_row=b"")
+        return (self._reader_of(plain, path), header.end) if header.names else None
 
     def _reader_of(self, header: Header, path: bytes) -> CsvReader:
         if header not in self._readers:
@@ -112,11 +117,11 @@ class CsvRows:
         what = "number" if column.type in NUMBERS else "value"
         return column.name, _FAULTS[reader.fault].format(fields=self._fields, what=what, type=column.type)
 
-    def error(self, fd: int, span: Span, reader: TextReader, base: int) -> BadRecordError:
+    def error(self, fd: int, span: Span, reader: TextReader, base: int, form: Csv | None = None) -> BadRecordError:
         """Returns what to say of the row at which a kernel stopped; its text begins at ``base`` of the file."""
         fault, path = reader.fault, span.path
         name, text = self.fault_of(reader)
-        header = read_header(fd, path, self._form)
+        header = read_header(fd, path, form or self._form)
         before, at = max(0, span.rows), max(header.end, span.start if span.rows >= 0 else 0)
         row = 1 + before + count_rows(fd, self._form, header, at, base + reader.next)[0]
         place = f"{shown(path)}, row {row}"
@@ -146,7 +151,7 @@ class CsvRows:
         def typed(kind: str) -> str:
             return f"--type {shlex.quote(f'{column.name}={kind}')}"
 
-        skip = "or leave the row out with --skip-bad"
+        skip = self._or_skip
         if fault == "not utf-8":
             return f"name the encoding, such as --encoding cp1252, write {typed('binary')} to take the bytes, {skip}"
         remedy = ""
@@ -161,7 +166,7 @@ class CsvRows:
         return f"write {remedy}{typed('string')} to take it as text, {skip}"
 
     def _remedy_for_row(self, fault: str, row: bytes, offset: int, header: Header, *, is_first: bool) -> str:
-        form, skip = self._form, "or leave the row out with --skip-bad"
+        form, skip = self._form, self._or_skip
         if row.startswith(b"#") and not form.comment:
             return f"if it is a comment, write --comment '#'; {skip}"
         if fault in _QUOTES:

@@ -11,6 +11,8 @@ import re
 from decimal import Decimal
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.json_text import json_encoder, text_in_json
 from mrcore.formats.row_form import BOM
@@ -42,6 +44,7 @@ class Header(NamedTuple):
         leading: how many fields without a name come before the columns.
         title: the first line above it that is not blank, if it was looked for.
         renamed: the names that were made up for fields whose own are taken.
+        first_row: if the header is only implied, the row that stands in its place.
     """
 
     names: tuple[str, ...]
@@ -50,6 +53,7 @@ class Header(NamedTuple):
     leading: int = 0
     title: bytes = b""
     renamed: tuple[str, ...] = ()
+    first_row: bytes = b""
 
 
 class Split(NamedTuple):
@@ -102,7 +106,7 @@ def read_header(fd: int, path: bytes, form: Csv, *, may_grow: bool = False) -> H
     size = HEADER_BYTES
     while True:
         head = read_at(fd, size, 0)
-        found = _header_of_line(head[: head.find(b"\n") + 1], form)
+        found = None if form.implied_header else _header_of_line(head[: head.find(b"\n") + 1], form)
         if found := found or header_in(head, path, form, is_whole=len(head) < size and not may_grow):
             return found
         if len(head) < size:
@@ -124,6 +128,8 @@ def _header_of_line(line: bytes, form: Csv) -> Header | None:
 
 def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header | None:
     """Returns the header in the first bytes of a file; None if more are needed. Errors are those of read_header()."""
+    if form.implied_header:
+        return _own_or_implied(head, path, form, is_whole=is_whole)
     if found := utf_16(head):
         raise BadRecordError(f"text in UTF-16: {shown(path)}: say so with --encoding {found}")
     at = behind_lines(head, len(BOM) if head.startswith(BOM) else 0, form.skip_lines)
@@ -156,6 +162,19 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
     if not is_whole and at >= len(head) and (first is None or lines <= form.title_lines):
         return None
     return Header((), len(head)) if first is None else _checked(first, path, form)
+
+
+def _own_or_implied(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header | None:
+    """Returns the header of a later file of a log, whose writer may have written one only once."""
+    plain = replace(form, implied_header=b"")
+    known = header_in(form.implied_header, path, plain, is_whole=True)
+    if form.names is None and known is not None and known.names:
+        first = header_in(head, path, replace(plain, header=known.names, is_tolerant=True), is_whole=is_whole)
+        if first is None:
+            return None
+        if first.names and not any(name and name in known.names for name in first.names):
+            return known._replace(end=len(BOM) * head.startswith(BOM), title=b"", first_row=first.line)
+    return header_in(head, path, plain, is_whole=is_whole)
 
 
 def sep_line(head: bytes, at: int) -> tuple[str, int]:

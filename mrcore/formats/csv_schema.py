@@ -99,7 +99,8 @@ def find_dialect(
     if layout.is_data and options.header is None:
         header = header_in(texts[0].head, texts[0].path, form, is_whole=True)
         line = header.line[:80].decode(errors="replace") if header else ""
-        note(f"{place}: the header looks like a row of data: {line!r}: if it is one, write --no-header (header=False)")
+        remedy = "if it is one, write --no-header (header=False), or name the columns with --header"
+        note(f"{place}: the header looks like a row of data: {line!r}: {remedy}")
     if layout.second_header and options.header is None and options.skip_lines is None and not is_own:
         lines, option = layout.second_header, f"--skip-lines {layout.second_header}"
         note(f"{place}: line {lines + 1} looks like a header, and counts as a row: if it is, write {option}")

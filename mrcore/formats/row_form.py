@@ -89,6 +89,7 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
         row_names: the header lacks the name of the first column, which is the empty one.
         detected: the names of the fields that were detected, and differ from what options and file names say.
         formats: the names of dates and timestamps that have one of :mod:`mrcore.formats.time_formats`, each with it.
+        implied_header: that of a log, with the lines above it. It holds for a file that names none of its columns.
     """
 
     delimiter: str = ","
@@ -115,6 +116,7 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
     row_names: bool = False
     detected: tuple[str, ...] = ()
     formats: tuple[tuple[str, str], ...] = ()
+    implied_header: bytes = b""
 
     @property
     def is_irregular(self) -> bool:

@@ -6,6 +6,7 @@ import itertools
 
 from msgspec.structs import replace
 
+from mrcore.formats.row_form import Csv
 from mrcore.plan.nodes import Node, Scan, Table, rebuild
 from mrcore.plan.time_nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable
 
@@ -22,10 +23,14 @@ def up_to_cut(plan: Node, cut: Cut) -> Node:
     It has the names that they had then. Each run looks for those that they have by now.
     """
     paths, data = tuple([position.path for position in cut.files if position.offset]), cut.encode()
+    headers = {position.header for position in cut.files if position.header}
 
     def change(node: Node) -> Node:
         if isinstance(node, FollowedTable):
-            return Table(paths, node.form, node.columns, node.raw, node.inner, node.steps, cut=data)
+            form = node.form
+            if isinstance(form, Csv) and len(headers) == 1:  # with several, nobody knows which one a file lacks
+                form = replace(form, implied_header=min(headers))
+            return Table(paths, form, node.columns, node.raw, node.inner, node.steps, cut=data)
         if isinstance(node, FollowedScan):
             return Scan(paths, node.encoding, node.raw, cut=data)
         if isinstance(node, EventTime):

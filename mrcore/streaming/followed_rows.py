@@ -5,15 +5,19 @@ A row counts when its line has ended. So a writer may be in the middle of a row,
 
 from __future__ import annotations
 
+import contextlib
 import os
 import time
+
+from msgspec.structs import replace
 
 from mrcore.engine.csv_rows import WINDOW, CsvRows, fault_end
 from mrcore.engine.json_rows import JsonRows
 from mrcore.engine.row_reader import ROW_SHARE, mended
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.engine.spec import RowSource
-from mrcore.errors import BadRecordError, BudgetError, shown
+from mrcore.errors import BadRecordError, BudgetError, InputError, shown
+from mrcore.formats.csv_header import read_header
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.kernels.csv import CsvReader
 from mrcore.streaming import bad_rows
@@ -51,11 +55,11 @@ class RowFormat:
         self.columns = self._files.columns
         self.buffer = bytearray(WINDOW)
 
-    def open(self, file: Opened, header: bytes) -> tuple[TextReader, int, bytes] | None:
+    def open(self, file: Opened, header: bytes, *, may_grow: bool = True) -> tuple[TextReader, int, bytes] | None:
         """Returns what reads a file, the offset of its first row, and its header; None: that is not there yet.
 
         Args:
-            header: that of the file before. A writer that leaves padding has not noticed that it needs a new one.
+            header: that of the file before. It holds for this one, too, if the writer has not noticed the rotation.
         """
         with head_of(file, len(self.buffer)) as fd:
             if not isinstance(self._files, CsvRows):
@@ -66,8 +70,21 @@ class RowFormat:
                 os.pwrite(fd, header, 0)
                 found = self._files.open(fd, file.path)
                 return found and (found[0], file.padding, header)
-            found = self._files.open(fd, file.path, may_grow=True)
-            header = os.pread(fd, found[1], 0) if found and found[1] <= HEADER_MAX else b""
+            assert isinstance(self.form, Csv)
+            own = read_header(fd, file.path, replace(self.form, implied_header=header), may_grow=may_grow)
+            try:
+                found = self._files.open_below(own, file.path)
+            except InputError as error:
+                if self.form.names is not None:
+                    raise
+                raise InputError(f"{error}. If the file has no header, {_name_columns(self.form.header)}") from error
+            if found and own.first_row and not _is_row(found[0], own.first_row + b"\n"):
+                raise InputError(
+                    f"a first line that is neither the header of the log nor a row of it: {shown(file.path)}: "
+                    f"{shown(own.first_row[:80])}. If it is a bad row, {_name_columns(own.names)}"
+                )
+            if found and not own.first_row:
+                header = os.pread(fd, found[1], 0) if found[1] <= HEADER_MAX else b""
             return found and (found[0], file.padding + found[1], header)
 
     def read(
@@ -94,13 +111,16 @@ class RowFormat:
         """Returns the column with the fault at which a reader has stopped, if there is one, and what the fault is."""
         return self._files.fault_of(reader)
 
-    def error(self, file: Opened, reader: TextReader, at: int, held: int) -> BadRecordError:
+    def error(self, file: Opened, header: bytes, reader: TextReader, at: int, held: int) -> BadRecordError:
         """Returns the error for that fault. The reader's text has so many bytes, and begins at an offset."""
         if file.padding:  # its rows have no numbers
             column, fault = self.fault_of(reader)
             place = f"{shown(file.path)}, byte {at + reader.fault_at}" + f", column {column}" * bool(column)
             return BadRecordError(f"{fault}: {place}: mend the row")
-        with piece_of(file, self._source, at, at + held) as (fd, span):
+        form = replace(self.form, implied_header=header) if isinstance(self.form, Csv) else self.form
+        with piece_of(file, replace(self._source, form=form), at, at + held) as (fd, span):
+            if isinstance(self._files, CsvRows) and isinstance(form, Csv):
+                return self._files.error(fd, span, reader, at, form)
             return self._files.error(fd, span, reader, at)
 
 
@@ -129,8 +149,13 @@ class FollowedRows(FollowedFile["Columns"]):
         self._opened, self._waits = None, (-1, 0.0)
 
     def _take_tail(self, file: Opened) -> Iterator[Columns]:
+        file = file._replace(padding=self._padding)
+        if self._opened is None and self._lineage.header:  # the only line is a row, or else a part of a header
+            with contextlib.suppress(InputError, BadRecordError):
+                opened = self._text.open(file, self._lineage.header, may_grow=False)
+                self._opened = opened if opened is not None and opened[1] == self._offset else None
         self._text.buffer[: len(self._tail)] = self._tail
-        return self._parse(file._replace(padding=self._padding), len(self._tail), len(self._tail), final=True)
+        return self._parse(file, len(self._tail), len(self._tail), final=True)
 
     def _take(self, stop: int) -> Iterator[Columns]:
         """Yields the rows of the present file that begin before an offset; -1: all that are there, up to a window."""
@@ -240,9 +265,14 @@ class FollowedRows(FollowedFile["Columns"]):
         assert self._opened is not None
         text, reader = self._text, self._opened[0]
         row = bad_rows.row_at(file.path, self._offset + start, text.buffer[start:stop], *text.fault_of(reader))
-        if not bad_rows.current().skip_unreadable(row, lambda: text.error(file, reader, base, held)):
+        header = self._opened[2]
+        if not bad_rows.current().skip_unreadable(row, lambda: text.error(file, header, reader, base, held)):
             self._offset += start
             raise Halted
+
+
+def _name_columns(names: tuple[str, ...]) -> str:
+    return f"give the reader header={list(names) or '[...]'}, and start the stream with upgrade=True"
 
 
 def _is_row(reader: TextReader, line: bytes) -> bool:

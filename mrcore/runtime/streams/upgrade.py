@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from mrcore.epochs.records import Epoch, Snapshot
 from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text, shown
+from mrcore.formats.row_form import Csv
 from mrcore.notes import note
 from mrcore.plan.state_shape import calls_of, difference, obstacles, show_columns
 from mrcore.plan.stream_options import as_flags
@@ -28,7 +29,7 @@ from mrcore.runtime.streams.stored_functions import load_functions
 from mrcore.runtime.streams.stream_inputs import Match, match_inputs
 from mrcore.streaming.fed_rows import SURPLUS
 from mrcore.streaming.partition_time import StreamClock
-from mrcore.streaming.program import PythonProgram
+from mrcore.streaming.program import CountProgram, PythonProgram
 from mrcore.streaming.sources.changed_inputs import shared_file, with_inputs
 from mrcore.streaming.sources.lost_epochs import lost_partitions, without_lost
 
@@ -211,6 +212,8 @@ def _check(plan: StreamPlan, found: Identity, wanted: Identity) -> Match:
         if (file := shared_file(path, left)) is not None:
             what = f"its input {shown(path)} is missing, but another input names {shown(file)}, too"
             raise refusal(what, f"keep both inputs, so that no file is read twice, or {_ANEW}")
+    if plan.settings.upgrade and (unnamed := _unnamed_column(wanted)) is not None:
+        raise UsageError(f"no column {unnamed!r} among the names of header=: name it there. The state is as it was")
     changed = difference(calls_of(found.steps), calls_of(wanted.steps))
     if changed or plan.settings.upgrade:
         problems = [*obstacles(found.steps, found.program, wanted.steps, wanted.program)]
@@ -221,6 +224,14 @@ def _check(plan: StreamPlan, found: Identity, wanted: Identity) -> Match:
         what = f"its steps: {changed}" if changed else f"its inputs: {gone} -> nothing"
         raise refusal(what, f"go on as it was, {_ANEW}, or keep positions, state and output with upgrade=True")
     return match
+
+
+def _unnamed_column(wanted: Identity) -> str | None:
+    """Returns a column that the program reads and that no file can have, because the reader names the fields."""
+    source = None if isinstance(wanted.program, CountProgram) else wanted.program.source
+    if source is None or not isinstance(source.form, Csv) or source.form.names is None:
+        return None
+    return next((one.name for one in source.columns if one.name not in source.form.names and not one.in_path), None)
 
 
 def _has_same_ends(plan: StreamPlan, found: Identity, wanted: Identity) -> bool:
