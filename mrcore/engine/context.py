@@ -89,6 +89,7 @@ class Context:
         self._note = note
         self._counters: dict[str, Counter] = {}
         self.other_key = ""
+        self._partition = self.input
 
     def counter(self, name: str) -> Counter:
         """Returns the counter of this name, and makes it at the first call.
@@ -126,16 +127,21 @@ class Context:
         """Writes a line to the job's log, which is standard error."""
         self._note("log", plain_text(str(text)[:TEXT_MAX]))
 
-    def open(self, path: bytes | None, at: Callable[[], int]) -> None:
-        """Sets the file of the records that follow (for the engine)."""
+    def open(self, path: bytes | None, at: Callable[[], int], *, continues: bool = False) -> None:
+        """Sets the file of the records that follow, which may continue the last one (for the engine)."""
         self.input = RecordInput(at)
+        self._partition = self._partition if continues else self.input
         self.input.file = None if path is None else os.fsdecode(path)
         now_reading(path)
+
+    def partition(self) -> RecordInput:
+        """Returns the first of the files that the present one continues, or that one itself (for the engine)."""
+        return self._partition
 
     def on_trial(self) -> Context:
         """Returns a context for trial calls: same record, own counters, no reports (for the engine)."""
         other = Context(self.task, self.phase, lambda kind, text: None, self.traceparent)
-        other.input = self.input
+        other.input, other._partition = self.input, self._partition
         return other
 
     def counts(self) -> tuple[tuple[str, int], ...]:

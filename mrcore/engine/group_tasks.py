@@ -68,7 +68,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 now_reading(None if span.document == NO_DOCUMENT else span.path)
                 if span.document == NO_DOCUMENT:
                     span = msgspec.structs.replace(span, path=env.file(span.path))
-                pipeline.begin(span.path)
+                pipeline.begin(span.path, continues=span.continues)
                 with plain(span, source, env) as text:
                     bytes_in += text.stop - text.start
                     for columns in sound.of(reader, text, span.path):

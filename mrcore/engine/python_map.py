@@ -274,7 +274,7 @@ def record_steps(program: Program, ctx: Context) -> tuple[Step, ...]:
 
 
 def _run_span(task: _Task, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
-    task.ctx.open(None if span.document == NO_DOCUMENT else span.path, lambda: feed.offset)
+    task.ctx.open(None if span.document == NO_DOCUMENT else span.path, lambda: feed.offset, continues=span.continues)
     task.page.open(span.path)
     feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
     with UserCode(task.where, task.spec.memory, task.page.read):
@@ -309,7 +309,7 @@ def _run_rows(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> tuple
             is_left = span.document == NO_DOCUMENT
             if is_left:
                 span = msgspec.structs.replace(span, path=task.env.file(span.path))
-            task.ctx.open(None if is_left else span.path, lambda: feed.offset)
+            task.ctx.open(None if is_left else span.path, lambda: feed.offset, continues=span.continues)
             task.page.open(span.path)
             feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
             with plain(span, source, task.env) as text:

@@ -78,11 +78,11 @@ class RowPipeline:
             if isinstance(stage, sessions.Pieces):
                 stage.begin(task)
 
-    def begin(self, path: bytes | None = None) -> None:
-        """Begins a file, or a part of one."""
+    def begin(self, path: bytes | None = None, *, continues: bool = False) -> None:
+        """Begins a file, or a part of one. If it continues the last one, its watermark and ids stay."""
         for at, stage in enumerate(self._stages):
             if isinstance(stage, windows.Clock):
-                stage.begin(*horizons_of(self._clocks[at], path))
+                stage.begin(*horizons_of(self._clocks[at], path), continues=continues)
 
     @property
     def may_fail(self) -> bool:

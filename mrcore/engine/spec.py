@@ -62,6 +62,7 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     copy: bytes = b""  # a copy of the file, where a task cannot open the file itself
     cut: str = ""  # the error of a compressed file that ends too early, behind the span; rows before may be taken
     is_growing: bool = False  # the packed text may end in the middle of a line, which is left out
+    continues: bool = False  # event time goes on from the span before it, which is of the same rotated log
 
     @property
     def place(self) -> bytes:

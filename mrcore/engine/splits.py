@@ -8,13 +8,15 @@ and Kuck, IEEE Transactions on Computers C-36(12), 1987; here the size depends o
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from mrcore.engine.packed_splits import pieces_of
 from mrcore.engine.spec import Span
 from mrcore.formats.inputs import Input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Container, Sequence
 
     from mrcore.formats.packed_blocks import Entry
 
@@ -24,7 +26,7 @@ FILES_MAX = 20_000
 
 def plan_splits(
     inputs: list[Input], split_bytes: int, *, per_file: bool = False, taper: bool = False, whole: bool = False,
-    entries_of: Callable[[Input], Sequence[Entry]] = lambda source: (),
+    entries_of: Callable[[Input], Sequence[Entry]] = lambda source: (), continuing: Container[bytes] = (),
 ) -> list[tuple[Span, ...]]:  # fmt: skip
     """Returns the spans of each map task, in input order.
 
@@ -35,10 +37,14 @@ def plan_splits(
         taper: halve the split size after three quarters of the bytes.
         whole: do not cut files.
         entries_of: returns the places of a large compressed file from which it can be read.
+        continuing: the paths of inputs that follow the one before them in a rotated log. One task reads both.
     """
     total = sum(source.bytes for source in inputs)
     packer = _Packer(split_bytes, total * 3 // 4 if taper else None)
     for document, source in enumerate(inputs):
+        if source.path in continuing:
+            packer.continue_with(_whole_span(source, document), source.bytes)
+            continue
         cut = pieces_of(source, document, split_bytes, total, entries_of, whole=per_file or whole)
         if cut or source.size is None or per_file:
             packer.close()
@@ -95,6 +101,14 @@ class _Packer:
         if self._spans and (self._bytes + size > self._target or len(self._spans) == FILES_MAX):
             self.close()
         self._spans.append(span)
+        self._bytes += size
+        self.seen += size
+
+    def continue_with(self, span: Span, size: int) -> None:
+        """Adds a span to the task that has the last one, however large that gets."""
+        if not self._spans:
+            self._spans = list(self.tasks.pop())
+        self._spans.append(replace(span, continues=True))
         self._bytes += size
         self.seen += size
 

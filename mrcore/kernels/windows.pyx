@@ -47,12 +47,15 @@ cdef class Clock:
         self.taken, self.seen = Pages(_c.MR_BATCH * sizeof(uint32_t)), seen
         self.begin()
 
-    def begin(self, horizon=TIME_MAX, later=()):
-        """Begins a partition; the arguments are those of :class:`mrcore.windowing.watermarks.PartitionClock`."""
-        self.state = BEGINNING
+    def begin(self, horizon=TIME_MAX, later=(), *, continues=False):
+        """Begins a partition, or continues it with another file.
+
+        The other arguments are those of :class:`mrcore.windowing.watermarks.PartitionClock`.
+        """
+        self.state = self.state[:3] if continues else BEGINNING
         self.horizons = array("q", [number for pair in later for number in pair] + [0])
         self.clock.horizon, self.clock.horizons = horizon, &self.horizons[0]
-        if self.seen is not None:
+        if self.seen is not None and not continues:
             self.seen.clear()
 
     @property

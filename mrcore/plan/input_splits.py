@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import itertools
 from typing import NamedTuple
 
 from mrcore import config
@@ -94,7 +95,8 @@ def split_inputs(
         InputError: see :func:`mrcore.formats.inputs.find_inputs`.
     """
     is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut
-    states = _files_of(files.cut) if files.cut else {}
+    logs = _files_of(files.cut) if files.cut else []
+    states = {path: state for log in logs for path, state in log.items()}
     stated = files.encoding if isinstance(files, Text) and files.form is None else None
     is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
     look = files.form is not None or is_fine or is_foreign or bool(states)
@@ -139,16 +141,24 @@ def split_inputs(
         return found
 
     tasks = plan_splits(
-        inputs, split or 1, per_file=split == 0, taper=options.split is None, whole=whole, entries_of=entries_of
+        inputs, split or 1, per_file=split == 0, taper=options.split is None, whole=whole, entries_of=entries_of,
+        continuing=_continuing(inputs, logs) if in_order and logs and not is_index else (),
     )  # fmt: skip
     density = EXPANSION if isinstance(files.form, Parquet) else 1
     return Splits(inputs, tasks, split, found, tuple(slow), density)
 
 
-def _files_of(cut: bytes) -> dict[bytes, FileState]:
-    from mrcore.streaming.sources.cut import Cut
+def _files_of(cut: bytes) -> list[dict[bytes, FileState]]:
+    from mrcore.streaming.sources.cut import Cut, find_logs
 
-    return Cut.decode(cut).find_files()
+    return find_logs(Cut.decode(cut))
+
+
+def _continuing(inputs: list[Input], logs: list[dict[bytes, FileState]]) -> set[bytes]:
+    """Returns the paths of the inputs with text that follow another such one of their log."""
+    numbers = {path: number for number, log in enumerate(logs) for path in log}
+    paths = [source.path for source in inputs if source.bytes]
+    return {path for last, path in itertools.pairwise(paths) if numbers[path] == numbers[last]}
 
 
 def _up_to(source: Input, state: FileState) -> Input:

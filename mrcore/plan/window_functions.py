@@ -45,6 +45,7 @@ class ClockOfRows:
     def __init__(self, step: Clock) -> None:
         self.step = step
         self._input: object = None  # of the file at work
+        self._partition: object = None
         self._clock, self._seen = PartitionClock(None), SeenIds(step.within)
         self._has_time = False  # whether the file has had one
 
@@ -55,8 +56,13 @@ class ClockOfRows:
         if self._input is not ctx.input:
             self._input = ctx.input
             disorder, future = [None if one < 0 else one for one in (self.step.disorder, self.step.future)]
-            self._clock = PartitionClock(disorder, future, TIME_MIN, *horizons_of(self.step, ctx.input.file))
-            self._seen, self._has_time = SeenIds(self.step.within, forgets=disorder is not None), False
+            horizon, later = horizons_of(self.step, ctx.input.file)
+            times, self._has_time = self._clock.state[:3], False
+            self._clock = PartitionClock(disorder, future, TIME_MIN, horizon, later)
+            if self._partition is ctx.partition():
+                self._clock.state = (*times, *self._clock.state[3:])
+            else:
+                self._partition, self._seen = ctx.partition(), SeenIds(self.step.within, forgets=disorder is not None)
         value = value_of_column(row, self.step.time)
         time, watermark = time_of(value, self.step), self._clock.watermark
         if time is None:

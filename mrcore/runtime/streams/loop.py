@@ -357,7 +357,7 @@ class StreamLoop:
         if not self._cuts:
             return
         assert isinstance(self.source, Followed)
-        positions = [cut.position for cut in partitions if cut.state != "finished"]
+        positions = [(cut.name, cut.position) for cut in partitions if cut.state != "finished"]
         cut = cut_of(epoch, self.source.complete(), positions, self.ledger.future)
         cut = msgspec.structs.replace(cut, watermark=self.ledger.watermark, time=int(1e6 * time.time()))
         cut = msgspec.structs.replace(cut, skipped=self._letters.count)

@@ -6,8 +6,9 @@ import os
 
 import msgspec
 
+from mrcore.streaming.sources.cut import with_log
 from mrcore.streaming.sources.descriptors import Descriptors
-from mrcore.streaming.sources.identity import FileStatus, Key, Position, status_of
+from mrcore.streaming.sources.identity import FileStatus, Key, Position, name_of, status_of
 from mrcore.streaming.sources.known_files import Finished, KnownFiles, Place
 from mrcore.streaming.sources.lineage import Lineage
 from mrcore.streaming.sources.packed_file import Decompressors
@@ -100,6 +101,7 @@ class AtWork:
         """Takes note that a lineage has read a file to its end."""
         partition = self.partitions[lineage.origin]
         place = None if partition.folder is None else partition.place
+        position = with_log(position, name_of(lineage.origin), self.renamed.position_of(lineage.origin))
         position = self.renamed.advance(position)
         if place is not None and not os.path.islink(place[1]):  # a new file at this path goes on behind it
             position = msgspec.structs.replace(position, path=place[1])

@@ -10,6 +10,7 @@ from mrcore.storage.mapped import GROWS, FileState
 from mrcore.streaming.sources.copies import Match
 from mrcore.streaming.sources.identity import FileStatus, Position
 from mrcore.streaming.sources.remount import remounted
+from mrcore.streaming.sources.renamed_logs import log_of
 from mrcore.streaming.sources.rotation import is_compressed
 from mrcore.streaming.sources.trail import Trail
 from mrcore.windowing.times import TIME_MIN
@@ -77,21 +78,56 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         return dict(sorted(_find(position) for position in self.files if position.offset))
 
 
+def find_logs(cut: Cut) -> list[dict[bytes, FileState]]:
+    """Returns :meth:`Cut.find_files` for each log, in the order in which the stream has read them."""
+    ordered = sorted([one for one in cut.files if one.offset], key=lambda one: (not one.log, one.log, one.number))
+    found = [_find(position) for position in ordered]
+    logs, last, states = list[dict[bytes, FileState]](), None, dict(sorted(found))
+    for position, (path, _) in zip(ordered, found, strict=True):
+        if path in states:  # a copy may be listed beside the file that it was made of
+            if last is None or not _follows(position, last):
+                logs.append({})
+            logs[-1][path], last = states.pop(path), position
+    return sorted(logs, key=lambda files: next(iter(files)))
+
+
+def _follows(position: Position, last: Position) -> bool:
+    """Whether a partition has gone on from one file to the other. A later one of the same name may count anew."""
+    is_later = position.number > last.number and not 0 < position.written_ns < last.written_ns
+    return bool(position.log) and position.log == last.log and is_later
+
+
+def with_log(position: Position, partition: str, earlier: Position | None) -> Position:
+    """Returns a position that names its log.
+
+    What a writer adds to a renamed file is read beside the newer files. Such a file names none, because those rows must
+    not make the rows of the newer files late.
+
+    Args:
+        partition: the name of the one that has read up to the position.
+        earlier: where the file had ended before.
+    """
+    if log_of(partition.encode()) is not None:
+        partition = earlier.log if earlier is not None and earlier.start == position.start else ""
+    return msgspec.structs.replace(position, log=partition)
+
+
 def cut_of(
-    epoch: int, complete: Iterable[Position], positions: Iterable[bytes], future: Iterable[FutureRows] = ()
-) -> Cut:
+    epoch: int, complete: Iterable[Position], positions: Iterable[tuple[str, bytes]],
+    future: Iterable[FutureRows] = (),
+) -> Cut:  # fmt: skip
     """Returns a cut.
 
     Args:
         complete: where files ended.
-        positions: of partitions that have not ended, as :class:`mrcore.epochs.records.PartitionCut` has them.
+        positions: name and position of each :class:`mrcore.epochs.records.PartitionCut` that has not ended.
         future: of all files that the stream has read.
     """
     files = {one.file.key: one for one in complete}
-    for data in positions:
+    for name, data in positions:
         if data and (position := msgspec.msgpack.decode(data, type=Position | None)) is not None:
             position = msgspec.structs.replace(remounted(position), began=None, passed=None, previous=None)
-            files[position.file.key] = position
+            files[position.file.key] = with_log(position, name, files.get(position.file.key))
     known = {(one.file.inode, one.file.born_ns) for one in files.values()}
     ordered = tuple(sorted(files.values(), key=lambda one: (one.path, one.file.key)))
     return Cut(epoch, ordered, future=tuple([one for one in future if one.file in known]))

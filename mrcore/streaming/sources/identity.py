@@ -84,7 +84,8 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     number: int = -1  # of the file within its partition; -1: not counted
     passed: tuple[Position, ...] | None = None  # in a journal: where the partition has left files since its last cut
     previous: Position | None = None  # of a file that is still empty, and so has no checksums: the end of the last one
-    header: bytes = b""  # of a log of CSV, for the case that it is emptied
+    header: bytes = b""  # of a log of CSV, for its files that have none
+    log: str = ""  # of a file that was left: the partition that has read it; empty if another one has read more
 
     @property
     def head(self) -> Position:

@@ -85,6 +85,10 @@ class RenamedLogs:
             one.position = position
         return one.position
 
+    def position_of(self, origin: bytes) -> Position | None:
+        """Returns how far the file of a partition was read; None: it is no partition of a watched file."""
+        return next((one.position for one in self._logs.values() if one.origin == origin), None)
+
     def end(self, origin: bytes) -> None:
         """Takes note that a partition has ended. If its file is gone, it has read what there was in a copy."""
         if log_of(origin) is not None:

@@ -88,5 +88,7 @@ class _Folder:
             return msgspec.structs.replace(end, path=path)
         for path, status in self._packed.get(end.written_ns // _SECOND_NS, []):  # compression keeps that time
             if compare(path, end) is Match.EQUAL:
-                return end_of(path, status)
+                return msgspec.structs.replace(
+                    end_of(path, status), written_ns=end.written_ns, number=end.number, header=end.header, log=end.log
+                )  # fmt: skip
         return None
