@@ -43,13 +43,13 @@ def with_kept_schema(table: Table, kept: KeptSchema, stated: Mapping[str, str], 
         stated: types that the user gives, which count before the kept ones.
         arguments: as of :class:`KeptSchema`.
     """
-    if isinstance(form := table.form, Csv) and isinstance(kept.form, Csv):
+    if isinstance(form := table.form, Csv) and isinstance(old := kept.form, Csv):
         if form.names is not None:  # the files have no other columns
             kept = replace(kept, columns=tuple([one for one in kept.columns if one.name in form.names or one.in_path]))
-        elif len(form.header) == len(kept.form.header) > 0 and set(form.header).isdisjoint(kept.form.header):
+        elif len(form.header) == len(old.header) > 0 and set(form.header).isdisjoint(old.header):
             # After rotation, the log begins with a row, which was taken for its header.
             columns = tuple([one for one in table.columns if one.in_path])
-            table = replace(table, form=replace(form, header=kept.form.header), columns=columns)
+            table = replace(table, form=replace(form, header=old.header), columns=columns)
     if not kept.arguments:  # the order of all columns is not known; as_begun() gives them their types
         return replace(table, columns=_joined(table.columns, kept.columns), inner=_joined(table.inner, kept.inner))
     if arguments == kept.arguments:

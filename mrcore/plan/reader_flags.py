@@ -49,7 +49,7 @@ def _argument(found: re.Match[str]) -> str:
     name = _RENAMED.get(flag, flag)
     if word is None:
         return f"{name}="
-    text = "".join(shlex.split(word)) if word.startswith("'") else word
+    text = "".join(shlex.split(word)) if word[0] in "'\"" else word
     column, _, kind = text.rpartition("=")
     values = {"type": {column: kind}, "null": [text], "header": text.split(",")}
     if flag == "delimiter" and text == "tab":
