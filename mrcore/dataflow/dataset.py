@@ -340,7 +340,7 @@ class Dataset(RowMethods[T_co]):
             if until is not None:
                 made = made.cache()
                 is_done = until(made)
-                made = Dataset(use_caches(made.plan))  # so that the dataset does not keep the rounds before it
+                made = Dataset(use_caches(made.plan, of_last_job=True))  # so that it does not keep earlier rounds
                 if is_done:
                     break
         return made

@@ -310,7 +310,7 @@ class Ends(Generic[T_co]):
         if path is not None:
             sink = self._sink(name, "", path, how)
             end, place = sink.end, sink.place()
-        return graph_of(end, memory=options.memory, workers=options.workers), options, [place]
+        return graph_of(end, "", options.memory, options.workers, options.attachments), options, [place]
 
     def explain(self, executor: Executor | None = None) -> str:
         """Returns the plan of :meth:`collect` as text: steps, stages, workers and budgets.
@@ -413,7 +413,8 @@ class Ends(Generic[T_co]):
         if run:
             _check_bounded(end)
             options = options_of(executor, parse_split(split))
-            return run_now((graph_of(end, memory=options.memory, workers=options.workers), options, [place()]))[0]
+            graph = graph_of(end, "", options.memory, options.workers, options.attachments)
+            return run_now((graph, options, [place()]))[0]
         if executor is not None or split is not None:
             raise UsageError("executor= or split= of an end with run=False: give it to mr.run(), it is for all ends")
         return Sink(end, place)

@@ -195,7 +195,7 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
     if inputs is not None or output is not None or not said <= {"executor", "split"}:
         raise UsageError("several ends take executor= and split= only: say all else where each end is called")
     how = options_of(options.get("executor"), parse_split(options.get("split")))
-    graph = graph_of(ends_of([sink.end for sink in sinks]), memory=how.memory, workers=how.workers)
+    graph = graph_of(ends_of([sink.end for sink in sinks]), "", how.memory, how.workers, how.attachments)
     return graph, how, [one.place() for one in sinks]
 
 

@@ -54,6 +54,7 @@ from mrcore.plan.orders import SHUFFLES, below_clocks, in_order, part_orders
 from mrcore.plan.part_nodes import Limit, RowBatches, SampledTable
 from mrcore.plan.properties import ROW_FORMATS, can_be_left, fields_of, is_native
 from mrcore.plan.rewrite import prepare
+from mrcore.plan.rewrite.caches import choose_cells
 from mrcore.plan.rewrite.rules import share
 from mrcore.plan.rewrite.tiers import choose_tiers
 from mrcore.plan.session_stages import find_sessions
@@ -81,17 +82,22 @@ from mrcore.plan.stages import (
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.stages import Emit
+    from mrcore.storage.attachments import Attachments
 
 
-def graph_of(plan: Node, name: str = "", memory: int | None = None, workers: int | None = None) -> StageGraph:
+def graph_of(
+    plan: Node, name: str = "", memory: int | None = None, workers: int | None = None,
+    attachments: Attachments | None = None,
+) -> StageGraph:  # fmt: skip
     """Rewrites a plan and returns its stages.
 
     Args:
         plan: its last node is an end.
         name: of the job, for people, if Python functions run in it; by default the names of its steps.
         memory, workers: bytes and processes that the user allows the job; None: the user did not say.
+        attachments: the job's variables and data files, on which cached elements may depend.
     """
-    graph = lower(prepare(plan, memory, workers))
+    graph = lower(prepare(choose_cells(plan, attachments), memory, workers))
     if not name and (len(graph.stages) > 1 or not graph.stages[0].is_native):
         from mrcore.plan.explain import show_steps
 

@@ -3,6 +3,8 @@
 The first job that makes the elements leaves them in a cell, which the dataset's plan holds. Later plans read the cell
 and do not compute the elements again (:func:`mrcore.plan.lower.graph_of`). The files are removed with the last plan
 that refers to the cell, and at the end of the program; the next job sweeps those of a program that was killed.
+
+Functions may read the variables and data files that are sent with a job, so jobs share a cell only if these are equal.
 """
 
 from __future__ import annotations
@@ -33,6 +35,22 @@ class CacheCell:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._stored: Stored | None = None
+        self._variant: tuple[bytes, CacheCell] | None = None  # of the last job, if that had variables or files
+
+    def for_job(self, attachments: bytes) -> CacheCell:
+        """Returns the cell for a job whose variables and data files have this digest; empty: it has none."""
+        with self._lock:
+            if not attachments:
+                self._variant = None
+            elif self._variant is None or self._variant[0] != attachments:
+                self._variant = attachments, CacheCell()
+            return self.latest
+
+    @property
+    def latest(self) -> CacheCell:
+        """What :meth:`for_job` has returned last."""
+        variant = self._variant
+        return self if variant is None else variant[1]
 
     @property
     def stored(self) -> Stored | None:

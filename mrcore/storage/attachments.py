@@ -64,6 +64,12 @@ class Attachments(NamedTuple):
             found[name] = checksum.hexdigest()
         return found
 
+    def digest(self) -> bytes:
+        """Returns a digest of the values and of the files' contents. It stays in memory, as values may be secrets."""
+        from xxhash import xxh3_128_digest
+
+        return xxh3_128_digest(json.dumps([dict(self.env), self.checksums()], sort_keys=True).encode())
+
     def place(self, folder: bytes) -> dict[str, str]:
         """Copies the files into the folder of a job; returns the variables of its workers."""
         copies = {name: _write(folder, name, _read(path, _size_of(path))) for name, path in self.files.items()}

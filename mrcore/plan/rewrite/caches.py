@@ -2,15 +2,37 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from mrcore.plan.nodes import Cache, Cached, Node, rebuild, walk
 from mrcore.plan.properties import element_type, has_numbers
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.storage.attachments import Attachments
 
-def use_caches(plan: Node) -> Node:
-    """Returns the plan that reads cached elements from disk wherever a job has left them."""
+
+def choose_cells(plan: Node, attachments: Attachments | None) -> Node:
+    """Returns the plan with the cells for a job that has these variables and data files."""
+    if not _has_cache(plan):
+        return plan
+    digest = b"" if attachments is None else attachments.digest()
+    return rebuild(plan, lambda one: replace(one, cell=one.cell.for_job(digest)) if isinstance(one, Cache) else one)
+
+
+def use_caches(plan: Node, *, of_last_job: bool = False) -> Node:
+    """Returns the plan that reads cached elements from disk wherever a job has left them.
+
+    Args:
+        of_last_job: take the cells that were chosen last, instead of those in the plan.
+    """
 
     def change(node: Node) -> Node:
-        stored = node.cell.stored if isinstance(node, Cache) else None
+        stored = (node.cell.latest if of_last_job else node.cell).stored if isinstance(node, Cache) else None
         return node if stored is None else Cached(stored, element_type(node), has_numbers(node))
 
-    return rebuild(plan, change) if any(isinstance(node, Cache) for node in walk(plan)) else plan
+    return rebuild(plan, change) if _has_cache(plan) else plan
+
+
+def _has_cache(plan: Node) -> bool:
+    return any(isinstance(node, Cache) for node in walk(plan))

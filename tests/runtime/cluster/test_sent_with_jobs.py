@@ -61,6 +61,24 @@ def test_a_job_has_its_variables_and_files_and_leaves_none(request, tmp_path, ra
     wait_for(lambda: not files_with(tmp_path, SECRET) and not files_with(tmp_path, RATES))
 
 
+def test_a_cache_serves_only_jobs_with_the_same_variables_and_files(tmp_path, rates):
+    def noted(_):
+        with open(tmp_path / "calls", "a") as file:
+            file.write("x")
+        return seen(_)
+
+    cached = mr.from_items([1]).map(noted).cache()
+    for calls, key, text in [(1, "a", "x"), (1, "a", "x"), (2, "b", "x"), (3, "b", "y"), (3, "b", "y")]:
+        rates.write_text(text)
+        assert cached.collect(mr.Inline(env={"API_KEY": key}, files=[rates])) == [(key, text)]
+        assert (tmp_path / "calls").stat().st_size == calls
+    assert cached.collect(mr.Inline()) == [(None, None)]
+
+    sent, before = mr.Inline(files=[rates]), (tmp_path / "calls").stat().st_size
+    rounds = mr.from_items([1]).iterate(lambda last: last.map(noted), 3, until=lambda last: not last.collect(sent))
+    assert rounds.collect(sent) == [(None, "y")] and (tmp_path / "calls").stat().st_size == before + 3
+
+
 def test_a_changed_data_file_is_another_job(tmp_path, rates):
     def run():
         pairs = mr.from_items([1]).map(seen).map(lambda found: (found[1], 1))
