@@ -127,9 +127,8 @@ def _kind_of(folder: bytes) -> Kind | None:
 
 
 def _is_running(folder: bytes, kind: Kind) -> bool:
-    """For an output, a stream that was killed counts as running, because something is likely to restart it."""
     if kind == "output":
-        return os.path.isdir(os.path.join(folder, b"_staged"))
+        return is_file_locked(os.path.join(folder, b"_stream"))
     if kind == "state":
         return is_file_locked(os.path.join(folder, b"journal.lock"))
     with contextlib.suppress(OSError):

@@ -77,6 +77,16 @@ def test_a_stopped_stream_keeps_its_files_but_others_may_be_beside_them(stream, 
     outer.stop()
 
 
+def test_a_killed_stream_does_not_count_as_running(stream, tmp_path):
+    stream.stop()
+    (tmp_path / "link/_staged").mkdir()  # as a kill leaves it
+    job(tmp_path, "link/sub")
+    job(tmp_path, "top")
+    with pytest.raises(OutputExistsError, match=r"output of a stream is there.*remove that folder"):
+        job(tmp_path, "link")
+    assert published(tmp_path) == ["1"]
+
+
 def test_a_job_does_not_write_into_a_view(tmp_path):
     (tmp_path / "in.csv").write_text("id\n1\n")
     for _ in range(2):
