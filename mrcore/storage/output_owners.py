@@ -2,7 +2,7 @@
 
 The process of a job or stream records a place when it has made it, so places that its code names count too, and of two
 that race, one fails. The owner of a folder owns all that is in it. A row outlives the record of its job, and counts for
-as long as there is something at its path.
+as long as what was made is at its path. Where files have birth times, one that was made there later does not count.
 
 The file is apart from the service's database, because jobs go on without the service and its database.
 """
@@ -12,23 +12,25 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 from typing import NamedTuple
 
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, shown
+from mrcore.kernels.process import file_status
 from mrcore.storage.history_files import service_folder
-from mrcore.storage.removal import is_leftover
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Callable, Iterable, Iterator
 
-NAME, VERSION = b"owners.db", 1
+NAME, VERSION = b"owners.db", 2
 SUBMITTER_VARIABLE = "MRCORE_SUBMITTER"
 DATASET = b"cluster:"
 BUSY_S = 60.0
 PRUNED_ABOVE = 100_000
 """Rows of places that are gone stay until there are so many, because a file system may be away only for a while."""
+_OWN_NAMES = rb"_|(part|epoch|batch|live)-|.*=|CURRENT|lock\Z|journal|program\.json"  # in outputs, views and states
 
 
 class Submitter(NamedTuple):
@@ -71,6 +73,8 @@ class Owners:
             other = None if is_new else _other_owner(db, place, who.name)
             if other is None and (is_new or _owner_of(db, place) is None):
                 db.execute("INSERT OR REPLACE INTO owners VALUES (?, ?)", (place, who.name))
+            if other is None or who.is_admin:
+                _note_birth(db, place)
         if other is not None and not who.is_admin:
             raise _not_yours(place, *other)
 
@@ -82,6 +86,8 @@ class Owners:
         rows = [row for row in find() if _exists(row[0])]
         with self._transaction() as db:
             db.executemany("INSERT OR IGNORE INTO owners VALUES (?, ?)", rows)
+            for place, _ in rows:
+                _note_birth(db, place)
             db.execute(f"PRAGMA user_version = {VERSION}")
 
     def prune(self) -> None:
@@ -104,6 +110,7 @@ class Owners:
             with contextlib.closing(sqlite3.connect(self.path, BUSY_S, isolation_level=None)) as db:
                 db.execute("BEGIN IMMEDIATE")
                 db.execute("CREATE TABLE IF NOT EXISTS owners (place BLOB PRIMARY KEY, owner TEXT NOT NULL)")
+                db.execute("CREATE TABLE IF NOT EXISTS births (place BLOB PRIMARY KEY, born_ns INTEGER NOT NULL)")
                 yield db
                 db.execute("COMMIT")
         except (OSError, sqlite3.OperationalError) as error:
@@ -137,20 +144,40 @@ def _owner_of(db: sqlite3.Connection, place: bytes) -> tuple[bytes, str] | None:
 
 def _counts(db: sqlite3.Connection, place: bytes) -> bool:
     """Removes the row of a place that is gone, which would count again when somebody else makes it."""
-    if not (exists := _exists(place)):
-        db.execute("DELETE FROM owners WHERE place = ?", (place,))
-    return exists
+    known = db.execute("SELECT born_ns FROM births WHERE place = ?", (place,)).fetchone()
+    if _exists(place) and (known is None or not 0 < known[0] < _born_ns(place)):
+        return True
+    db.execute("DELETE FROM owners WHERE place = ?", (place,))
+    db.execute("DELETE FROM births WHERE place = ?", (place,))
+    return False
+
+
+def _note_birth(db: sqlite3.Connection, place: bytes) -> None:
+    """Records the birth of what is at a place with a row, or of the file that is going to replace it."""
+    born_ns = max(_born_ns(place), _born_ns(_hidden(place)))
+    db.execute("INSERT OR REPLACE INTO births SELECT place, ? FROM owners WHERE place = ?", (born_ns, place))
+
+
+def _born_ns(place: bytes) -> int:
+    """Returns when a file or folder was made; 0: that is not known."""
+    try:
+        return 0 if place.startswith(DATASET) else file_status(place)[2]
+    except OSError:
+        return 0
+
+
+def _hidden(place: bytes) -> bytes:
+    folder, name = os.path.split(place)
+    return os.path.join(folder, b"." + name + b".mrcore")
 
 
 def _exists(place: bytes) -> bool:
-    """Whether there is a file, the hidden file that a job will rename to it, or a folder with content."""
-    folder, name = os.path.split(place)
+    """Whether there is a file, the hidden file that a job will rename to it, or a folder with files of mrcore."""
     try:
         with os.scandir(place) as entries:
-            return not all(is_leftover(entry.name) for entry in entries)
+            return any(re.match(_OWN_NAMES, entry.name) for entry in entries)
     except FileNotFoundError:
-        hidden = os.path.join(folder, b"." + name + b".mrcore")
-        return place.startswith(DATASET) or os.path.lexists(hidden) or os.path.lexists(place)
+        return place.startswith(DATASET) or os.path.lexists(_hidden(place)) or os.path.lexists(place)
     except OSError:
         return True
 

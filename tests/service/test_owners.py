@@ -1,11 +1,14 @@
 """Outputs and states belong to the submitter who has made them."""
 
+import json
 import shutil
 import signal
 
 import pytest
 
+import mrcore as mr
 from mrcore.errors import OutputExistsError
+from mrcore.kernels.process import file_status
 from mrcore.storage import output_owners
 from mrcore.storage.output_owners import Owners, Submitter
 from tests.service.running_service import COUNTS
@@ -89,6 +92,32 @@ def test_a_place_that_was_removed_is_free_and_its_row_goes(tmp_path, monkeypatch
         owners.claim(made(tmp_path / name), BOB)
         with pytest.raises(OutputExistsError, match="belongs to bob"):
             owners.check(place, ANN)
+
+
+def test_a_place_that_was_removed_and_made_again_unnoticed_is_free(tmp_path):
+    owners = Owners(str(tmp_path))
+    owners.claim(place := made(tmp_path / "out"), ANN)
+    if not (born_ns := file_status(place)[2]):
+        pytest.skip("needs a file system with birth times")
+    while file_status(place)[2] == born_ns:  # its clock is coarse
+        shutil.rmtree(place)
+        made(tmp_path / "out")
+    owners.check(place, BOB)
+
+
+def test_a_folder_that_was_emptied_and_has_other_files_is_free(tmp_path):
+    owners = Owners(str(tmp_path))
+    owners.claim(place := made(tmp_path / "out"), ANN)
+    next((tmp_path / "out").iterdir()).rename(tmp_path / "out/notes")
+    owners.check(place + b"/bob", BOB)
+
+
+def test_a_file_keeps_its_owner_when_a_job_replaces_it(tmp_path, monkeypatch):
+    for who in (ANN, ANN, ADMIN):
+        monkeypatch.setenv(output_owners.SUBMITTER_VARIABLE, json.dumps([str(tmp_path), *who]))
+        mr.from_items(["a"]).write_text(tmp_path / "out.txt", single=True, overwrite=True, executor=mr.Inline())
+        with pytest.raises(OutputExistsError, match="belongs to ann"):
+            Owners().check(bytes(tmp_path / "out.txt"), BOB)
 
 
 def test_a_dataset_has_its_owner_until_its_name_is_free_again(tmp_path):
