@@ -15,6 +15,7 @@ from mrcore.streaming.sources.descriptors import Descriptors
 from mrcore.streaming.sources.followed import Followed
 from mrcore.streaming.sources.identity import Position
 from mrcore.streaming.sources.lineage import Lineage
+from mrcore.streaming.sources.unseen_logs import first_look
 
 STEPS_MAX = 1000  # of one partition in one run: more would be for ever
 
@@ -53,12 +54,13 @@ class LineStream:
         self.lines: list[str] = []
         self._snapshot: tuple[bytes, dict[str, Mark], int] = b"", {}, 0
         self._epochs: list[tuple[dict[str, Mark], int]] = []  # behind the snapshot
+        self._first_look = first_look([os.fsencode(path) for path in paths], b"", has_read=False)
         self._start()
 
     def _start(self) -> None:
         state, marks, count = self._snapshot
         self._marks = dict(marks)
-        self.followed = Followed(self._paths, state=state, **self._options)
+        self.followed = Followed(self._paths, state=state, first_look=self._first_look, **self._options)
         if self._descriptors < 1000:
             self.followed.files.descriptors = Descriptors(self._descriptors)
         self.lines = self.lines[:count]

@@ -170,12 +170,13 @@ def _opened(
         plan = plan._replace(workers=1)
     with contextlib.ExitStack() as opened:
         template, is_checked = None, plan.options.checks_replay
+        first_look = state.keep_first_look() if plan.code.listener is None else b""
         output = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync, is_checked=is_checked)
         opened.callback(output.leave)
         if plan.workers > 1:
             template = WorkerTemplate()  # it loads while the state is read
             opened.callback(template.close)
-        open_source = functools.partial(_open_source, plan, state)
+        open_source = functools.partial(_open_source, plan, state, first_look)
         meter = Meter(plan.workers)
         last = state.records[-1] if state.records else state.snapshot
         totals = dict(last.counters)
@@ -256,7 +257,7 @@ def _start_workers(
     return OwnWorker(state.program, plan.code.functions, settings[0], lineage_of, meter.watch)
 
 
-def _open_source(plan: StreamPlan, state: StateFolder, found: bytes) -> Source:
+def _open_source(plan: StreamPlan, state: StateFolder, first_look: bytes, found: bytes) -> Source:
     """Opens what the stream reads, from what the last snapshot knew of it."""
     if plan.code.listener is None:
         inputs = [one.path for one in state.identity.paths]
@@ -264,7 +265,7 @@ def _open_source(plan: StreamPlan, state: StateFolder, found: bytes) -> Source:
         settings, idle_s = plan.settings, plan.code.idle_us and plan.code.idle_us / 1e6
         return Followed(
             paths, on_gap=settings.on_gap, is_raw=state.program.raw, state=found, memory=memory, idle_s=idle_s,
-            olddirs=() if settings.olddir is None else (settings.olddir,),
+            olddirs=() if settings.olddir is None else (settings.olddir,), first_look=first_look,
         )  # fmt: skip
     listener = replace(plan.code.listener, spool=state.identity.paths[0].path)
     state.spooled = source = ListeningSource(listener, is_durable=plan.sync == "epoch", state=found)

@@ -5,6 +5,7 @@
     STATE/journal          see mrcore/epochs/records.py; one process holds it at a time
     STATE/program.json     what the stream computes, so that no other program goes on with it
     STATE/functions        see mrcore/runtime/streams/stored_functions.py
+    STATE/first-look       see mrcore/streaming/sources/unseen_logs.py
     STATE/upgrade          the next program and journal, while both are replaced
     STATE/runs/*.run       sorted runs; the journal's snapshot names those that count
     STATE/live-N           of end N, if it is a view; see mrcore/runtime/streams/live_part.py
@@ -34,6 +35,7 @@ from mrcore.storage.ownership import open_own_folder, others_may_write
 from mrcore.storage.removal import list_names
 from mrcore.storage.small_files import read_own_file, replace_file
 from mrcore.streaming.program import StreamProgram
+from mrcore.streaming.sources.unseen_logs import first_look
 from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
@@ -49,7 +51,7 @@ VERSION, READABLE = 4, (1, 2, 3, 4)
 version 1, no end gets what its epochs add to keys. A state that goes on gets this version, so earlier releases refuse
 it."""
 SYNC_S = 1.0
-_PROGRAM, _CHANGE, _RUNS = b"program.json", b"upgrade", b"runs"
+_PROGRAM, _CHANGE, _RUNS, _FIRST_LOOK = b"program.json", b"upgrade", b"runs", b"first-look"
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
@@ -199,6 +201,14 @@ class StateFolder:
         """With which the journal began; that of an empty state if it had none."""
         first = self.records[0] if self.records else None
         return first if isinstance(first, Snapshot) else Snapshot(0, (), 0, TIME_MIN, ())
+
+    def keep_first_look(self) -> bytes:
+        """Returns which logs were there when the stream began, and stores that if it begins now."""
+        stored = read_own_file(path := os.path.join(self.path, _FIRST_LOOK)) or b""
+        look = first_look([one.path for one in self.identity.paths], stored, has_read=bool(self.records))
+        if look != stored:
+            replace_file(path, look, sync=self._sync != "none")
+        return look
 
     def append(self, record: Epoch) -> None:
         """Appends an epoch, so that the end of this process does not take it; with ``sync="epoch"``, nothing does."""

@@ -6,6 +6,7 @@ import os
 
 import msgspec
 
+from mrcore.notes import note
 from mrcore.streaming.sources.cut import with_log
 from mrcore.streaming.sources.descriptors import Descriptors
 from mrcore.streaming.sources.identity import FileStatus, Key, Position, name_of, status_of
@@ -64,6 +65,7 @@ class AtWork:
         self.decompressors, self.descriptors, self.writers = Decompressors(), Descriptors(), Writers()
         self.renamed = RenamedLogs(self.writers, self.descriptors, olddirs)
         self._known, self._wake_up = known, wake_up
+        self._doubted: set[bytes] = set()  # logs
 
     def begun(self) -> list[Begun]:
         """Returns the partitions that have opened a file."""
@@ -111,6 +113,16 @@ class AtWork:
         """Takes note that somebody has emptied or replaced a file behind a position."""
         self._known.emptied.append(position)
         self.emptied, self.wants_snapshot = self.emptied + 1, True
+
+    def doubt(self, lineage: Lineage | LentLineage, path: bytes) -> None:
+        """Says that a rotated file is left out as a copy; once for each log."""
+        self.wants_snapshot = True  # a replay after the next rotation might decide otherwise
+        if lineage.origin not in self._doubted:
+            self._doubted.add(lineage.origin)
+            note(
+                f"left out as a copy: {os.fsdecode(path)}: the log begins with the same bytes, as after logrotate's "
+                "'copy'. If the log was emptied and got the same rows again, read the rotated files with a batch job"
+            )
 
     def lose(self) -> None:
         """Takes note that something was gone before it was read."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 import os
+import sys
 
 from xxhash import xxh3_64_intdigest
 
@@ -58,19 +59,32 @@ def compare_open(file: OpenFile, position: Position) -> Match:
 
 def is_beginning_of(copy: OpenFile, log: OpenFile) -> bool:
     """Whether a plain file begins with all of the text of another one, which may be compressed."""
+    return shared_size(copy, log) > 0
+
+
+def shared_size(copy: OpenFile, log: OpenFile) -> int:
+    """Returns the size of the text of a file if a plain one begins with all of it, and else 0."""
     try:
         packing = packing_of(copy.path, os.pread(copy.fd, MARK_BYTES, 0))
         if packing in ("", *UNICODE):
-            return bool(copy.file.head_bytes) and log.has(copy.position(copy.status().size))
-        text = Text(copy, packing)
-        head = text.head()
-        file = FileId(0, 0, 0, xxh3_64_intdigest(head), len(head))
-        if not head or not log.begins_as(file):
-            return False
-        tail = text.read_to(log.status().size + 1)
+            end = copy.position(copy.status().size) if copy.file.head_bytes else None
+        else:
+            end = _end_of_text(copy, packing, log, log.status().size + 1)
+    except InputError:  # as above
+        return 0
+    return end.offset if end is not None and log.has(end) else 0
+
+
+def is_extended_by(file: OpenFile, later: OpenFile) -> bool:
+    """Whether another file has all the text of this one, and more. Both may be compressed."""
+    try:
+        packing = packing_of(file.path, os.pread(file.fd, MARK_BYTES, 0))
+        if packing in ("", *UNICODE):
+            return compare_open(later, file.position(file.status().size)) is Match.LONGER
+        end = _end_of_text(file, packing, None, sys.maxsize)
     except InputError:  # as above
         return False
-    return log.has(Position(file, b"", text.offset, xxh3_64_intdigest(tail), len(tail), 0))
+    return end is not None and compare_open(later, end) is Match.LONGER
 
 
 def padding_of(path: bytes) -> int:
@@ -84,6 +98,17 @@ def padding_of(path: bytes) -> int:
             return 0
         packing = packing_of(path, os.pread(file.fd, MARK_BYTES, 0))
         return Text(file, packing).measure_padding() if packing else file.padding
+
+
+def _end_of_text(file: OpenFile, packing: str, like: OpenFile | None, size_max: int) -> Position | None:
+    """Returns the end of a compressed file's text; None: it is empty, or does not begin like another file."""
+    text = Text(file, packing)
+    head = text.head()
+    identity = FileId(0, 0, 0, xxh3_64_intdigest(head), len(head))
+    if not head or (like is not None and not like.begins_as(identity)):
+        return None
+    tail = text.read_to(size_max)
+    return Position(identity, b"", text.offset, xxh3_64_intdigest(tail), len(tail), 0)
 
 
 def _compare_bytes(file: OpenFile, size: int, position: Position) -> Match:

@@ -26,8 +26,8 @@ from mrcore.storage.mapped import STDIN
 from mrcore.streaming.sources.arrivals import Arrivals, Listed
 from mrcore.streaming.sources.at_work import AtWork, Begun, Partition
 from mrcore.streaming.sources.cut import path_now
-from mrcore.streaming.sources.identity import FileId, Key, Position, name_of, not_followed, status_of
-from mrcore.streaming.sources.known_files import Finished, KnownFiles, Memory, Place
+from mrcore.streaming.sources.identity import FileStatus, Key, Position, name_of, not_followed, status_of
+from mrcore.streaming.sources.known_files import SLACK_NS, Finished, KnownFiles, Memory, Place
 from mrcore.streaming.sources.lineage import Lineage, Rules
 from mrcore.streaming.sources.listing import list_files
 from mrcore.streaming.sources.remount import remounted, remounted_key
@@ -35,6 +35,7 @@ from mrcore.streaming.sources.renamed_logs import log_of
 from mrcore.streaming.sources.rotation import has_log_name, is_rotated_name
 from mrcore.streaming.sources.stillness import Stillness
 from mrcore.streaming.sources.trail import Trail
+from mrcore.streaming.sources.unseen_logs import NO_FILE, FirstLook, UnseenLogs, blank_at, decode_look
 from mrcore.streaming.sources.wake_up import WakeUp
 
 FILES_FEW, PAUSE_S = 10_000, 0.0002
@@ -42,7 +43,9 @@ FILES_FEW, PAUSE_S = 10_000, 0.0002
 takes some 10 µs for each, and thus a small part of the time."""
 SKIPPED_S = 10.0
 """A file that comes later is told of when it was skipped for so many seconds: most are renamed before that."""
-_NO_KEY, _NO_FILE = (0, 0), FileId(0, 0, 0, 0, 0)
+UNWATCHED_S = 5.0
+"""After so long without a look, a new log may have been rotated already."""
+_NO_KEY = 0, 0
 
 
 class _State(msgspec.Struct, array_like=True):
@@ -54,6 +57,7 @@ class _State(msgspec.Struct, array_like=True):
     ended: list[tuple[bytes, Position]] = []  # files that the user named, that are not there yet or were drained
     renamed: list[tuple[bytes, Position]] = []  # logs, and how far a renamed file of each was read
     olddirs: tuple[bytes, ...] = ()
+    looked_ns: int = 0  # each log that was there at this time has a position; 0: see the stream's first look
 
 
 class Followed:
@@ -72,6 +76,7 @@ class Followed:
         is_raw: the bytes of compressed files are taken as they are.
         is_bounded: take the files that are there now, as a batch job does, and nothing that comes later.
         state: what :meth:`state` returned in the program's last life; empty: this is the first.
+        first_look: see :func:`mrcore.streaming.sources.unseen_logs.first_look`; empty: the stream begins now.
         memory: bytes of a worker, of which the window of a compressed file may take half; 0: any.
 
     Attributes:
@@ -86,7 +91,7 @@ class Followed:
     def __init__(
         self, paths: tuple[str | bytes, ...], settle_s: float = 1.0, rotate_wait_s: float = 5.0, *,
         on_gap: str = "fail", is_raw: bool = False, is_bounded: bool = False, state: bytes = b"", memory: int = 0,
-        idle_s: float | None = None, olddirs: tuple[bytes, ...] | None = None,
+        idle_s: float | None = None, olddirs: tuple[bytes, ...] | None = None, first_look: bytes = b"",
     ) -> None:  # fmt: skip
         if on_gap not in ("fail", "skip"):
             raise UsageError(f"on_gap is 'fail' or 'skip', not {on_gap!r}")
@@ -101,6 +106,9 @@ class Followed:
         self._check, olddirs = last_life.paths, last_life.olddirs if olddirs is None else olddirs
         reader = self._options.reader
         self._rules = Rules(settle_s, rotate_wait_s, on_gap == "skip", is_raw, reader, memory, idle_s, olddirs)
+        self._first = decode_look(first_look) if first_look else FirstLook(self._paths, time.time_ns())
+        self._since_ns, self._started_ns = last_life.looked_ns, 0  # as in the state, and of the last look
+        self._inputs_before = last_life.memory.mark.inputs  # those from this number on were added just now
         self._known, self._wake_up = KnownFiles(last_life.memory), WakeUp()
         self._at_work = AtWork(self._known, self._wake_up, dict(last_life.ended), olddirs)
         self._at_work.renamed.restore(last_life.renamed)
@@ -184,11 +192,17 @@ class Followed:
             raise
         is_first = self._skipped is None
         self._check_listed(listed, skipping, now_s)
-        self._found += self._begin_named(named)
+        self._advance_since()
+        is_unwatched = is_first or now_s - self._looked_s >= UNWATCHED_S
+        new = self._new_logs(named, listed) if is_unwatched else {}
+        self._found += self._begin_named(named, new)
         self._found += self._begin_renamed(now_s)
-        self._found += self._sort_out(listed, now_s, started_ns, is_first=is_first)
+        self._found += self._sort_out(listed, new, now_s, started_ns, is_first=is_first)
+        for partition in self._found if is_unwatched else ():
+            if isinstance(partition.lineage, Lineage):
+                partition.lineage.was_unwatched = True
         found, self._found = sorted(self._found, key=lambda partition: partition.place), []
-        self._looked_s, self._count = now_s, len(listed)
+        self._looked_s, self._count, self._started_ns = now_s, len(listed), started_ns
         self.is_over = self._is_last_look and not self.unsettled and not self._at_work.renamed.has_news
         return [partition.lineage for partition in found if isinstance(partition.lineage, Lineage)]  # nobody has it yet
 
@@ -218,7 +232,9 @@ class Followed:
         """
         work = self._at_work
         ended, renamed = sorted(work.ended.items()), work.renamed.state()
-        state = _State(self._check, self._known.memory(), work.begun(), ended, renamed, self._rules.olddirs)
+        self._advance_since()
+        memory = self._known.memory()
+        state = _State(self._check, memory, work.begun(), ended, renamed, self._rules.olddirs, self._since_ns)
         return msgspec.msgpack.encode(state, order="deterministic")
 
     def close(self) -> None:
@@ -243,7 +259,7 @@ class Followed:
                     named.append((number, path))
                     seen.add(key)
                 elif key is None and path not in self._at_work.partitions:  # it may come and be rotated unseen
-                    self._at_work.ended.setdefault(path, Position(_NO_FILE, path, 0, 0, 0, time.time_ns(), True))
+                    self._at_work.ended.setdefault(path, self._start_of_absent(path))
                 continue
             if is_folder:
                 folders[path] = self._look_into(path)
@@ -271,13 +287,53 @@ class Followed:
         if before is None or any(now_s - since >= SKIPPED_S for since in self._skipped.values()):
             skipping.tell()
 
-    def _begin_named(self, named: list[Place]) -> list[Partition]:
+    def _advance_since(self) -> None:
+        """Notes the time of the last look, once all that it has found is open."""
+        if self._started_ns and all(one.key is not None for one in self._at_work.partitions.values()):
+            self._since_ns = max(self._since_ns, self._first.time_ns, self._started_ns - SLACK_NS)
+
+    def _is_since_first_look(self, path: bytes) -> bool:
+        """Whether the stream's first look is all that is known of a file that the user named."""
+        return not self._since_ns and path in self._first.paths
+
+    def _start_of_absent(self, path: bytes) -> Position:
+        """Returns where a named log begins that is not there."""
+        if self._skipped is not None or not self._is_since_first_look(path):
+            return blank_at(path, time.time_ns())
+        return self._unseen_logs(set(), set()).start_of(path) or blank_at(path, self._first.time_ns)
+
+    def _unseen_logs(self, keys: set[Key], known_logs: set[bytes]) -> UnseenLogs:
+        def is_free(status: FileStatus) -> bool:
+            return self._known.find(status.key) is None and status.key not in self._at_work.renamed
+
+        heads = {} if self._since_ns else self._first.heads
+        since_ns, olddirs = self._since_ns or self._first.time_ns, self._rules.olddirs
+        return UnseenLogs(since_ns, heads, keys, sorted(known_logs), is_free, olddirs)
+
+    def _new_logs(self, named: list[Place], listed: list[Listed]) -> dict[Place, Position]:
+        """Returns where those logs begin of which nothing was read, and that have been rotated already."""
+        known, work = self._known, self._at_work
+        ends = [*[file.position for file in known.all()], *known.emptied, *known.recent]
+        seen = {*work.partitions, *work.ended, *dict(work.renamed.state()), *[end.path for end in ends]}
+        keys = {each.key for each in listed} | {status.key for _, path in named if (status := status_of(path))}
+        keys |= {one.key for one in work.partitions.values() if one.key is not None}
+        unseen = self._unseen_logs(keys, seen | {each.place[1] for each in listed} | {path for _, path in named})
+        logs = [each.place for each in listed if each.is_matched or has_log_name(each.place[1])]
+        for number, path in enumerate(self._paths):
+            if glob.has_magic(path) and not os.path.lexists(path):
+                logs += [(number, log) for log in unseen.absent(path)]
+        logs = [place for place in logs if place[0] < self._inputs_before and place[1] not in seen]
+        logs += [place for place in named if self._is_since_first_look(place[1]) and place[1] not in seen]
+        starts = {place: start for place in logs if (start := unseen.start_of(place[1])) is not None}
+        return {place: start for place, start in starts.items() if place in named or not is_rotated_name(place[1])}
+
+    def _begin_named(self, named: list[Place], new: dict[Place, Position]) -> list[Partition]:
         """Returns the partitions of files that the user named and nobody reads."""
         ended, made = self._at_work.ended, list[Partition]()
         for place in named:
-            has_ended = place[1] in ended and ended[place[1]].file != _NO_FILE and self._is_last_look
+            has_ended = place[1] in ended and ended[place[1]].file != NO_FILE and self._is_last_look
             if place[1] not in self._at_work.partitions and not has_ended:
-                made.append(self._add(place, start=ended.get(place[1])))
+                made.append(self._add(place, start=new.pop(place, None) or ended.get(place[1])))
         return made
 
     def _begin_renamed(self, now_s: float) -> list[Partition]:
@@ -305,7 +361,9 @@ class Followed:
         status = status_of(folder or b".")
         return (0, 0) if status is None else status.key
 
-    def _sort_out(self, listed: list[Listed], now_s: float, started_ns: int, *, is_first: bool) -> list[Partition]:
+    def _sort_out(
+        self, listed: list[Listed], new: dict[Place, Position], now_s: float, started_ns: int, *, is_first: bool
+    ) -> list[Partition]:
         """Returns the new partitions among the files of folders and patterns."""
         self._arrivals.check_inodes(listed)
         gone = self._known.begin_look({each.key for each in listed})
@@ -316,10 +374,13 @@ class Followed:
         latest_ns = max((each.status.changed_ns for each in listed), default=0)
         self._known.end_look({each.folder for each in listed}, unread, latest_ns, started_ns)
         for arrival in arrivals:
-            made.append(self._add(*arrival))
+            made.append(self._add(*arrival._replace(start=arrival.start or new.get(arrival.place))))
             if is_first and isinstance(lineage := made[-1].lineage, Lineage):  # nobody saw what happened to the log
                 was_there = arrival.start is not None and arrival.start.file.key in self._known.expected
                 lineage.expects_start = was_there and has_log_name(arrival.place[1])
+        for (number, path), start in new.items():
+            if path not in self._at_work.partitions and not os.path.lexists(path):
+                made.append(self._add((number, path), self._look_into(os.path.dirname(path)), _NO_KEY, start))
         return made
 
     def _follow_gone(self, gone: list[Finished], listed: list[Listed]) -> list[Partition]:

@@ -68,6 +68,13 @@ class Emptied(NamedTuple):
     position: Position
 
 
+class Doubted(NamedTuple):
+    """A lineage has left out a rotated file as a copy, although it may hold other rows."""
+
+    origin: bytes
+    path: bytes
+
+
 class LostSome(NamedTuple):
     """Something was gone before a lineage has read it."""
 
@@ -90,7 +97,7 @@ class Ended(NamedTuple):
     is_last: bool = False
 
 
-Note = IsFree | Taken | Reached | Completed | Left | Emptied | LostSome | Replaced | Ended
+Note = IsFree | Taken | Reached | Completed | Left | Emptied | Doubted | LostSome | Replaced | Ended
 
 
 # ---- in the process that reads --------------------------------------------------------------------
@@ -151,6 +158,9 @@ class DistantFiles:
 
     def empty(self, position: Position) -> None:
         self._tell(Emptied(position))
+
+    def doubt(self, lineage: Lineage, path: bytes) -> None:
+        self._tell(Doubted(lineage.origin, path))
 
     def lose(self) -> None:
         self._tell(LostSome())
@@ -245,6 +255,8 @@ class Lender:
                 self._files.leave(self._lent[origin], position, handle)
             case Emptied(position):
                 self._files.empty(position)
+            case Doubted(origin, path):
+                self._files.doubt(self._lent[origin], path)
             case LostSome():
                 self._files.lose()
             case Replaced(position):

@@ -96,6 +96,9 @@ class Files(Protocol):
     def empty(self, position: Position) -> None:
         """Called when somebody has emptied or replaced a file behind a position."""
 
+    def doubt(self, lineage: Lineage, path: bytes) -> None:
+        """Called when a rotated file is left out as a copy, although it may hold other rows with the same text."""
+
     def lose(self) -> None:
         """Called when something is left out because it was gone before it was read."""
 
@@ -124,6 +127,7 @@ class Lineage:
         passed: where files were left, until the caller empties the list.
         handle: by which the file of ``start`` may be opened; see :class:`mrcore.streaming.sources.open_file.OpenFile`.
         expects_start: it is a gap if the file of ``start`` is gone, although that was complete.
+        was_unwatched: whether the log may have been copied and emptied since ``start`` without anybody looking.
         is_last: whether :meth:`finish` was called.
     """
 
@@ -134,12 +138,12 @@ class Lineage:
         self.name, self.origin = name_of(path), path
         self.packing, self.number, self.passed = "", 0, list[Position]()
         self.header, self._is_log = b"", found is None or has_log_name(path)
-        self.handle, self.expects_start, self.is_last = b"", False, False
+        self.handle, self.expects_start, self.was_unwatched, self.is_last = b"", False, False, False
         self._rules, self._files, self._found, self._start = rules, files, found, start
         self._is_renamed = log_of(path) is not None
         self._has_successors = not self._is_renamed and (found is None or not is_rotated_name(path))
         self._path = log_of(path) or path
-        self._trail = Trail(self._path, self._may_take, rules.olddirs)
+        self._trail = Trail(self._path, self._may_take, rules.olddirs, self._doubt)
         self._is_endless = found is None and not self._is_renamed
         self._file: OpenFile | PackedFile | None = None
         self._original: Key | None = None  # of the file of which the present one is a copy
@@ -148,6 +152,7 @@ class Lineage:
         self._is_copy = False  # whether the present file is one, so that nobody writes to it
         self._is_reopened = False  # whether a writer has come back to a file that was complete
         self._written_ns = 0  # the last write to the present file that was seen
+        self._rested: tuple[int, int] | None = None  # its size and last write when its end was last reached
         self._newer_s = math.inf  # since when there is a newer file with rows
         self._looked: tuple[object, float] = (), 0.0  # what was at the path when no such file was found, and when
         self._still = still or Stillness()
@@ -192,6 +197,10 @@ class Lineage:
         self._began, self._last, self.header = start, start.previous, start.header
         is_blank = not start.offset and not start.file.head_bytes
         file = open_handle(self.handle, start) or self._trail.find(start)
+        is_unwatched = position is not None or self.was_unwatched
+        is_suspect = file is not None and (is_unwatched or file.status().size == start.offset)
+        if is_suspect and self._take_first_copy(file, start):
+            return start.start
         if file is not None and not (is_blank and self._is_overtaken(file, start)):
             self._take(file)
             self._is_reopened = start.is_complete and file.status().size > start.offset and start.inner < 0
@@ -207,6 +216,9 @@ class Lineage:
 
     def _may_take(self, status: FileStatus) -> bool:
         return self._files.is_free(self, status)
+
+    def _doubt(self, path: bytes) -> None:
+        self._files.doubt(self, path)
 
     def _find_next(self, last: Position | None) -> Next:
         return self._trail.find_next(last) if self._has_successors else Next(None)
@@ -266,6 +278,17 @@ class Lineage:
         if found[1] is Match.LONGER:
             self._files.replace(position)
         return True
+
+    def _take_first_copy(self, file: OpenFile | None, position: Position) -> bool:
+        """Goes on in a copy, and closes the file, if that was emptied and has got the same bytes again."""
+        if file is None or not self._was_emptied(file, position) or not self._take_copy(_after(position)):
+            return False
+        file.close()
+        return True
+
+    def _was_emptied(self, file: OpenFile, position: Position) -> bool:
+        is_log = self._has_successors and position.inner < 0 and file.path == resolved(self._path)
+        return is_log and self._trail.was_emptied(position, file)
 
     # ---- reading ------------------------------------------------------------------------------------
 
@@ -365,6 +388,12 @@ class Lineage:
             return self._leave_gone(offset, status)
         if file.has_more(offset if file.file.head_bytes else file.padding, status):
             return End.WAIT
+        rested, self._rested = self._rested, (status.size, status.written_ns)
+        if rested is not None and rested[0] == offset and rested != self._rested and isinstance(file, OpenFile):
+            before = msgspec.structs.replace(file.reached(), written_ns=rested[1])  # written to, and not grown
+            if self._was_emptied(file, before):
+                self._written_ns = _after(before).written_ns
+                return self._start_again(offset - tail)
         self._written_ns = status.written_ns if offset else self._written_ns
         here = status_of(self._path)
         if here is None or here.key != status.key:
@@ -496,6 +525,8 @@ class Lineage:
         self.close()
         self.number, self._last, self.header = end.number, end.previous or self._last, end.header or self.header
         file = open_handle(self.handle, end) or self._trail.find(end)
+        if self._take_first_copy(file, end):
+            return True
         if file is None and not end.offset and not end.is_complete:
             self.open(end)
         elif file is not None and not end.offset and self._is_overtaken(file, end):
@@ -554,6 +585,7 @@ class Lineage:
         file.share(self._files.descriptors)
         self._file, self._is_copy, self._original, self.packing = file, False, None, ""
         self._written_ns, self._newer_s, self._looked = file.identified_ns, math.inf, ((), 0.0)
+        self._rested = None
         self._files.take(self)
 
     def _unpack(self) -> None:
@@ -585,4 +617,9 @@ class Lineage:
 
 def _before(blank: Position) -> Position:
     """Returns the position behind which the files come that hold what was written since a log was empty."""
-    return blank.previous or msgspec.structs.replace(blank, written_ns=blank.written_ns + 1)
+    return blank.previous or _after(blank)
+
+
+def _after(position: Position) -> Position:
+    """Returns a position whose time leaves out the rotated files that were written up to its own."""
+    return msgspec.structs.replace(position, written_ns=position.written_ns + 1)

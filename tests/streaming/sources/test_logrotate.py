@@ -1,5 +1,6 @@
 """The real logrotate in each of its schemes: every numbered line is read once, or the gap is an error."""
 
+import gzip
 import itertools
 import os
 import shutil
@@ -147,6 +148,135 @@ def test_each_line_is_read_once_in_each_scheme(tmp_path, name, move):
         except BaseException as error:
             error.add_note(f"story: {story}")
             raise
+
+
+def append(log, text):
+    with log.path.open("a") as file:
+        file.write(text)
+
+
+def texts(stream):
+    for _ in range(3):
+        stream.run_on()
+    return [line.partition(": ")[2] for line in stream.lines]
+
+
+SCHEMES = [
+    ["create"], ["copytruncate"], ["create", "compress"], ["copytruncate", "compress", "delaycompress"],
+    ["create", "compress", *NAMES["date"], *NAMES["olddir"]], ["nocreate", *NAMES["extension"]],
+]  # fmt: skip
+EACH_WAY = list(itertools.product(FOLLOWED, SCHEMES))
+
+
+@pytest.mark.parametrize("count", [0, 3])
+@pytest.mark.parametrize(("followed", "directives"), some(EACH_WAY, 0, 7, 10, 17, 20), ids=str)
+def test_a_log_is_rotated_after_a_crash_before_the_first_epoch(tmp_path, followed, directives, count):
+    log = Log(tmp_path, directives, "closes")
+    log.write(count)
+    time.sleep(0.01)
+    stream = log.follow(followed)
+    stream.run()
+    for _ in range(2):
+        log.rotate()
+        log.write(2)
+    stream.restart()
+    log.check(stream)
+    stream.note()
+    stream.restart()
+    log.check(stream)
+    stream.followed.close()
+
+
+@pytest.mark.parametrize("ends_rotated", [False, True])
+@pytest.mark.parametrize(("followed", "directives"), some(EACH_WAY[6:], 0, 3, 4, 5, 13), ids=str)
+def test_a_new_log_is_rotated_while_the_stream_is_stopped(tmp_path, followed, directives, ends_rotated):
+    log = Log(tmp_path, directives, "closes")
+    if followed == "*.log":
+        log.path.with_name("app.log.7").write_text("line 99 is older than the stream\n")
+    time.sleep(0.01)
+    stream = log.follow(followed)
+    stream.run()
+    stream.cut()
+    time.sleep(0.01)
+    for _ in range(2):
+        log.write(2)
+        log.rotate()
+    if not ends_rotated:
+        log.write(2)
+    for _ in range(2):
+        stream.restart()
+        log.check(stream)
+        stream.note()
+    stream.followed.close()
+
+
+@pytest.mark.parametrize("banner", ["id,k", "#" * 1500], ids=len)
+@pytest.mark.parametrize(("followed", "directives"), some(EACH_WAY, 1, 9, 19), ids=str)
+def test_a_log_that_was_read_up_to_its_banner_gets_the_same_one_again(tmp_path, followed, directives, banner):
+    log = Log(tmp_path, directives)
+    append(log, f"{banner}\n")
+    stream = log.follow(followed)
+    stream.run_on()
+    stream.cut()
+    for row in "12":
+        append(log, f"{row}\n")
+        log.rotate()
+        append(log, f"{banner}\n")
+    append(log, "3\n")
+    for _ in range(2):
+        stream.restart()
+        assert sorted(texts(stream)) == sorted([banner] * 3 + ["1", "2", "3"])
+        stream.note()
+    stream.followed.close()
+
+
+@pytest.mark.parametrize("is_stopped", [True, False])
+@pytest.mark.parametrize(("followed", "directives"), some(EACH_WAY, 1, 2, 9, 20), ids=str)
+def test_logs_with_the_same_contents_are_each_read(tmp_path, followed, directives, is_stopped):
+    log = Log(tmp_path, directives)
+    append(log, "ok\n")
+    stream = log.follow(followed)
+    for count in (1, 4):
+        assert texts(stream) == ["ok"] * count
+        stream.cut()
+        for _ in range(3):
+            log.rotate()
+            append(log, "ok\n")
+        if is_stopped:
+            stream.restart()
+    assert texts(stream) == ["ok"] * 7
+    stream.note()
+    stream.restart()
+    assert texts(stream) == ["ok"] * 7
+    stream.followed.close()
+
+
+def test_the_compressed_rest_of_a_dated_log_is_no_rotated_file_of_an_undated_one(tmp_path):
+    dated = tmp_path / "app-20260101.log"
+    dated.write_text("1\n")
+    stream = LineStream(tmp_path / "*.log")
+    stream.run_on()
+    stream.cut()
+    time.sleep(0.01)
+    dated.with_suffix(".log.gz").write_bytes(gzip.compress(b"1\n2\n"))
+    dated.unlink()
+    stream.restart()
+    assert texts(stream) == ["1", "2"]
+    stream.followed.close()
+
+
+def test_a_file_that_may_be_a_copy_or_new_rows_is_left_out_with_a_note(tmp_path, capsys):
+    log = Log(tmp_path, ["copy"])
+    append(log, "ok\n")
+    stream = log.follow("app.log")
+    stream.run()
+    stream.cut()
+    log.rotate()
+    append(log, "ok\n")
+    stream.restart()
+    assert texts(stream) == ["ok", "ok"]
+    assert capsys.readouterr().err.count("app.log.1: the log begins with the same bytes") == 1
+    stream.followed.close()
 
 
 @pytest.mark.parametrize(("followed", "move"), some(itertools.product(FOLLOWED, ["create", "copytruncate"]), 0, 3, 6))
