@@ -3,7 +3,7 @@
 import gzip
 
 import pytest
-from watched_streams import cut_behind
+from watched_streams import cut_behind, until
 
 import mrcore as mr
 
@@ -42,6 +42,18 @@ def test_stream_and_batch_job_read_them_with_the_header_of_the_log(tmp_path, upg
     rows = mr.read_csv(tmp_path / "app.log", schema="id int, k string", follow=True).upto(cut).collect()
     expected = [(1, "a"), (2, "b\nb"), (3, "3"), (4, "d"), (5, "e")]
     assert published(tmp_path) == [tuple(row.values()) for row in rows] == expected
+
+
+def test_a_log_of_a_folder_keeps_its_header_although_its_writer_closes_it(tmp_path):
+    (tmp_path / "in").mkdir()
+    (log := tmp_path / "in/app.log").write_text("id,k\n1,a\n")
+    end = mr.read_csv(log.parent, follow=True).write_jsonl(tmp_path / "out", run=False)
+    stream = mr.submit([end], state=tmp_path / "state", sync="none")
+    until(lambda: any(one.is_complete for one in stream.cut().files))
+    log.rename(tmp_path / "in/app.log.1")
+    log.write_text("2,b\n")
+    stream.drain()
+    assert published(tmp_path) == [(1, "a"), (2, "b")]
 
 
 def test_an_error_counts_the_first_line_as_a_row(tmp_path):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 import msgspec
 
 from mrcore.epochs.records import FutureRows
@@ -80,7 +82,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
 
 def find_logs(cut: Cut) -> list[dict[bytes, FileState]]:
     """Returns :meth:`Cut.find_files` for each log, in the order in which the stream has read them."""
-    ordered = sorted([one for one in cut.files if one.offset], key=lambda one: (not one.log, one.log, one.number))
+    ordered = sorted([one for one in cut.files if one.offset], key=_order)
     found = [_find(position) for position in ordered]
     logs, last, states = list[dict[bytes, FileState]](), None, dict(sorted(found))
     for position, (path, _) in zip(ordered, found, strict=True):
@@ -91,9 +93,16 @@ def find_logs(cut: Cut) -> list[dict[bytes, FileState]]:
     return sorted(logs, key=lambda files: next(iter(files)))
 
 
+def _order(position: Position) -> tuple[bool, str, float, int]:
+    return not position.log, position.log, position.written_ns or math.inf, position.number
+
+
 def _follows(position: Position, last: Position) -> bool:
-    """Whether a partition has gone on from one file to the other. A later one of the same name may count anew."""
-    is_later = position.number > last.number and not 0 < position.written_ns < last.written_ns
+    """Whether the watermark went on from a file to one that was written later.
+
+    In a folder, a partition ends when its writer closes the file. The next one of its name counts from 0 again.
+    """
+    is_later = position.number > last.number or position.number == last.number == 0
     return bool(position.log) and position.log == last.log and is_later
 
 

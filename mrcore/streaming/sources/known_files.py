@@ -13,7 +13,7 @@ from collections import deque
 
 import msgspec
 
-from mrcore.streaming.sources.identity import FileStatus, Key, Position
+from mrcore.streaming.sources.identity import FileStatus, Key, Position, name_of
 from mrcore.streaming.sources.rotated_files import RotatedFiles
 from mrcore.streaming.sources.rotation import has_log_name
 
@@ -129,6 +129,12 @@ class KnownFiles:
         file = self._files.get(self._latest.get(path, (0, 0)))
         is_gone = file is not None and not file.is_there and file.place is not None and file.place[1] == path
         return file.position if is_gone and file is not None else None
+
+    def header_of(self, log: bytes) -> bytes:
+        """Returns the header of CSV with which a log was read last, whatever its file is called now."""
+        name = name_of(log)
+        ends = [one for one in self.last() if one.log == name and one.header] if has_log_name(log) else []
+        return max(ends, key=lambda one: one.written_ns).header if ends else b""
 
     def add(self, finished: Finished) -> None:
         """Adds a file that was read to its end."""
