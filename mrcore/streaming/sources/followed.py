@@ -412,6 +412,7 @@ class Followed:
         still: Stillness | None = None,
     ) -> Partition:  # fmt: skip
         lineage = Lineage(place[1], self._rules, self._at_work, None if folder is None else key, start, still)
+        lineage.header = self._known.header_of(place[1])
         if self._is_last_look:
             lineage.finish()
         partition = self._at_work.partitions[place[1]] = Partition(lineage, place, folder, key)
