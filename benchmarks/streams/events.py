@@ -120,6 +120,7 @@ class GeneratedFile:
 
     position = lines = None
     unreadable = 0
+    has_moved = is_costly_to_leave = False
     is_at_end = False  # as far as the stream knows, there is always more
 
     def __init__(self, events: Events, names: list[str]) -> None:

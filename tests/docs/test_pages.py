@@ -73,6 +73,7 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/tuning.md": {},
     "docs/native.md": {},
     "docs/bad-rows.md": {},
+    "docs/restarts.md": {"mrcore stream stop": How(NOT, "needs a running stream: the tests of upgrades have one")},
     "docs/csv.md": {},
     "docs/json.md": {},
     "docs/batches.md": {},

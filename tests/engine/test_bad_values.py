@@ -43,7 +43,8 @@ def test_it_names_the_record(tmp_path, name):
     path = tmp_path / "in"
     path.write_text("\n".join(LINES))
     made, aggregate = BAD[name]
-    with pytest.raises(mr.UserCodeError, match=re.escape(f"{path}, byte {BAD_AT}, map task 0")):
+    task = "$" if isinstance(aggregate, mr.Min | mr.Max) else ", map task 0"
+    with pytest.raises(mr.UserCodeError, match=re.escape(f"{path}, byte {BAD_AT}") + task):
         mr.run(job([made], aggregate), path, executor=mr.Inline())
 
 
