@@ -58,6 +58,12 @@ class StreamMarker:
             self._fd = -1
 
 
+def remove_marker(folder: bytes, stream: str) -> None:
+    """Frees a folder if it is the output of this stream, which has written nothing. Raises OSError or InputError."""
+    if read_own_file(path := os.path.join(folder, _NAME)) == stream.encode():
+        os.unlink(path)
+
+
 def _open(path: bytes, flags: int) -> int:
     """Opens the marker for writing. One that a backup has given a second name is replaced by a copy."""
     if os.path.lexists(path) and os.lstat(path).st_nlink > 1:

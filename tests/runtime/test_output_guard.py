@@ -87,6 +87,22 @@ def test_a_killed_stream_does_not_count_as_running(stream, tmp_path):
     assert published(tmp_path) == ["1"]
 
 
+def test_a_first_start_that_is_refused_leaves_nothing_in_the_way_of_the_next(tmp_path):
+    def drain(second):
+        ends = [rows(tmp_path).write_csv(tmp_path / out, run=False) for out in ("first", second)]
+        mr.submit(ends, state=tmp_path / "state").drain()
+
+    (tmp_path / "in.csv").write_text("id\n1\n")
+    job(tmp_path, "taken")
+    with pytest.raises(OutputExistsError, match="output exists"):
+        drain("taken")
+    assert not (tmp_path / "first").exists() and not (tmp_path / "state").exists()
+    drain("free")
+    with pytest.raises(mr.UsageError, match="was drained"):
+        drain("free")
+    assert (tmp_path / "state/program.json").exists() and (tmp_path / "free/_stream").exists()
+
+
 def test_a_job_does_not_write_into_a_view(tmp_path):
     (tmp_path / "in.csv").write_text("id\n1\n")
     for _ in range(2):

@@ -19,6 +19,7 @@ from mrcore.plan.stream_programs import StreamCode
 from mrcore.runtime.listening.source import ListeningSource
 from mrcore.runtime.streams.control import StreamControl
 from mrcore.runtime.streams.epoch_sinks import EpochSinks
+from mrcore.runtime.streams.first_start import FirstStart
 from mrcore.runtime.streams.loop import StreamLoop
 from mrcore.runtime.streams.meter import Meter
 from mrcore.runtime.streams.output_folder import FolderEnd
@@ -126,14 +127,17 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
         name = "--olddir" if plan.is_command else "olddir="
         note(f"{name}: no such folder: {shown(olddir)}: unless rotation makes it, check the name")
     with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
+        first = FirstStart(wanted.id, plan.state, [path for path, kind in places if kind == "output"])
         identity = fit_state(plan, wanted, _recover)
-        with StateFolder(plan.state, identity, plan.sync) as state, _opened(plan, state) as (loop, output):
+        first.is_kept = identity.id != wanted.id
+        with StateFolder(plan.state, identity, plan.sync) as state, first, _opened(plan, state) as (loop, output):
             for path, _ in places:
                 claim_output(path)
             if letters is not None:
                 claim_output(letters)
             if plan.code.functions is not None and (digest := getattr(state.program, "functions", "")):
                 store_functions(plan.state, digest, plan.code.functions)
+            first.is_kept = True
             is_drained = _run(loop, control, output, began)
     counters = loop.counters
     if loop.losses:
