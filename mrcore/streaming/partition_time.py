@@ -168,6 +168,9 @@ class PartitionTime:
 
     def take_future(self) -> tuple[FutureRows, ...]:
         """Ends an epoch, and returns its future-dated rows."""
+        if not self._future:
+            self._horizon = TIME_MIN
+            return ()
         horizon = min([self._horizon, *[least - 1 for _, least in self._future.values()]])
         found = tuple([FutureRows(file, rows, least, horizon) for file, (rows, least) in self._future.items()])
         self._future, self._horizon = {}, TIME_MIN

@@ -85,6 +85,12 @@ class Settings(msgspec.Struct, frozen=True):
     skipping: Skipping = Skipping()
 
 
+def _turn_of(partition: _Partition) -> tuple[bool, bool, int]:
+    """Returns the key of the order in which partitions are read. A backlog has thousands that are still waiting."""
+    state = partition.state
+    return state != "idle", state == "waiting" or not partition.file.is_costly_to_leave, partition.time.watermark
+
+
 class _Partition:
     """A partition that the worker reads.
 
@@ -214,7 +220,7 @@ class StreamWorker:
         found, is_at_end, self._bad.is_replaying = list[_Partition](), False, False
         has_piece, waiting = False, [one for one in self._partitions.values() if not one.file.is_finished]
         if len(waiting) > 1:
-            waiting.sort(key=lambda one: (one.state != "idle", not one.file.is_costly_to_leave, one.time.watermark))
+            waiting.sort(key=_turn_of)
         for partition in waiting:
             if self._bad.error or (has_piece and partition.state != "idle"):
                 break

@@ -17,7 +17,7 @@ import time
 import msgspec
 
 from mrcore.errors import CorruptionError, InputError
-from mrcore.formats.inputs import find_matches
+from mrcore.formats.patterns import find_matches
 from mrcore.streaming.sources.identity import FileId, FileStatus, Key, Position, status_of
 from mrcore.streaming.sources.open_file import opened
 from mrcore.streaming.sources.remount import remounted
@@ -148,7 +148,7 @@ class UnseenLogs:
     def _recent_in(self, folder: bytes) -> list[bytes]:
         """Returns the files of a folder that no input names, and that were written since the last look."""
         if folder not in self._recent:
-            self._recent[folder] = found = []
+            self._recent[folder] = found = list[bytes]()
             with contextlib.suppress(OSError):
                 if os.stat(folder or b".").st_ctime_ns >= self._since_ns:
                     paths = [os.path.join(folder, name) for name in os.listdir(folder or b".")]
