@@ -118,7 +118,7 @@ class GeneratedFile:
         names: of the columns that the program needs. The others are made, too, but nobody looks at them.
     """
 
-    position = lines = None
+    lines = None
     unreadable = 0
     has_moved = is_costly_to_leave = False
     is_at_end = False  # as far as the stream knows, there is always more
@@ -136,6 +136,9 @@ class GeneratedFile:
     def rows(self) -> int:
         """How many events were read."""
         return self.records
+
+    def take_position(self) -> None:
+        """Returns None: there is no file."""
 
     def take_size(self) -> int:
         """Returns 0: no bytes are read."""
