@@ -25,6 +25,7 @@ from mrcore.formats.skipping import Skipping, check_unversioned
 from mrcore.storage.mapped import STDIN
 from mrcore.streaming.sources.arrivals import Arrivals, Listed
 from mrcore.streaming.sources.at_work import AtWork, Begun, Partition
+from mrcore.streaming.sources.copies import Match
 from mrcore.streaming.sources.cut import path_now
 from mrcore.streaming.sources.identity import FileStatus, Key, Position, name_of, not_followed, status_of
 from mrcore.streaming.sources.known_files import SLACK_NS, Finished, KnownFiles, Memory, Place
@@ -390,9 +391,17 @@ class Followed:
             if file.place is None or file.place[1] in present or file.place[1] in self._at_work.partitions:
                 continue
             path, end = file.place[1], file.position
-            is_log = self._known.last_at(path) is end and has_log_name(path) and not is_rotated_name(path)
+            if self._known.last_at(path) is not end or not has_log_name(path) or end.file.key in self._at_work.renamed:
+                continue
             trail = Trail(path, lambda status: True, self._rules.olddirs)
-            if is_log and end.file.key not in self._at_work.renamed and trail.has_more(end):
+            if not is_rotated_name(path):
+                has_more = trail.has_more(end)
+            elif (copy := trail.find_copy(end)) is None:
+                has_more = False
+            else:  # it may have grown before it was compressed
+                copy[0].close()
+                has_more = copy[1] is Match.LONGER and copy[0].path not in present
+            if has_more:
                 made.append(self._add(file.place, file.folder or _NO_KEY, end.file.key, end))
         return made
 

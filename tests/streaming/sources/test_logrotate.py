@@ -304,3 +304,22 @@ def test_rows_that_cannot_be_found_are_a_gap(tmp_path, followed, move, loss):
     assert streams["skip"].followed.counters()["files_lost"] == 1
     for stream in streams.values():
         stream.followed.close()
+
+
+@pytest.mark.parametrize("followed", ["*.log", "app*", "."])
+@pytest.mark.parametrize("more", [[], ["late"]])
+def test_a_rotated_file_of_the_first_start_may_grow_and_be_compressed_during_a_stop(tmp_path, followed, more):
+    old = tmp_path / "app-20260101.log"
+    old.write_text("old\n")
+    (tmp_path / "app.log").write_text("new\n")
+    stream = LineStream(os.path.normpath(tmp_path / followed))
+    stream.run_on()
+    stream.cut()
+    (tmp_path / f"{old.name}.gz").write_bytes(gzip.compress("\n".join(["old", *more, ""]).encode()))
+    old.unlink()
+    for _ in range(2):
+        stream.restart()
+        stream.run_on()
+        stream.cut()
+    assert sorted(texts(stream)) == [*more, "new", "old"]
+    stream.followed.close()
