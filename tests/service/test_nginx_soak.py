@@ -128,10 +128,10 @@ def reach(service, identity, state):
 
 
 def use_of(pid):
-    """Returns the peak of a process's resident memory in MiB, and its number of descriptors."""
+    """Returns the peak of a process's memory without its libraries, as the budget counts it, and its descriptors."""
     with open(f"/proc/{pid}/status") as file:
-        peak = next(int(line.split()[1]) >> 10 for line in file if line.startswith("VmHWM"))
-    return {"MiB": peak, "descriptors": len(os.listdir(f"/proc/{pid}/fd"))}
+        peak, mapped = [int(line.split()[1]) for line in file if line.startswith(("VmHWM", "RssFile"))]
+    return {"MiB": (peak - mapped) >> 10, "descriptors": len(os.listdir(f"/proc/{pid}/fd"))}
 
 
 @pytest.mark.soak
@@ -157,7 +157,8 @@ def test_each_request_is_counted_or_a_dead_letter(start, tmp_path, record_proper
                 time.sleep(rng.choice([0, 0.3, 2]))
                 for name, identity in streams.items():
                     pid = reach(service, identity, "running")["pid"]
-                    most |= collections.Counter(use_of(pid))
+                    use = use_of(pid)
+                    most |= use | {f"MiB in the {'second' if passed > SECONDS / 2 else 'first'} half": use["MiB"]}
                     most |= {"files of a state": sum(1 for _ in (service.data / f"{name}.state").rglob("*"))}
                     most |= {"folders of an output": len(list((service.data / f"{name}.out").glob("epoch-*")))}
                     if passed > SECONDS / 2 and events["upgrades"] < len(streams):
