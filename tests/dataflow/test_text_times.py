@@ -7,6 +7,7 @@ import json
 import re
 
 import pytest
+from watched_streams import cut_behind
 
 import mrcore as mr
 from mrcore import col
@@ -282,8 +283,7 @@ def test_a_stream_and_the_rows_up_to_its_cut_keep_five_seconds(tmp_path, capsys)
     rows = mr.read_csv(tmp_path / "a.csv", follow=True)
     days = rows.with_time("day").window(mr.Tumbling("1d")).agg(n=mr.count())
     stream = mr.submit([days.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state", executor=HERE)
-    while not (cut := stream.cut()).files or not stream.stream.counters:
-        pass
+    cut = cut_behind(stream, len(SHUFFLED))
     assert stream.drain().counters["rows_late"] == 1
     assert capsys.readouterr().err.count("too late for their windows: 1 in all") == 1
     assert column(days.upto(cut), "n") == [*by_day(rows.upto(cut)).values()] == [1, 2]

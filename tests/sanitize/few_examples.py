@@ -6,11 +6,13 @@ cases run without sanitizers. Tests that are marked as exhaustive, which go thro
 one thing in one loop, or very many, are left out.
 """
 
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
 CASES_MAX = 3
 
-settings.register_profile("few examples", max_examples=10, deadline=None, derandomize=True)
+settings.register_profile(
+    "few examples", max_examples=10, deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+)
 settings.load_profile("few examples")
 
 

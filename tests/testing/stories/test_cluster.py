@@ -15,6 +15,7 @@ import pytest
 import mrcore
 from mrcore.scheduler import actions
 from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, LifeBegan
+from mrcore.testing.checkers.ends_in_time import EndsInTime
 from mrcore.testing.stories.scenario import draw_scenario
 from mrcore.testing.stories.story import Witness, play
 from mrcore.testing.world.faults import CALM
@@ -59,15 +60,13 @@ def stories():
     told = []
     for seed in SEEDS:
         listener = Listener()
-        told.append((play(seed, [listener]), listener))
+        told.append((play(seed, [listener, EndsInTime()]), listener))
     return told
 
 
-def test_every_job_ends_as_it_may(stories):
+def test_every_job_ends(stories):  # EndsInTime has compared the outcomes with those that are allowed
     for story, _ in stories:
         assert story.is_over, story.trace.text()
-        for plan in story.scenario.jobs:
-            assert story.outcomes[plan.name] in plan.outcomes, (story.seed, plan)
 
 
 def test_outputs_of_jobs_that_succeeded_are_those_of_the_oracle(stories):

@@ -59,7 +59,8 @@ function Heading({ stream, path, me, changed }) {
   return html`<div class="row"><h1>${stream.name}</h1><span role="status"><${Badge} state=${stream.state} /></span>
       <span class="soft mono">${stream.id}</span>
       ${mayChange(me, stream.owner) && html`<div class="row end">
-        ${(alive ? stream.state !== "stopping" : stream.state === "restarting") && html`<button onClick=${() => post("stop")}
+        ${(alive ? stream.state !== "stopping" : stream.state === "restarting")
+           && html`<button onClick=${() => post("stop")}
           title="Ends the stream so that it can go on later">Stop</button>`}
         ${stream.can_start && html`<button class="primary"
           onClick=${() => post("start", { key: newKey() })}>Start again</button>`}
