@@ -107,7 +107,7 @@ class Owners:
             if not os.path.exists(self.path):  # SQLite would let others read it
                 with contextlib.suppress(FileExistsError):
                     os.close(os.open(self.path, os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
-            with contextlib.closing(sqlite3.connect(self.path, BUSY_S, isolation_level=None)) as db:
+            with contextlib.closing(sqlite3.connect(self.path, timeout=BUSY_S, isolation_level=None)) as db:
                 db.execute("BEGIN IMMEDIATE")
                 db.execute("CREATE TABLE IF NOT EXISTS owners (place BLOB PRIMARY KEY, owner TEXT NOT NULL)")
                 db.execute("CREATE TABLE IF NOT EXISTS births (place BLOB PRIMARY KEY, born_ns INTEGER NOT NULL)")
