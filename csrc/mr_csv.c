@@ -446,6 +446,26 @@ static mr_csv_fault read_number_apart(mr_csv *csv, const row_list *rows, uint32_
     return MR_CSV_SOUND;
 }
 
+/* Reads plain ints from a row on, and returns the first row that needs more. The loop has no call, so all that it
+ * needs stays in registers. The row must begin behind the first BEFORE bytes. */
+static inline __attribute__((always_inline)) size_t read_plain_ints(const mr_csv *csv, const row_list *rows,
+                                                                    uint32_t column, size_t row, int last, int guessed)
+{
+    const uint32_t *ends = csv->ends + csv->field[column], *first = rows->first;
+    const uint8_t *text = rows->text;
+    uint64_t *numbers = csv->column[column].numbers;
+    for (size_t count = rows->rows; row < count; row++) {
+        const uint32_t *end = ends + first[row];
+        uint32_t start = end[-1] + 1, stop = *end;
+        mr_string field = {text + start, stop - start - (last && stop > start && text[stop - 1] == '\r')};
+        int64_t value;
+        if (!MR_INT64_READ(field.at, field.size, &value) || (guessed && has_zeros_first(field)))
+            break;
+        numbers[row] = (uint64_t)value;
+    }
+    return row;
+}
+
 /* Reads a column without text; returns the first faulty row, or the number of rows. The last two arguments are
  * constants for the compiler, so that the loop does not test them. */
 static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, const row_list *rows, uint32_t column,
@@ -457,6 +477,12 @@ static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, cons
     int is_plain = !csv->null_texts && !csv->dialect.decimal && !csv->dialect.thousands;
     mr_string before = {0, 0};
     for (size_t row = 0; row < rows->rows; row++) {
+        if (kind == INTS && is_plain && (uint32_t)(csv->ends[rows->first[row] - 1] + 1) >= BEFORE) {
+            row = guessed ? read_plain_ints(csv, rows, column, row, last, 1)
+                          : read_plain_ints(csv, rows, column, row, last, 0);
+            if (row == rows->rows)
+                break;
+        }
         mr_string text = field_at(csv, rows, row, field, last);
         if (kind == OTHERS) { /* times often come again, and take long to read */
             if (text.size && text.size == before.size && !memcmp(text.at, before.at, text.size) &&

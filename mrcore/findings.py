@@ -63,7 +63,8 @@ class Findings:
         file: the input that is being read; empty: none of the user's.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_driver: bool = True) -> None:
+        self._has_driver = has_driver  # without one, what is neither told nor counted is of no use
         self._counts: dict[Kind, int] = {}
         self._examples: dict[Kind, str] = {}
         self._rows: dict[Kind, object] = {}  # in which each was found last
@@ -79,6 +80,8 @@ class Findings:
 
     def add(self, kind: Kind, count: int, example: str | Callable[[], str], row: object = None) -> None:
         """Counts findings; arguments as of :func:`report`."""
+        if not (self._has_driver or kind.is_told or count):
+            return
         if kind not in self._counts and len(self._counts) >= KINDS_MAX and kind.is_told:
             kind = Kind(kind.counter, f"further {kind.counter.replace('_', ' ')}")
         if row is not None:
@@ -96,6 +99,8 @@ class Findings:
 
     def take(self) -> tuple[Finding, ...]:
         """Returns what was found since the last call, sorted by kind."""
+        if not self._counts:
+            return ()
         counts, examples, self._counts, self._examples = self._counts, self._examples, {}, {}
         return tuple([
             Finding(

@@ -112,16 +112,19 @@ class RowPipeline:
 
     def counters(self) -> tuple[tuple[str, int], ...]:
         """Returns how many rows had no time, were late, or came again, since the last call."""
-        found = dict.fromkeys(("rows_untimed", "rows_late", "rows_repeated"), 0)
+        untimed = late = repeated = 0
         for stage in self._stages:
             if isinstance(stage, windows.Clock):
-                found["rows_untimed"], stage.left_out = stage.left_out, 0
+                untimed, stage.left_out = stage.left_out, 0
                 if stage.seen is not None:
-                    found["rows_late"], found["rows_repeated"] = stage.seen.late, stage.seen.repeated
+                    late, repeated = stage.seen.late, stage.seen.repeated
                     stage.seen.late = stage.seen.repeated = 0
             elif isinstance(stage, windows.Windows):
-                found["rows_late"], stage.late = found["rows_late"] + stage.late, 0
-        return tuple([(name, count) for name, count in found.items() if count])
+                late, stage.late = late + stage.late, 0
+        if not (untimed or late or repeated):  # a stream asks while readers wait for the rows of a window
+            return ()
+        found = ("rows_untimed", untimed), ("rows_late", late), ("rows_repeated", repeated)
+        return tuple([one for one in found if one[1]])
 
     def run(self, columns: Columns, first: int = 0) -> Iterator[Columns]:
         """Yields the new columns of a batch, in one batch or several, each valid until the next one.

@@ -60,7 +60,7 @@ class FollowedFile(Generic[B]):
         unreadable, jumps: as of :class:`mrcore.epochs.records.Skips`.
         is_finished: whether nothing will come any more.
         is_at_end: whether the last read is known to have taken all that was there.
-        complete: returns a batch with what the file itself does not have.
+        complete: returns a batch with what the file itself does not have; None: it has all.
     """
 
     def __init__(self, lineage: Growing, position: Position | None, records: int = 0) -> None:
@@ -68,7 +68,7 @@ class FollowedFile(Generic[B]):
         self._offset = lineage.open(position)
         self._tail = b""  # what stands behind the last record, when the last read found no record
         self.is_finished = self.is_at_end = False
-        self.complete: Callable[[B], B] = lambda batch: batch
+        self.complete: Callable[[B], B] | None = None
         self._taken = 0
         self.lines: int | None = None
         self.unreadable, self.jumps = 0, list[tuple[bytes, int]]()
@@ -150,7 +150,7 @@ class FollowedFile(Generic[B]):
             before, stop = self._offset, -1 if until is None else self._offset_of(until)
             records, unreadable = self.records, self.unreadable
             if before != stop:
-                yield from map(self.complete, self._take_or_jump(stop))
+                yield from self._completed(self._take_or_jump(stop))
                 self._taken += self._size_since(before)
             is_done = 0 <= stop <= self._offset
             if self._offset > before and (records, unreadable) == (self.records, self.unreadable) and not is_done:
@@ -196,7 +196,7 @@ class FollowedFile(Generic[B]):
         stop, before = self._offset_of(end), -1
         while before < self._offset and not 0 <= stop <= self._offset:
             before = self._offset
-            yield from map(self.complete, self._take_or_jump(stop))
+            yield from self._completed(self._take_or_jump(stop))
             self._taken += self._size_since(before)
         if self._tail and end.is_complete and not 0 <= stop <= self._offset:
             self._tail, offset = self._tail[: stop - self._offset] if stop >= 0 else self._tail, self._offset
@@ -206,9 +206,12 @@ class FollowedFile(Generic[B]):
     def _take_last_line(self, file: Opened) -> Iterator[B]:
         self._taken += len(self._tail)
         if self._long is None:
-            yield from map(self.complete, self._take_tail(file))
+            yield from self._completed(self._take_tail(file))
         else:
             self._skip_line(file.path, self._tail, _TOO_LONG, self._long[0])
+
+    def _completed(self, batches: Iterator[B]) -> Iterator[B]:
+        return batches if self.complete is None else map(self.complete, batches)
 
     def _change_file(self) -> None:
         self._offset, self._tail, self._long, self._before_tail = 0, b"", None, None

@@ -87,12 +87,8 @@ class RowFormat:
                 header = os.pread(fd, found[1], 0) if found[1] <= HEADER_MAX else b""
             return found and (found[0], file.padding + found[1], header)
 
-    def read(
-        self, file: Opened, reader: TextReader, text: bytearray, held: int, last: int, final: bool
-    ) -> Iterator[int]:
-        """Yields the number of rows of each batch that a reader puts into the columns, up to a fault."""
-        while rows := reader.read(held, last, final):
-            yield rows
+    def report(self, file: Opened, reader: TextReader, text: bytearray) -> None:
+        """Reports what a reader has left out or respelled in a text."""
         if isinstance(self._files, CsvRows):
             self._files.report(reader, text, file.path)
 
@@ -155,7 +151,7 @@ class FollowedRows(FollowedFile["Columns"]):
                 opened = self._text.open(file, self._lineage.header, may_grow=False)
                 self._opened = opened if opened is not None and opened[1] == self._offset else None
         self._text.buffer[: len(self._tail)] = self._tail
-        return self._parse(file, len(self._tail), len(self._tail), final=True)
+        return self._parse(file, len(self._tail), len(self._tail))
 
     def _take(self, stop: int) -> Iterator[Columns]:
         """Yields the rows of the present file that begin before an offset; -1: all that are there, up to a window."""
@@ -175,15 +171,8 @@ class FollowedRows(FollowedFile["Columns"]):
         self._tail = b""
         if 0 <= stop <= before:
             return
-        if self._opened is not None:
-            last = held if stop < 0 else min(held, stop - self._offset)
-            yield from self._parse(file, held, last, final=False)
-            # A reader leaves the last bytes of a text that may go on, because it looks at many at a time.
-            done = self._offset - before
-            end = text.buffer.rfind(b"\n", done, held) + 1
-            if end and done < last:
-                text.buffer[: end - done] = text.buffer[done:end]
-                yield from self._parse(file, end - done, last - done, final=True, may_go_on=True)
+        if end := text.buffer.rfind(b"\n", 0, held) + 1:
+            yield from self._parse(file, end, end if stop < 0 else min(end, stop - self._offset), may_go_on=True)
         if self._offset == before and held < len(text.buffer):
             self._tail = bytes(text.buffer[:held])
             if isinstance(text.form, Csv) and b"\n" in self._tail:
@@ -213,13 +202,12 @@ class FollowedRows(FollowedFile["Columns"]):
             error = BadRecordError(f"{reason}: {shown(file.path)}, byte {self._offset}: {shown(lines[0][:80])}")
             self._jump(self._offset + len(lines[0]) + 1, lines[0], reason, error)
 
-    def _parse(self, file: Opened, held: int, last: int, *, final: bool, may_go_on: bool = False) -> Iterator[Columns]:
+    def _parse(self, file: Opened, held: int, last: int, *, may_go_on: bool = False) -> Iterator[Columns]:
         """Yields the rows in the first bytes of the buffer, which stand at the present offset of the file.
 
         Args:
             last: rows that begin behind so many bytes are left for later.
-            final: the text ends here.
-            may_go_on: it ends with a line, which need not be the end of a row: the next line may belong to it.
+            may_go_on: the text ends with a line, which need not be the end of a row: the next one may belong to it.
         """
         if self._opened is None:  # the file has no more than a header without its end
             return
@@ -228,15 +216,15 @@ class FollowedRows(FollowedFile["Columns"]):
             reader.set_growing(may_go_on)
         reader.begin(text.buffer)
         while True:
-            yield from self._batches(file, text.buffer, self._offset, held, last, final=final)
+            yield from self._batches(file, text.buffer, self._offset, held, last)
             if not reader.fault or (may_go_on and reader.fault == "open quote"):
                 break
-            start, behind = reader.next, fault_end(reader, text.buffer, held, final=final)
+            start, behind = reader.next, fault_end(reader, text.buffer, held, final=True)
             if not behind:  # the end of the faulty row is not there yet
                 break
             if row := text.mended(reader, behind):
                 reader.begin(row)
-                yield from self._batches(file, row, self._offset + start, len(row), len(row), final=True)
+                yield from self._batches(file, row, self._offset + start, len(row), len(row))
                 if reader.fault:
                     self._skip(file, start, behind, self._offset + start, len(row))
             else:
@@ -246,15 +234,15 @@ class FollowedRows(FollowedFile["Columns"]):
         reader.end()
         self._offset += done
 
-    def _batches(
-        self, file: Opened, text: bytearray, base: int, held: int, last: int, *, final: bool
-    ) -> Iterator[Columns]:  # fmt: skip
+    def _batches(self, file: Opened, text: bytearray, base: int, held: int, last: int) -> Iterator[Columns]:
         """Yields the rows of a text that begins at an offset of the file, up to a fault."""
         assert self._opened is not None
-        for rows in self._text.read(file, self._opened[0], text, held, last, final):
-            self._batch = file.path, text, base, self.records
+        reader, path, columns = self._opened[0], file.path, self._text.columns
+        while rows := reader.read(held, last, True):
+            self._batch = path, text, base, self.records
             self.records += rows
-            yield self._text.columns
+            yield columns
+        self._text.report(file, reader, text)
 
     def _skip(self, file: Opened, start: int, stop: int, base: int, held: int) -> None:
         """Skips the faulty row in a range of the buffer. The reader's text has so many bytes from an offset on.

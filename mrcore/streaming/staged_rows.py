@@ -1,7 +1,7 @@
 """Writes the rows of an epoch into files that nobody reads yet: one for each end of the stream.
 
-To open a file takes the file system longer than to write a thousand rows to it. So a worker that has nothing to do
-opens those of the next epoch.
+To open a file and write its first bytes takes the file system longer than to add a thousand rows. So a worker that has
+nothing to do opens those of the next epoch, and writes their headers.
 """
 
 from __future__ import annotations
@@ -43,13 +43,14 @@ class StageAhead:
         self._parts = list[_TextPart]()
 
     def open(self, name: str) -> None:
-        """Opens files, unless they are open. Those of another name are removed."""
+        """Opens files and writes their headers, unless they are open. Those of another name are removed."""
         if name == self.name:
             return
         self.close()
         for path, end in _places(self._folders, name, self._output):
             if end.table is None:  # a file of another form takes longer to write
                 self._parts.append(_text_part(path, end))
+                self._parts[-1].write(memoryview(end.head))
         self.name = name
 
     def take(self, name: str) -> list[_TextPart]:
@@ -89,7 +90,8 @@ def stage_rows(
                 for path, end in _places(folders, name, output):
                     parts.append(there.get(path) or _part(path, end))
                     opened.enter_context(parts[-1])
-                    parts[-1].write(memoryview(end.head))
+                    if path not in there:
+                        parts[-1].write(memoryview(end.head))
             total += count
             for part in parts:
                 part.write(memoryview(text))

@@ -16,6 +16,8 @@ from mrcore.windowing.lattice import Lattice
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from mrcore.engine.row_spec import Windows
     from mrcore.kernels.columns import Columns
     from mrcore.streaming.program import NativeProgram
@@ -55,17 +57,18 @@ class WindowedRows(ByEventTime):
         """See :class:`mrcore.streaming.operators.Operator`, as for the other method."""
         try:
             for made in (batch,) if self._before is None else self._before.run(batch):
-                self._take(made, partition, first)
+                near = None if self._near is None else self._near.take(made)
+                if near != ():  # nearly all batches end here if the key is a number
+                    self._take_rest(made, near, partition, first)
         except OverflowError as error:
             raise MrcoreError(str(error)) from error
         except MemoryError as error:
             raise BudgetError(f"{error}: give the stream more memory") from error
 
-    def _take(self, batch: Columns, partition: int, first: int) -> None:
-        """Takes rows that have not met the clock yet."""
-        near = None if self._near is None else self._near.take(batch)
-        if near == ():  # nearly all batches end here if the key is a number
-            return
+    def _take_rest(
+        self, batch: Columns, near: Iterable[tuple[int, Columns]] | None, partition: int, first: int
+    ) -> None:
+        """Takes the rows of each pane that the native path has left; None: all rows have yet to meet the clock."""
         if near is not None:
             assert self._state.panes is not None
             for pane, columns in near:

@@ -202,7 +202,7 @@ class StreamWorker:
         self._passed: tuple[Output, ...] = ()  # files of the epoch with rows that no window takes
         self._empty_s, self._silence_us = 0.0, 0  # since when no partition has had rows
         self._writing: _Writing | None = None
-        self._findings = Findings()
+        self._findings = Findings(has_driver=False)
         source = None if isinstance(program, CountProgram) else program.source
         self._keeper = Timekeeper(settings.clock, () if source is None else source.columns, settings.idle_us)
         self._counters, self._counted_s = collections.Counter[str](), time.monotonic()  # of the epoch, so far
@@ -364,14 +364,7 @@ class StreamWorker:
         with self._findings, bad:
             self._findings.file = partition.cut.name
             try:
-                for batch in file.read(now_s, until):
-                    watch.turn(OPERATOR)
-                    self._take(partition, batch)
-                    if bad.error:
-                        break
-                    partition.time.note_batch(operator, batch)
-                    watch.turn(SOURCE)
-                    bad.first = file.records
+                self._take(partition, file.read(now_s, until))
             except Halted:
                 assert bad.error is not None
             self._findings.file = ""
@@ -395,21 +388,34 @@ class StreamWorker:
         self._changed[partition.cut.name] = partition
         return True
 
-    def _take(self, partition: _Partition, batch: Any) -> None:
-        """Gives a batch to the operator. If a row ends the stream, that is the error of the bad rows."""
-        bad, name, retry = self._bad, partition.cut.name, self._settings.skipping.retry
-        if bad.is_careful:
-            self._take_carefully(batch, partition.cut.number)
-            if retry and retry.partition == name and partition.file.records >= retry.records:
-                bad.error = bad.error or retry.error  # it has not failed again
-            return
-        try:
-            self._operator.take(batch, partition.cut.number, bad.first)
-        except MrcoreError as error:
-            if bad.is_replaying or not is_of_row(error):
-                raise
-            # A copy has no traceback, which would keep this worker's memory.
-            bad.error, self._unclean = copy.copy(error), (name, partition.file.records)
+    def _take(self, partition: _Partition, batches: Iterable[Any]) -> None:
+        """Gives batches to the operator. If a row ends the stream, that is the error of the bad rows.
+
+        A native window takes about 10 us for a batch, so each call in this loop costs 1% of the throughput.
+        """
+        bad, file, operator, turn = self._bad, partition.file, self._operator, self._watch.turn
+        name, number, retry = partition.cut.name, partition.cut.number, self._settings.skipping.retry
+        is_careful, has_filter = bad.is_careful, self._keeper.unfiltered is not None
+        for batch in batches:
+            turn(OPERATOR)
+            if is_careful:
+                self._take_carefully(batch, number)
+                if retry and retry.partition == name and file.records >= retry.records:
+                    bad.error = bad.error or retry.error  # it has not failed again
+            else:
+                try:
+                    operator.take(batch, number, bad.first)
+                except MrcoreError as error:
+                    if bad.is_replaying or not is_of_row(error):
+                        raise
+                    # A copy has no traceback, which would keep this worker's memory.
+                    bad.error, self._unclean = copy.copy(error), (name, file.records)
+            if bad.error:
+                return
+            if has_filter:
+                partition.time.note_batch(operator, batch)
+            turn(SOURCE)
+            bad.first = file.records
 
     def _take_carefully(self, batch: Any, number: int) -> None:
         """Gives the operator the rows around those on which an expression fails."""
@@ -466,10 +472,9 @@ class StreamWorker:
     def _cut(self, epoch: int) -> CutDone:
         cuts = [cut for one in self._partitions.values() if (cut := one.take_cut()) is not None]
         self._partitions = {name: one for name, one in self._partitions.items() if one.state != "finished"}
-        counters, self._counters, self._counted_s = self._counters, collections.Counter(), time.monotonic()
-        counters.update(self._operator.counters())
-        self._changed, self._has_rows = {}, False
-        counted = self._counted(counters.items())
+        counted = self._counted([*self._counters.items(), *self._operator.counters().items()])
+        self._counters.clear()
+        self._changed, self._has_rows, self._counted_s = {}, False, time.monotonic()
         return CutDone(self._settings.number, epoch, tuple(cuts), self._silence_us, *counted, self._filtered_us)
 
     def _counted(self, counters: Iterable[tuple[str, int]]) -> tuple[tuple[tuple[str, int], ...], tuple[Finding, ...]]:
