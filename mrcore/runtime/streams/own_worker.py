@@ -40,11 +40,11 @@ class OwnWorker:
         self._files = open_files(settings.state, 1)
         exchange = Exchange(self._files, 0, settings.state)
         self._worker = StreamWorker(program, functions, settings, exchange, lineage_of, watch)
-        self._rest_s = 0.0
+        self._rest_s, self._has_performed = 0.0, False
 
     def perform(self, action: Action) -> Event | None:
         """Does what the ledger wants, and returns the answer, if it waits for one."""
-        self._rest_s = 0.0
+        self._rest_s, self._has_performed = 0.0, True
         answer = self._worker.handle(action)
         if isinstance(answer, Laid):  # several workers made this epoch first, so its rows are in several files
             answer = self._worker.handle(*merges_of([answer], 1))
@@ -61,9 +61,13 @@ class OwnWorker:
 
     def wait(self, watched: Sequence[int], patience_s: float) -> None:
         """Waits until there may be something to do."""
-        if self._rest_s:
+        if not self._rest_s:
+            return
+        if self._has_performed:  # a reader that the last epoch has woken may be waiting for this core
+            self._rest_s, self._has_performed = POLL_S, False
+        else:
             self._worker.prepare()
-            select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else POLL_S))
+        select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else POLL_S))
 
     def close(self) -> None:
         """Ends the worker."""
