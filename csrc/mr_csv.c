@@ -446,22 +446,36 @@ static mr_csv_fault read_number_apart(mr_csv *csv, const row_list *rows, uint32_
     return MR_CSV_SOUND;
 }
 
-/* Reads plain ints from a row on, and returns the first row that needs more. The loop has no call, so all that it
+/* Whether a float may have more digits than the shortest text of its value. */
+static inline int may_be_padded(mr_string text)
+{
+    const uint8_t *end = text.at + text.size;
+    return ((end[-1] == '0') & (end[-2] != '.')) | (text.size > 15);
+}
+
+/* Reads plain numbers from a row on, and returns the first row that needs more. The loop has no call, so all that it
  * needs stays in registers. The row must begin behind the first BEFORE bytes. */
-static inline __attribute__((always_inline)) size_t read_plain_ints(const mr_csv *csv, const row_list *rows,
-                                                                    uint32_t column, size_t row, int last, int guessed)
+static inline __attribute__((always_inline)) size_t read_plain(const mr_csv *csv, const row_list *rows, uint32_t column,
+                                                               size_t row, number_kind kind, int last)
 {
     const uint32_t *ends = csv->ends + csv->field[column], *first = rows->first;
     const uint8_t *text = rows->text;
     uint64_t *numbers = csv->column[column].numbers;
+    int guessed = csv->guessed[column];
     for (size_t count = rows->rows; row < count; row++) {
         const uint32_t *end = ends + first[row];
         uint32_t start = end[-1] + 1, stop = *end;
         mr_string field = {text + start, stop - start - (last && stop > start && text[stop - 1] == '\r')};
-        int64_t value;
-        if (!MR_INT64_READ(field.at, field.size, &value) || (guessed && has_zeros_first(field)))
+        int64_t whole = 0;
+        double real = 0;
+        if (kind == INTS ? !MR_INT64_READ(field.at, field.size, &whole)
+                         : !MR_FLOAT64_READ(field.at, field.size, &real))
             break;
-        numbers[row] = (uint64_t)value;
+        if (guessed && field.at[*field.at == '-'] == '0' && has_zeros_first(field))
+            break;
+        if (kind == FLOATS && guessed & MR_CSV_SHORTEST && may_be_padded(field))
+            break;
+        memcpy(&numbers[row], kind == INTS ? (void *)&whole : (void *)&real, sizeof *numbers);
     }
     return row;
 }
@@ -477,12 +491,9 @@ static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, cons
     int is_plain = !csv->null_texts && !csv->dialect.decimal && !csv->dialect.thousands;
     mr_string before = {0, 0};
     for (size_t row = 0; row < rows->rows; row++) {
-        if (kind == INTS && is_plain && (uint32_t)(csv->ends[rows->first[row] - 1] + 1) >= BEFORE) {
-            row = guessed ? read_plain_ints(csv, rows, column, row, last, 1)
-                          : read_plain_ints(csv, rows, column, row, last, 0);
-            if (row == rows->rows)
-                break;
-        }
+        if (kind != OTHERS && is_plain && (uint32_t)(csv->ends[rows->first[row] - 1] + 1) >= BEFORE &&
+            (row = read_plain(csv, rows, column, row, kind, last)) == rows->rows)
+            break;
         mr_string text = field_at(csv, rows, row, field, last);
         if (kind == OTHERS) { /* times often come again, and take long to read */
             if (text.size && text.size == before.size && !memcmp(text.at, before.at, text.size) &&
@@ -494,9 +505,8 @@ static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, cons
         }
         if (kind != OTHERS && (size_t)(text.at - rows->text) >= BEFORE && !(guessed && would_lose(text))) {
             if (__builtin_expect(parse(text, kind == INTS, 1, &into->numbers[row]) == MR_OK, 1) && is_plain) {
-                const uint8_t *end = text.at + text.size;
-                if (kind == FLOATS && is_shortest && (((end[-1] == '0') & (end[-2] != '.')) | (text.size > 15)) &&
-                    (end[-1] == '0' || !memchr(text.at, '.', text.size)))
+                if (kind == FLOATS && is_shortest && may_be_padded(text) &&
+                    (text.at[text.size - 1] == '0' || !memchr(text.at, '.', text.size)))
                     check_spelling(csv, rows->text, text, column);
                 continue;
             }

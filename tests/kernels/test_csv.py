@@ -117,6 +117,18 @@ def test_faults_name_row_byte_and_column(text, fault, at, column):
     assert fault in FAULTS
 
 
+@pytest.mark.parametrize(("kind", "plain", "padded"), [
+    ("int", b"0", b"007"), ("int", b"-10", b"-07"), ("float", b"0.5", b"00.5"), ("float", b"-0.25", b"-01.5"),
+])  # fmt: skip
+def test_zeros_in_front_are_found_behind_many_plain_numbers(kind, plain, padded):
+    columns, text = Columns((kind,)), (plain + b"\r\n") * 40 + padded + b"\r\n"
+    reader = CsvReader(columns, 1, (0,), (True,))
+    reader.begin(text)
+    assert reader.read(len(text), len(text), True) == 40
+    assert columns.values(0) == [float(plain)] * 40
+    assert (reader.read(len(text), len(text), True), reader.fault) == (0, "zeros first")
+
+
 def test_a_byte_that_is_not_utf_8_is_found_at_any_place_of_a_short_text():
     reader = CsvReader(Columns(("string",)), 1, (0,))
     for at, behind in [(before, more) for before in range(18) for more in range(18)]:
