@@ -167,6 +167,20 @@ def test_a_job_on_the_commands_dask_scheduler_and_dask_worker(tmp_path):
         assert engine.workers() == []
 
 
+def test_variables_and_data_files_reach_the_functions(engine, monkeypatch):
+    monkeypatch.setitem(engine.environment, "MODE", "fast")  # the engine has started without it
+    (engine.folder / "rates.txt").write_text("low")
+    (engine.folder / "sent.py").write_text(
+        "import os, pathlib, mrcore as mr\n"
+        "def job(inputs):\n"
+        "    lines = mr.read_text(inputs)\n"
+        "    rates = lambda: pathlib.Path(mr.data_file('rates.txt')).read_text()\n"
+        "    return lines.map(lambda _: (os.environ['MODE'], rates()))\n"
+    )
+    engine.finish(engine.start("sent", "run", "sent.py:job", "rates.txt", "--env", "MODE", "--file", "rates.txt"))
+    assert b"".join(engine.parts("sent").values()) == b"fast\tlow\n"
+
+
 @pytest.mark.parametrize("job", JOBS)
 def test_the_output_is_that_of_one_machine(engine, job):
     output = job.replace(" ", "-")
