@@ -220,8 +220,6 @@ class FollowedRows(FollowedFile["Columns"]):
             if not reader.fault or (may_go_on and reader.fault == "open quote"):
                 break
             start, behind = reader.next, fault_end(reader, text.buffer, held, final=True)
-            if not behind:  # the end of the faulty row is not there yet
-                break
             if row := text.mended(reader, behind):
                 reader.begin(row)
                 yield from self._batches(file, row, self._offset + start, len(row), len(row))

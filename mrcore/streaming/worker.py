@@ -391,7 +391,7 @@ class StreamWorker:
     def _take(self, partition: _Partition, batches: Iterable[Any]) -> None:
         """Gives batches to the operator. If a row ends the stream, that is the error of the bad rows.
 
-        A native window takes about 10 us for a batch, so each call in this loop costs 1% of the throughput.
+        Native windows take so little time for a batch that each call in this loop shows in their throughput.
         """
         bad, file, operator, turn = self._bad, partition.file, self._operator, self._watch.turn
         name, number, retry = partition.cut.name, partition.cut.number, self._settings.skipping.retry
