@@ -4,7 +4,7 @@
  *   timestamp := date | date ('T' | ' ') HH:MM [:SS [.digits]] [zone]
  *   zone      := 'Z' | ('+' | '-') HH [:] MM | ('+' | '-') HH
  *
- * mr_time_text.c reads the other spellings that mean the same everywhere; docs/times.md lists them. They are the other
+ * mr_time_text.c reads the other spellings that mean the same everywhere; docs/reference/types.md lists them. They are the other
  * forms of ISO 8601, and those with the year first or with the name of the month, as logs and mail have.
  *
  * A date counts days, and a timestamp microseconds; digits behind the sixth are cut off. A time with a zone becomes that

@@ -22,13 +22,13 @@ import mrcore
 from mrcore.cli.parser import below
 from mrcore.cli.parsing import build_parser
 
-PAGE = Path(__file__).with_name("reference.md")
+PAGE = Path(__file__).parent / "reference" / "python.md"
 HEAD = """\
 # Reference
 
 All public names of `import mrcore as mr`, and all verbs and options of the command. An entry has the first paragraph of
 its documentation; `help(mr.read_csv)` and `mrcore help VERB` have the rest, with examples and whatever an entry calls
-"above" or "below". The [guide](guide.md) is the place to begin, and the HTTP API of the service has
+"above" or "below". The [guide](../getting-started.md) is the place to begin, and the HTTP API of the service has
 [a document of its own](openapi.json).
 
 `docs/make_reference.py` writes this page from the code, so change the docstring or the parser, and run that script.

@@ -1,4 +1,4 @@
-"""Makes the pictures of docs/dashboard.md, of real jobs at a real service.
+"""Makes the pictures of docs/operations/service.md, of real jobs at a real service.
 
     python docs/images/make_screenshots.py [jobs] [streams] [cluster] [--all FOLDER]
 

@@ -39,7 +39,7 @@ class Expr:
     """Computes a value for each row. :func:`col`, :func:`lit` and :func:`when` make one.
 
     It takes ``+ - * / // %``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
-    comparisons. ``docs/expressions.md`` says what each does with nulls, zeros and NaN.
+    comparisons. ``docs/reference/expressions.md`` says what each does with nulls, zeros and NaN.
     """
 
     __slots__ = ("_calls",)

@@ -31,7 +31,7 @@ def listen(
     so no later stop or crash loses it or counts it twice. One stream has a spool at a time.
 
     A sender connects and writes lines. If its first line is ``mrcore-resume NAME``, it is told how many of its lines
-    the spool has, and can go on behind them after a break: see docs/formats/spool.md. A line that does not follow the
+    the spool has, and can go on behind them after a break: see docs/reference/formats/spool.md. A line that does not follow the
     format is left out, and so is a last line that has not ended when the connection does. ``counters`` of the stream's
     result has their numbers.
 

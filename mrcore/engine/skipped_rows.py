@@ -48,7 +48,7 @@ class SkippedRow(msgspec.Struct, frozen=True, array_like=True):
         return ROW_BYTES + len(self.path) + len(self.column) + len(self.reason) + len(self.text)
 
     def as_dict(self) -> dict[str, Any]:
-        """Returns the row as users see it; ``docs/formats/output.md`` describes the keys."""
+        """Returns the row as users see it; ``docs/reference/formats/output.md`` describes the keys."""
         made: dict[str, Any] = {"file": _text(shown_name(self.path))} if self.path else {}
         if self.before >= 0:
             made[self.unit] = self.before + 1

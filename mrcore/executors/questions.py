@@ -2,7 +2,7 @@
 
 The parent sends a :class:`Question` instead of an :class:`mrcore.executors.attach.Attach`, and gets back the process
 ids of the clones that the worker has made, and then the answer, if something was asked. A clone need not load the
-engine, or pyarrow (docs/design/0015-processes.md).
+engine, or pyarrow (docs/internals/design/scheduling.md).
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The data port of a worker: gives outputs that are in its folders to those that hold the key of their job.
 
-Readers ask for whole files, or for one partition of run files (``docs/formats/fetch.md``). Of a run file, only the
+Readers ask for whole files, or for one partition of run files (``docs/reference/formats/fetch.md``). Of a run file, only the
 footer is read for that; its blocks go from the page cache to the network as they are.
 
 Each connection has a thread. It waits in system calls most of the time, and these release the interpreter's lock. Up to

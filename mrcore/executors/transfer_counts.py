@@ -1,4 +1,4 @@
-"""Counts what a worker fetches and serves, for its heartbeats. ``docs/formats/wire.md`` has the names."""
+"""Counts what a worker fetches and serves, for its heartbeats. ``docs/reference/formats/wire.md`` has the names."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Recognizes output that is complete already: a run that resumes its job has nothing left to do.
 
 The output must come from the same job: the sealed file ``_identity``, beside ``_SUCCESS``, says which job made it
-(``docs/formats/identity.md``). The check runs no task, and looks only at the names and sizes of the parts.
+(``docs/reference/formats/identity.md``). The check runs no task, and looks only at the names and sizes of the parts.
 """
 
 from __future__ import annotations

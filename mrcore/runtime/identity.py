@@ -1,6 +1,6 @@
 """The identity of a job: a later run can resume the job only if it asks the same question of the same inputs.
 
-The work directory holds the identity in a sealed file (``docs/formats/identity.md``). A run that resumes the job makes
+The work directory holds the identity in a sealed file (``docs/reference/formats/identity.md``). A run that resumes the job makes
 the identity anew, from the present code and inputs, and is refused if there is a :func:`difference`. Code may differ:
 each stage has a digest of its functions and of the stages that it reads, and the run reuses what stages with equal
 digests left (:func:`kept_stages`). Inputs are compared by path, size, time of the last change and inode; their bytes

@@ -1,6 +1,6 @@
 """The list of the rows and records that a job left out, as users see it: a dict of each, or a line of JSON.
 
-``docs/formats/output.md`` describes it.
+``docs/reference/formats/output.md`` describes it.
 """
 
 from __future__ import annotations

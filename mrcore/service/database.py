@@ -5,7 +5,7 @@ it has a rollback journal. Each commit is synced.
 
 One thread of the service writes, and it commits together what has come meanwhile, so a slow disk lowers the speed of
 each submission and not their rate. ``mrcore token`` writes as a second process, in short transactions.
-``docs/formats/service.md`` has the tables.
+``docs/reference/formats/service.md`` has the tables.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ Count = Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
 
 
 class Line(msgspec.Struct, gc=False):
-    """An event of any kind; ``docs/formats/history.md`` says which has which fields."""
+    """An event of any kind; ``docs/reference/formats/history.md`` says which has which fields."""
 
     t: Count
     event: str

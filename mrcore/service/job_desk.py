@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 RESUMABLE = ("failed", "cancelled", "interrupted", "crashed")
 WORK = "_work"
-"""In an output, as ``docs/formats/output.md`` says."""
+"""In an output, as ``docs/reference/formats/output.md`` says."""
 _REMOVE_TRIES = 5  # whoever tests the lock of a record holds it for a moment
 
 

@@ -1,4 +1,4 @@
-"""Makes the OpenAPI 3.1 document from the operations and their structs. ``docs/openapi.json`` is a copy."""
+"""Makes the OpenAPI 3.1 document from the operations and their structs. ``docs/reference/openapi.json`` is a copy."""
 
 from __future__ import annotations
 

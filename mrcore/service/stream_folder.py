@@ -1,4 +1,4 @@
-"""What the service keeps of a stream that it has started; ``docs/formats/history.md`` lists the files.
+"""What the service keeps of a stream that it has started; ``docs/reference/formats/history.md`` lists the files.
 
 The service locks a new file and hands it to the stream's process. So from before that process exists until its end, the
 lock says that it lives, also to a later service.

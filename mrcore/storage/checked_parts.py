@@ -2,7 +2,7 @@
 gets bytes of it. So a reader never gets other bytes than those that were written.
 
 Beside a file ``NAME`` there is a sealed file ``NAME.sums`` (:mod:`mrcore.storage.sealed`), written last: without it,
-the file is not whole. ``docs/formats/parts.md`` has its grammar.
+the file is not whole. ``docs/reference/formats/parts.md`` has its grammar.
 """
 
 from __future__ import annotations

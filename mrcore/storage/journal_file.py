@@ -1,7 +1,7 @@
 """The format of journal files: encodes batches, reads them back, and checks them.
 
 :mod:`mrcore.storage.journal` writes the files, and :mod:`mrcore.storage.journal_replay` decides what the end of a file
-means. ``docs/formats/journal.md`` has a worked example.
+means. ``docs/reference/formats/journal.md`` has a worked example.
 
 Grammar, all integers little-endian::
 

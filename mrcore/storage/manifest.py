@@ -1,6 +1,6 @@
 """Reads the manifest of an output directory, for a job that resumes or replaces what is there.
 
-``docs/formats/output.md`` has the format. A part file is a job's only if a manifest names it, because other programs
+``docs/reference/formats/output.md`` has the format. A part file is a job's only if a manifest names it, because other programs
 have files called ``part-00000`` too.
 """
 

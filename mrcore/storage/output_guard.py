@@ -2,7 +2,7 @@
 
 A folder is recognized by the files that mrcore keeps in it, after links are resolved, so no spelling of a path gets
 around this. Writers call :func:`check_output` before they change anything, and :func:`claim_output` as soon as they
-have made and locked their place. ``docs/writing.md`` has the rules.
+have made and locked their place. ``docs/guides/writing.md`` has the rules.
 """
 
 from __future__ import annotations

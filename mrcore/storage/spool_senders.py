@@ -1,6 +1,6 @@
 """How many lines of each sender are in a spool, so that a sender can go on where the spool ends.
 
-docs/formats/spool.md has the grammar of the file. Each write of a sender's lines is noted before it happens. So after
+docs/reference/formats/spool.md has the grammar of the file. Each write of a sender's lines is noted before it happens. So after
 the end of a process, the size of the part says how much of the last write took place, and every line counts once.
 """
 

@@ -3,7 +3,7 @@
 Each worker groups what it reads, so a key may have a part in each of them. When windows close, a worker lays down its
 records in a file of its own, divided by their keys. The others read there what belongs to them. The files have no names
 and are written over at the next end of an epoch, so the bytes rarely reach a disk. Yet they may be more than fit in
-memory. ``docs/design/0029-exchange.md`` has the reasons.
+memory. ``docs/internals/design/streams.md`` has the reasons.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 All kinds of traces begin here, those of a running job and those of its record, so they cannot disagree. Unlike
 :mod:`mrcore.storage.history_replay`, it keeps only the attempts that run: its memory does not grow with the tasks of a
-job. It trusts no event (``docs/formats/history.md``), and time never goes back in what it tells.
+job. It trusts no event (``docs/reference/formats/history.md``), and time never goes back in what it tells.
 """
 
 from __future__ import annotations

@@ -92,7 +92,7 @@ class ViewFacts(msgspec.Struct, frozen=True):
 
     Attributes:
         switched: when this version became the current one.
-        kind: see ``docs/formats/view.md``.
+        kind: see ``docs/reference/formats/view.md``.
         columns: their types, by name.
         key: the columns that name a row.
         batch, live: its two parts; null: it has no such part.

@@ -3,5 +3,5 @@
 Nothing here reads a clock, a file or a value. Read in this order: ``times``, ``windows`` (what users write),
 ``lattice`` and ``calendar_days`` (where fixed windows lie), ``watermarks`` (how far time has come), ``panes`` and
 ``sessions`` (what is due when it moves on), ``seen_ids`` (which events have come before).
-``docs/design/0027-event-time.md`` gives the reasons.
+``docs/internals/design/streams.md`` gives the reasons.
 """

@@ -22,7 +22,7 @@ class SeenWorker(msgspec.Struct, frozen=True, array_like=True):
 
     name: Name
     host: HostName
-    state: Text  # one of the scheduler's: docs/states/worker.md; or "evicted"
+    state: Text  # one of the scheduler's: docs/internals/states/worker.md; or "evicted"
     slots: Count
     busy: Count  # slots that attempts hold
     memory_bytes: Bytes

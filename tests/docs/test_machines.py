@@ -16,7 +16,7 @@ import pytest
 from mrcore.cli.parsing import build_parser
 from tests.docs.test_pages import ROOT, Reader, blocks
 
-PAGE = "docs/machines.md"
+PAGE = "docs/operations/cluster.md"
 UNITS = sorted((ROOT / "docs/examples/systemd").glob("*.service"))
 READY = {"mrcore coordinator": "listens at", "mrcore worker": "connected to"}
 """What the log of a command says that goes on until it is stopped."""

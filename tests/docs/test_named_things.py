@@ -33,7 +33,7 @@ def test_contributors_are_told_of_each_target_of_make():
 def test_the_options_counters_and_messages_for_tuning_exist():
     code = "\n".join([path.read_text() for path in (ROOT / "mrcore").rglob("*.py")])
     code += "".join(f'"{flag_of(name)}"' for name in OPTIONS)
-    text = prose("docs/tuning.md").replace("```", "`")
+    text = prose("docs/operations/tuning.md").replace("```", "`")
     spans = " ".join(re.findall(r"`([^`]+)`", text))
     options = [f'"{option}"' for option in re.findall(r"--[a-z-]+", spans)]
     messages = re.findall(r'"([^"]+)"', re.sub(r"`[^`]+`", "", text))

@@ -59,7 +59,7 @@ PAGES: dict[str, dict[str, How]] = {
         "mrcore run visits.py -o means/ visits/ --resume": How("anew", "means"),
         " input ──split": How(NOT, "a picture"),
     },
-    "docs/guide.md": {
+    "docs/getting-started.md": {
         "python3 -m venv": How(NOT, "installs: .ci/run does the same, and test_main runs doctor"),
         "import mrcore as mr\\n\\n\\nclass PageSeconds": How("save", "visits.py"),
         "class MeanVisit": How("append", "visits.py"),
@@ -70,32 +70,32 @@ PAGES: dict[str, dict[str, How]] = {
         "import mrcore as mr\\n\\n\\ndef clicks": How("save", "clicks.py"),
     },
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
-    "docs/tuning.md": {},
-    "docs/native.md": {},
-    "docs/bad-rows.md": {},
-    "docs/restarts.md": {"mrcore stream stop": How(NOT, "needs a running stream: the tests of upgrades have one")},
-    "docs/csv.md": {},
-    "docs/json.md": {},
-    "docs/batches.md": {},
-    "docs/chord.md": {"              0\\n": How(NOT, "a picture")},
-    "docs/raft.md": {" client ": How(NOT, "a picture")},
-    "docs/pbft.md": {" client ": How(NOT, "a picture")},
-    "docs/functions.md": {
+    "docs/operations/tuning.md": {},
+    "docs/internals/architecture.md": {},
+    "docs/guides/malformed-rows.md": {},
+    "docs/operations/stream-upgrades.md": {"mrcore stream stop": How(NOT, "needs a running stream: the tests of upgrades have one")},
+    "docs/guides/csv.md": {},
+    "docs/guides/json.md": {},
+    "docs/guides/functions.md": {},
+    "docs/library/chord.md": {"              0\\n": How(NOT, "a picture")},
+    "docs/library/raft.md": {" client ": How(NOT, "a picture")},
+    "docs/library/pbft.md": {" client ": How(NOT, "a picture")},
+    "docs/guides/functions.md": {
         "    def combine(self, key": How("save", "combine.py"),
         "mrcore: combine() is not": How("shown", "mrcore run --verify combine.py visits.txt"),
     },
-    "docs/files.md": {"printf 'day,seconds": How("sh", status=3)},
+    "docs/guides/files.md": {"printf 'day,seconds": How("sh", status=3)},
     "docs/examples/README.md": {},
-    "docs/expressions.md": {},
-    "docs/cookbook.md": {},
-    "docs/windows.md": {" time ─": How(NOT, "a picture")},
-    "docs/times.md": {},
-    "docs/streams.md": {
+    "docs/reference/expressions.md": {},
+    "docs/guides/cookbook.md": {},
+    "docs/guides/windows.md": {" time ─": How(NOT, "a picture")},
+    "docs/reference/types.md": {},
+    "docs/guides/streams.md": {
         " clicks    01": How(NOT, "a picture"),
         "counts/epoch-": How(NOT, "names of files"),
     },
-    "docs/views.md": {" input    ━": How(NOT, "a picture")},
-    "docs/coordinators.md": {
+    "docs/guides/views.md": {" input    ━": How(NOT, "a picture")},
+    "docs/operations/high-availability.md": {
         "mrcore token new": How(NOT, HOSTS),
         "mrcore coordinator": How(NOT, HOSTS),
         "mrcore worker": How(NOT, HOSTS),
@@ -103,7 +103,7 @@ PAGES: dict[str, dict[str, How]] = {
         " worker ─": How(NOT, "a picture"),
         "mrcore verify": How(NOT, HOSTS),
     },
-    "docs/machines.md": {
+    "docs/operations/cluster.md": {
         " driver ─": How(NOT, "a picture"),
         "mrcore token new\\nmrcore coordinator": How(NOT, HOSTS),
         "mrcore token show": How(NOT, HOSTS),
@@ -116,33 +116,33 @@ PAGES: dict[str, dict[str, How]] = {
         "runuser": How(NOT, "changes the machine"),
         "for host in": How(NOT, HOSTS),
     },
-    "docs/tracing.md": {
+    "docs/operations/observability.md": {
         "export OTEL_": How(NOT, "needs a collector: tests/runtime/trace has one"),
         "curl -H 'Content-Type": How(NOT, "needs a collector"),
         "mrcore coordinator": How(NOT, "runs until it is stopped: test_metrics_of_clusters.py starts it"),
     },
-    "docs/checked.md": {
+    "docs/operations/result-verification.md": {
         "mrcore wordcount": How(NOT, HOSTS),
         "mrcore: log": How(NOT, "a log: tests/runtime/cluster/test_checked_jobs.py has one"),
     },
-    "docs/dask-and-ray.md": {
+    "docs/operations/dask-and-ray.md": {
         "pip install 'mrcore[dask]'": How(NOT, ENGINES),
         "import mrcore as mr": How(NOT, ENGINES),
     },
-    "docs/types.md": {},
-    "docs/writing.md": {},
-    "docs/aggregates.md": {},
-    "docs/cluster.md": {
+    "docs/reference/types.md": {},
+    "docs/guides/writing.md": {},
+    "docs/guides/aggregations.md": {},
+    "docs/internals/scheduler.md": {
         " worker ─ bytes": How(NOT, "a picture"),
         "mrcore simulate --seeds 0:300": How(NOT, "a minute: tests/simulation plays half of them"),
     },
-    "docs/clocks.md": {"  here   5000.0": How(NOT, "a picture")},
-    "docs/crdts.md": {
+    "docs/library/clocks.md": {"  here   5000.0": How(NOT, "a picture")},
+    "docs/library/crdts.md": {
         "        {a: 5, b: 2}": How(NOT, "a picture"),
         " here   worker-3": How(NOT, "a picture"),
     },
-    "docs/membership.md": {" ann ── ping": How(NOT, "a picture")},
-    "docs/recovery.md": {"sudo PYTHONPATH": How(NOT, "needs root, and takes minutes: tests/netlab does the same")},
+    "docs/library/membership.md": {" ann ── ping": How(NOT, "a picture")},
+    "docs/operations/fault-tolerance.md": {"sudo PYTHONPATH": How(NOT, "needs root, and takes minutes: tests/netlab does the same")},
     "docs/benchmarks.md": {
         "pip install '.[bench]'": How(NOT, "installs, and takes an hour: tests/benchmarks runs parts"),
         "file, 1,000,000 events": How(NOT, "what a benchmark printed in a minute"),
@@ -348,7 +348,7 @@ def test_all_pages_with_commands_are_read():
     with_commands = {
         str(page.relative_to(ROOT)) for page in pages if re.search(r"^```(sh|python|sql)$", page.read_text(), re.M)
     }
-    assert with_commands == {*PAGES, "docs/service.md"}  # which has a file of its own
+    assert with_commands == {*PAGES, "docs/operations/service.md"}  # which has a file of its own
 
 
 INPUTS = {

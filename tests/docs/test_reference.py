@@ -1,4 +1,4 @@
-"""``docs/reference.md`` is what the docstrings and the parsers say."""
+"""``docs/reference/python.md`` is what the docstrings and the parsers say."""
 
 import importlib.util
 from pathlib import Path
@@ -19,8 +19,8 @@ def page():
 
 
 def test_the_page_is_made_from_the_code(page):
-    is_current = (DOCS / "reference.md").read_text(encoding="utf-8") == page  # pytest takes long to compare such texts
-    assert is_current, "docs/reference.md is out of date: run python docs/make_reference.py"
+    is_current = (DOCS / "reference" / "python.md").read_text(encoding="utf-8") == page  # pytest takes long to compare such texts
+    assert is_current, "docs/reference/python.md is out of date: run python docs/make_reference.py"
 
 
 def test_it_has_each_public_name_and_inherited_steps_but_nothing_inner(page):

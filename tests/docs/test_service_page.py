@@ -1,4 +1,4 @@
-"""The blocks of ``docs/service.md``, as :mod:`tests.docs.test_pages` runs those of others, beside a real service."""
+"""The blocks of ``docs/operations/service.md``, as :mod:`tests.docs.test_pages` runs those of others, beside a real service."""
 
 import json
 import shutil
@@ -13,7 +13,7 @@ USUAL = "http://127.0.0.1:7463"
 
 @pytest.mark.skipif(not shutil.which("curl"), reason="curl is not installed")
 def test_the_page_as_it_is_printed(tmp_path):
-    reader, (first, *others), printed = Reader(tmp_path), blocks("docs/service.md"), ""
+    reader, (first, *others), printed = Reader(tmp_path), blocks("docs/operations/service.md"), ""
     serve = f"exec {first.text.splitlines()[-1]} --listen 127.0.0.1:0"
     with subprocess.Popen(["bash", "-c", serve], cwd=reader.here, env=reader.env, stdout=subprocess.PIPE) as service:
         try:

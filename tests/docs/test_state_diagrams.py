@@ -1,4 +1,4 @@
-"""The pages of docs/states are those of the tables, and a page says all that its table does."""
+"""The pages of docs/internals/states are those of the tables, and a page says all that its table does."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from state_diagrams import KINDS, draw_kind, draw_page, draw_picture
 
 from mrcore.states import Row, Table
 
-PAGES = Path(__file__).resolve().parents[2] / "docs" / "states"
+PAGES = Path(__file__).resolve().parents[2] / "docs" / "internals" / "states"
 DOOR = Table(
     "door",
     "open",
@@ -26,7 +26,7 @@ DOOR = Table(
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_page_is_drawn_from_the_table(kind: str) -> None:
     page = (PAGES / f"{kind}.md").read_text(encoding="utf-8")
-    assert page == draw_kind(kind), "run docs/states/make.py"
+    assert page == draw_kind(kind), "run docs/internals/states/make.py"
 
 
 def test_there_is_no_page_without_a_table() -> None:

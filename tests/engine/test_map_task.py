@@ -346,7 +346,7 @@ def test_whoever_is_told_the_progress_may_stop_the_task(folder, text):
 
 
 def test_the_worked_example_of_the_run_file_page_is_what_a_map_task_writes(tmp_path):
-    page = (Path(__file__).parents[2] / "docs/formats/runfile.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/reference/formats/runfile.md").read_text()
     dump = "".join(re.findall(r"^[0-9a-f]{8}: ((?:[0-9a-f]{2} ){1,16})", page, re.MULTILINE))
     (tmp_path / "text").write_bytes(b"to be or not to be")
     span = Span(os.fsencode(tmp_path / "text"), 0, 18, 18)

@@ -1,6 +1,6 @@
 """Random expressions, each in mrcore's language and in DuckDB's SQL, with the same meaning.
 
-Where ``docs/expressions.md`` says that mrcore differs from SQL, the SQL here says what mrcore means.
+Where ``docs/reference/expressions.md`` says that mrcore differs from SQL, the SQL here says what mrcore means.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ from mrcore.runtime.identity import (
 )  # fmt: skip
 from mrcore.storage.sealed import read_sealed, write_sealed
 
-PAGE = Path(__file__).parents[2] / "docs" / "formats" / "identity.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "formats" / "identity.md"
 STAGES = ("0" * 32,)
 
 

@@ -1,4 +1,4 @@
-"""The OpenAPI document. ``python -m tests.service.test_openapi`` writes ``docs/openapi.json`` anew."""
+"""The OpenAPI document. ``python -m tests.service.test_openapi`` writes ``docs/reference/openapi.json`` anew."""
 
 import json
 from pathlib import Path
@@ -8,7 +8,7 @@ import pytest
 from mrcore.service.app import OPERATIONS
 from mrcore.service.openapi import document_of
 
-STORED = Path(__file__).parents[2] / "docs" / "openapi.json"
+STORED = Path(__file__).parents[2] / "docs" / "reference" / "openapi.json"
 
 
 def test_the_stored_document_is_the_one_that_is_served(service):

@@ -1,4 +1,4 @@
-"""Each threat of ``docs/security.md``, tried against a real service."""
+"""Each threat of ``docs/operations/security.md``, tried against a real service."""
 
 import contextlib
 import io

@@ -244,7 +244,7 @@ def test_an_error_in_the_body_leaves_the_journal_as_it_is(path):
 
 
 def test_the_worked_example_of_the_page_is_what_a_journal_writes(path):
-    page = (Path(__file__).parents[2] / "docs/formats/journal.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/reference/formats/journal.md").read_text()
     dump = "".join(re.findall(r"^[0-9a-f]{8}: ((?:[0-9a-f]{2} ){1,16})", page, re.MULTILINE))
     with opened(path)[0] as journal:
         journal.append([b"run", b""])

@@ -68,7 +68,7 @@ def test_a_folder_of_others_and_a_damaged_file(tmp_path: Path) -> None:
 
 
 def test_the_page_on_spools_shows_what_is_written(tmp_path: Path) -> None:
-    page = (Path(__file__).parents[2] / "docs/formats/spool.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/reference/formats/spool.md").read_text()
     lines = re.findall(r'^sender   (\{"ts": 1.*\n)', page, re.MULTILINE)
     spool = Spool(bytes(tmp_path / "spool"), "jsonl")
     senders = Senders(spool)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from mrcore import errors
 
-PAGE = Path(__file__).parents[2] / "docs/errors.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/errors.md"
 ROW = re.compile(r"^\| `(\w+)`(?: itself)? \| (\d) \|", re.MULTILINE)
 
 

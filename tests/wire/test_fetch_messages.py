@@ -70,7 +70,7 @@ def test_both_ends_know_which_bytes_follow_which_answer(asked, data):
 
 
 def test_the_bytes_are_those_of_the_page():
-    page = (Path(__file__).parents[2] / "docs/formats/fetch.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/reference/formats/fetch.md").read_text()
     reader, server = ends()
     ask = reader.ask(5, ["p0.0.0.1", "p0.0.1.1"], 0, 1 << 20)
     (request,) = server.feed(ask)

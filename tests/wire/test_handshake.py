@@ -42,7 +42,7 @@ SIDES = {  # role -> identity and nonce
     Role.PEER: ("2", b"p" * 32),
 }
 OTHER = dict.fromkeys(Role, Role.COORDINATOR) | {Role.COORDINATOR: Role.WORKER}
-PAGE = Path(__file__).parents[2] / "docs/formats/wire.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/formats/wire.md"
 
 
 def a_side(role, token=TOKEN, versions=SPOKEN, identity=None, binding=UNBOUND):

@@ -71,7 +71,7 @@ class Causal(Lattice):
         """Forgets the replicas with a smaller incarnation, which have left for good. What they put here stays.
 
         Before any replica does this, nobody may take deltas of those that have left any more, the others write with
-        this incarnation or a later one, and then have joined each other's states. ``docs/crdts.md`` says why.
+        this incarnation or a later one, and then have joined each other's states. ``docs/library/crdts.md`` says why.
         """
         self.context.prune(incarnation)
 

@@ -1,4 +1,4 @@
-"""The metrics of a cluster: what its coordinator decides, and what workers count (``docs/tracing.md`` lists them).
+"""The metrics of a cluster: what its coordinator decides, and what workers count (``docs/operations/observability.md`` lists them).
 
 All of them follow from the events and the time that the scheduler gets, and asking for them changes nothing. So
 coordinators that check each other say the same. Counters begin at 0 with each life of the coordinator. No label has a

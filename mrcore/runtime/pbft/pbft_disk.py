@@ -1,6 +1,6 @@
 """What a coordinator has voted for, on its disk: names and values, in a journal.
 
-Each record is a :class:`Changed`, and a snapshot has all names with their values. ``docs/formats/journal.md`` has the
+Each record is a :class:`Changed`, and a snapshot has all names with their values. ``docs/reference/formats/journal.md`` has the
 file around them.
 """
 

@@ -1,6 +1,6 @@
 """Receipts: what a job has come to, signed by enough coordinators. Anybody can check one, without a network.
 
-``docs/formats/receipt.md`` has the file. A coordinator signs the root of a tree with a leaf for each task of the job's
+``docs/reference/formats/receipt.md`` has the file. A coordinator signs the root of a tree with a leaf for each task of the job's
 last step, which has the size and the digest of its output (:mod:`mrcore.storage.output_digests`).
 """
 

@@ -1,6 +1,6 @@
 """What one coordinator of a group has promised and learnt: its term, its vote and its part of the log, on its disk.
 
-Each record of the journal is a :class:`Written`, and its snapshot a :class:`Kept`. ``docs/formats/journal.md`` has the
+Each record of the journal is a :class:`Written`, and its snapshot a :class:`Kept`. ``docs/reference/formats/journal.md`` has the
 file around them.
 """
 

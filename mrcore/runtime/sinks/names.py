@@ -1,6 +1,6 @@
 """What the name of an output says: one file or a directory, its compression, and the format of its rows.
 
-Options win over the name, and the name of a directory says nothing. ``docs/writing.md`` has the rules.
+Options win over the name, and the name of a directory says nothing. ``docs/guides/writing.md`` has the rules.
 """
 
 from __future__ import annotations

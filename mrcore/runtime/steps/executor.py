@@ -2,7 +2,7 @@
 
 A job has one coordinator and one journal for all of its steps. The journal is in the work directory if that survives a
 crash, else in memory. After a crash the job's driver runs again and asks for the same steps in the same order: a task
-does not run again if the journal knows its output and the disk still has it (docs/design/0013-steps.md).
+does not run again if the journal knows its output and the disk still has it (docs/internals/design/scheduling.md).
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
 
 runs a word count of so many map tasks on four workers, one of which leaves something out in so many per cent of its
 tasks: once without checks, once with ``--verify-tasks 1``. It prints how many attempts that took, and how many
-``docs/checked.md`` predicts.
+``docs/operations/result-verification.md`` predicts.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def fare(folder: Path, tasks: int, percent: int, further: int) -> Fared:
 
 
 def predicted(tasks: int, percent: int) -> float:
-    """How many attempts ``docs/checked.md`` predicts beyond one for each task, with one liar and one check."""
+    """How many attempts ``docs/operations/result-verification.md`` predicts beyond one for each task, with one liar and one check."""
     return tasks + 1 + 2 * percent / 100 + 1
 
 

@@ -159,7 +159,7 @@ def test_series_do_not_grow_with_jobs_and_workers_and_losses_are_counted():
 def test_the_page_lists_all_metrics():
     bare = Bare()
     bare.metrics.times.on_round(1)
-    page = (Path(__file__).parents[3] / "docs/tracing.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/operations/observability.md").read_text()
     assert [name for name in re.findall("# TYPE ([a-z_]+)", bare.metrics.text()) if f"`{name}`" not in page] == []
 
 
