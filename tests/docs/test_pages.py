@@ -73,10 +73,11 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/operations/tuning.md": {},
     "docs/internals/architecture.md": {},
     "docs/guides/malformed-rows.md": {},
-    "docs/operations/stream-upgrades.md": {"mrcore stream stop": How(NOT, "needs a running stream: the tests of upgrades have one")},
+    "docs/operations/stream-upgrades.md": {
+        "mrcore stream stop": How(NOT, "needs a running stream: the tests of upgrades have one")
+    },
     "docs/guides/csv.md": {},
     "docs/guides/json.md": {},
-    "docs/guides/functions.md": {},
     "docs/library/chord.md": {"              0\\n": How(NOT, "a picture")},
     "docs/library/raft.md": {" client ": How(NOT, "a picture")},
     "docs/library/pbft.md": {" client ": How(NOT, "a picture")},
@@ -89,7 +90,6 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/reference/expressions.md": {},
     "docs/guides/cookbook.md": {},
     "docs/guides/windows.md": {" time ─": How(NOT, "a picture")},
-    "docs/reference/types.md": {},
     "docs/guides/streams.md": {
         " clicks    01": How(NOT, "a picture"),
         "counts/epoch-": How(NOT, "names of files"),
@@ -216,9 +216,7 @@ class Reader:
         (self.here / "visits" / "day.log").write_text(VISITS)
         (self.here / "access.log").write_text(BOOK)
         (self.here / "logs.gz").write_bytes(gzip.compress(BOOK.encode()))
-        shutil.copytree(EXAMPLES, self.here / "docs" / "examples", ignore=shutil.ignore_patterns("__pycache__"))
-        for page in (ROOT / "docs").glob("*.md"):
-            shutil.copy(page, self.here / "docs")
+        shutil.copytree(ROOT / "docs", self.here / "docs", ignore=shutil.ignore_patterns("__pycache__"))
 
     def run(self, *command: str, status: int = 0) -> str:
         """What it prints, to standard output and standard error."""
