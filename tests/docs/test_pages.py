@@ -78,9 +78,9 @@ PAGES: dict[str, dict[str, How]] = {
     },
     "docs/guides/csv.md": {},
     "docs/guides/json.md": {},
-    "docs/library/chord.md": {"              0\\n": How(NOT, "a picture")},
-    "docs/library/raft.md": {" client ": How(NOT, "a picture")},
-    "docs/library/pbft.md": {" client ": How(NOT, "a picture")},
+    "docs/library/chord.md": {},
+    "docs/library/raft.md": {},
+    "docs/library/pbft.md": {},
     "docs/guides/functions.md": {
         "    def combine(self, key": How("save", "combine.py"),
         "mrcore: combine() is not": How("shown", "mrcore run --verify combine.py visits.txt"),
@@ -136,12 +136,9 @@ PAGES: dict[str, dict[str, How]] = {
         " worker ─ bytes": How(NOT, "a picture"),
         "mrcore simulate --seeds 0:300": How(NOT, "a minute: tests/simulation plays half of them"),
     },
-    "docs/library/clocks.md": {"  here   5000.0": How(NOT, "a picture")},
-    "docs/library/crdts.md": {
-        "        {a: 5, b: 2}": How(NOT, "a picture"),
-        " here   worker-3": How(NOT, "a picture"),
-    },
-    "docs/library/membership.md": {" ann ── ping": How(NOT, "a picture")},
+    "docs/library/clocks.md": {},
+    "docs/library/crdts.md": {},
+    "docs/library/membership.md": {},
     "docs/operations/fault-tolerance.md": {"sudo PYTHONPATH": How(NOT, "needs root, and takes minutes: tests/netlab does the same")},
     "docs/benchmarks.md": {
         "pip install '.[bench]'": How(NOT, "installs, and takes an hour: tests/benchmarks runs parts"),
