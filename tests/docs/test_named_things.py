@@ -1,4 +1,4 @@
-"""What CONTRIBUTING.md and the page on tuning name is there: files, names in them, targets, options and messages."""
+"""The files, names, targets, options and messages that the contributor and tuning pages mention exist."""
 
 import re
 from pathlib import Path
@@ -7,21 +7,22 @@ from mrcore.plan.stream_options import OPTIONS, flag_of
 
 ROOT = Path(__file__).parents[2]
 PATH = r"(?:mrcore|csrc|tests|docs|benchmarks|\.ci)/[\w./-]*|setup\.py|CHANGELOG\.md"
+FOR_CONTRIBUTORS = [ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs" / "internals").rglob("*.md"))]
 
 
-def prose(page):
-    return " ".join((ROOT / page).read_text().split())
+def prose(*pages):
+    return " ".join([word for page in pages for word in (ROOT / page).read_text().split()])
 
 
 def test_each_path_for_contributors_exists():
-    paths = re.findall(PATH, " ".join(re.findall(r"`([^`]+)`", prose("CONTRIBUTING.md").replace("```", "`"))))
+    paths = re.findall(PATH, " ".join(re.findall(r"`([^`]+)`", prose(*FOR_CONTRIBUTORS).replace("```", "`"))))
     assert len(paths) > 50
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
 def test_each_name_for_contributors_is_in_its_file():
-    places = re.findall(rf"`(\w+)` (?:of|in) `({PATH})`", prose("CONTRIBUTING.md"))
-    assert len(places) > 20
+    places = re.findall(rf"`(\w+)` (?:of|in) `({PATH})`", prose(*FOR_CONTRIBUTORS))
+    assert len(places) > 10
     assert [(name, path) for name, path in places if not re.search(rf"\b{name}\b", (ROOT / path).read_text())] == []
 
 

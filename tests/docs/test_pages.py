@@ -71,7 +71,11 @@ PAGES: dict[str, dict[str, How]] = {
     },
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
     "docs/operations/tuning.md": {},
-    "docs/internals/architecture.md": {},
+    "docs/internals/architecture.md": {" inputs  ": How(NOT, "a picture"), " calling thread": How(NOT, "a picture")},
+    "docs/internals/testing.md": {
+        "pytest -q": How(NOT, "runs these tests"),
+        "coverage run": How(NOT, "runs these tests"),
+    },
     "docs/guides/malformed-rows.md": {},
     "docs/operations/stream-upgrades.md": {
         "mrcore stream stop": How(NOT, "needs a running stream: the tests of upgrades have one")
