@@ -1,4 +1,4 @@
-"""Measures how long a cluster takes to go on after a failure, and prints a table for docs/operations/fault-tolerance.md.
+"""Measures how long a cluster takes to go on after a failure, and prints a table for docs/benchmarks.md.
 
 ``PYTHONPATH=tests/netlab:tests/sharing python tests/netlab/recovery_times.py [TIMES]``, as root. The times are those of
 the job's own record, so they do not have what it takes to read them.

@@ -2,5 +2,5 @@
 
 Read in this order: ``member`` (what is known of one, and which of two records wins), ``messages`` (what goes over the
 network), ``news`` (what others have to be told), ``membership`` (what is done about messages and time), ``config``.
-``docs/library/membership.md`` explains why it works, and has figures.
+``docs/library/membership.md`` explains why it works.
 """
