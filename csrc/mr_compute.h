@@ -1,7 +1,7 @@
 /* Computes new columns from those of a batch of rows, one operation after the other.
  *
  * Each operation makes one column of a whole batch, which stays in the cache, so a loop over the rows pays for deciding
- * what to do only once. mrcore/engine/expressions.py says in Python what each operation means.
+ * what to do only once. mrcore/engine/expr/expressions.py says in Python what each operation means.
  *
  *   What is computed from a null is null, except by AND, OR, IS_NULL and CHOOSE.
  *   A division by zero gives null. An int, a decimal or a date that leaves its range is a fault.

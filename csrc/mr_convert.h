@@ -1,6 +1,6 @@
 /* Operations of mr_compute() that make a new value of each row's own: parts of a text, other text, and other numbers.
  *
- * What is made of a null is null. mrcore/engine/expressions.py says in Python what each operation means.
+ * What is made of a null is null. mrcore/engine/expr/expressions.py says in Python what each operation means.
  */
 #ifndef MR_CONVERT_H
 #define MR_CONVERT_H

@@ -37,17 +37,17 @@ _HOMES = {
     "read_parquet": "mrcore.dataflow.sources",
     **dict.fromkeys(("Expr", "coalesce", "col", "lit", "when"), "mrcore.dataflow.expressions"),
     **dict.fromkeys(("Sessions", "Sliding", "Tumbling"), "mrcore.windowing.windows"),
-    "Aggregate": "mrcore.engine.function_aggregates",
+    "Aggregate": "mrcore.engine.aggregates.function_aggregates",
     **dict.fromkeys(("Count", "First", "Last", "Max", "Mean", "Min", "Sum"), "mrcore.engine.aggregates"),
-    **dict.fromkeys(("Collect", "TopK"), "mrcore.engine.list_aggregates"),
-    **dict.fromkeys(("Corr", "Std", "Var"), "mrcore.engine.moments"),
-    **dict.fromkeys(("Distinct", "Quantile"), "mrcore.engine.value_aggregates"),
+    **dict.fromkeys(("Collect", "TopK"), "mrcore.engine.aggregates.list_aggregates"),
+    **dict.fromkeys(("Corr", "Std", "Var"), "mrcore.engine.aggregates.moments"),
+    **dict.fromkeys(("Distinct", "Quantile"), "mrcore.engine.aggregates.value_aggregates"),
     **dict.fromkeys(
         (
             "collect", "corr", "count", "distinct", "first", "last", "max", "mean", "median", "min", "quantile", "std",
             "sum", "top_k", "var",
         ),
-        "mrcore.engine.column_aggregates",
+        "mrcore.engine.aggregates.column_aggregates",
     ),
     **dict.fromkeys(
         (
@@ -98,30 +98,30 @@ if TYPE_CHECKING:
     from mrcore.engine.aggregates import Mean as Mean
     from mrcore.engine.aggregates import Min as Min
     from mrcore.engine.aggregates import Sum as Sum
-    from mrcore.engine.column_aggregates import collect as collect
-    from mrcore.engine.column_aggregates import corr as corr
-    from mrcore.engine.column_aggregates import count as count
-    from mrcore.engine.column_aggregates import distinct as distinct
-    from mrcore.engine.column_aggregates import first as first
-    from mrcore.engine.column_aggregates import last as last
-    from mrcore.engine.column_aggregates import max as max
-    from mrcore.engine.column_aggregates import mean as mean
-    from mrcore.engine.column_aggregates import median as median
-    from mrcore.engine.column_aggregates import min as min
-    from mrcore.engine.column_aggregates import quantile as quantile
-    from mrcore.engine.column_aggregates import std as std
-    from mrcore.engine.column_aggregates import sum as sum
-    from mrcore.engine.column_aggregates import top_k as top_k
-    from mrcore.engine.column_aggregates import var as var
+    from mrcore.engine.aggregates.column_aggregates import collect as collect
+    from mrcore.engine.aggregates.column_aggregates import corr as corr
+    from mrcore.engine.aggregates.column_aggregates import count as count
+    from mrcore.engine.aggregates.column_aggregates import distinct as distinct
+    from mrcore.engine.aggregates.column_aggregates import first as first
+    from mrcore.engine.aggregates.column_aggregates import last as last
+    from mrcore.engine.aggregates.column_aggregates import max as max
+    from mrcore.engine.aggregates.column_aggregates import mean as mean
+    from mrcore.engine.aggregates.column_aggregates import median as median
+    from mrcore.engine.aggregates.column_aggregates import min as min
+    from mrcore.engine.aggregates.column_aggregates import quantile as quantile
+    from mrcore.engine.aggregates.column_aggregates import std as std
+    from mrcore.engine.aggregates.column_aggregates import sum as sum
+    from mrcore.engine.aggregates.column_aggregates import top_k as top_k
+    from mrcore.engine.aggregates.column_aggregates import var as var
+    from mrcore.engine.aggregates.function_aggregates import Aggregate as Aggregate
+    from mrcore.engine.aggregates.list_aggregates import Collect as Collect
+    from mrcore.engine.aggregates.list_aggregates import TopK as TopK
+    from mrcore.engine.aggregates.moments import Corr as Corr
+    from mrcore.engine.aggregates.moments import Std as Std
+    from mrcore.engine.aggregates.moments import Var as Var
+    from mrcore.engine.aggregates.value_aggregates import Distinct as Distinct
+    from mrcore.engine.aggregates.value_aggregates import Quantile as Quantile
     from mrcore.engine.context import Context as Context
-    from mrcore.engine.function_aggregates import Aggregate as Aggregate
-    from mrcore.engine.list_aggregates import Collect as Collect
-    from mrcore.engine.list_aggregates import TopK as TopK
-    from mrcore.engine.moments import Corr as Corr
-    from mrcore.engine.moments import Std as Std
-    from mrcore.engine.moments import Var as Var
-    from mrcore.engine.value_aggregates import Distinct as Distinct
-    from mrcore.engine.value_aggregates import Quantile as Quantile
     from mrcore.errors import AuthenticationError as AuthenticationError
     from mrcore.errors import BadRecordError as BadRecordError
     from mrcore.errors import BudgetError as BudgetError

@@ -38,7 +38,7 @@ class BadRecordError(InputError):
     """A record that does not follow its format."""
 
     record: tuple[bytes, int] | None = None
-    """The record's name, as :mod:`mrcore.engine.record_page` describes it, if a task can skip the record."""
+    """The record's name, as :mod:`mrcore.engine.udf.record_page` describes it, if a task can skip the record."""
 
 
 class OutputExistsError(MrcoreError):
@@ -64,7 +64,7 @@ class UserCodeError(MrcoreError):
     """The function's own traceback as text, if it raised."""
 
     record: tuple[bytes, int] | None = None
-    """The name of the record at work, as :mod:`mrcore.engine.record_page` describes it, if a task can skip it."""
+    """The name of the record at work, as :mod:`mrcore.engine.udf.record_page` describes it, if a task can skip it."""
 
 
 class SerializationError(MrcoreError):

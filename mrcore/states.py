@@ -1,8 +1,8 @@
 """Transition tables: the states of a job, a worker or a partition of a stream, and the events that change them.
 
 A table is data: rows of (state, event, next state, why). Its owner changes states through the table and in no other
-way, the diagrams in ``docs/internals/states/`` are drawn from it, and the simulator counts how often each row fired. An event
-that a state has no row for is a defect, and raises an error.
+way, the diagrams in ``docs/internals/states/`` are drawn from it, and the simulator counts how often each row fired. An
+event that a state has no row for is a defect, and raises an error.
 
 States and events have names for people and numbers for arrays, so that the states of a million tasks take a million
 bytes.

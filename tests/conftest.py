@@ -246,8 +246,8 @@ def shell(tmp_path: Path, warm_command: WarmCommand) -> Iterator[Shell]:
 @pytest.fixture
 def tried_again_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """A task that failed on this machine is tried again at once: no pause, which doubles each time."""
-    from mrcore.runtime.steps import executor as local_executor
-    from mrcore.runtime.steps import job as local_job
+    from mrcore.executors.local import executor as local_executor
+    from mrcore.executors.local import job as local_job
     from mrcore.scheduler.spec import JobOptions
 
     monkeypatch.setattr(local_executor, "JobOptions", lambda **how: JobOptions(**how | {"backoff_ns": 0}))

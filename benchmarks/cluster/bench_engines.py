@@ -21,12 +21,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from mrcore.distributed.dask_ray.cluster import ForeignCluster
+from mrcore.distributed.dask_ray.engines import pool_of
+from mrcore.distributed.dask_ray.executor import ForeignExecutor
 from mrcore.executors.base import Step
+from mrcore.executors.local.executor import JobFiles
 from mrcore.plan.options import EnginePlace, RetryPolicy, TaskResources
-from mrcore.runtime.foreign.cluster import ForeignCluster
-from mrcore.runtime.foreign.engines import pool_of
-from mrcore.runtime.foreign.executor import ForeignExecutor
-from mrcore.runtime.steps.executor import JobFiles
 from mrcore.testing.executor_work import Work
 
 

@@ -26,13 +26,13 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from mrcore.executors.fetch_connection import FetchConnection
-from mrcore.executors.fetch_events import Ask, Input, Place
-from mrcore.executors.fetcher import Fetched, Fetcher
-from mrcore.executors.port_tls import dialler_context
-from mrcore.executors.segment_server import SegmentServer
-from mrcore.runtime.transport.certificates import Certificate, own_certificate
+from mrcore.net.certificates import Certificate, own_certificate
+from mrcore.net.port_tls import dialler_context
 from mrcore.storage.runfile import RunWriter
+from mrcore.transfer.fetch_connection import FetchConnection
+from mrcore.transfer.fetch_events import Ask, Input, Place
+from mrcore.transfer.fetcher import Fetched, Fetcher
+from mrcore.transfer.segment_server import SegmentServer
 
 JOB, KEY = "job", bytes(range(32))
 PARTITION = 3

@@ -20,7 +20,7 @@ from pathlib import Path
 from bench_jobs import MRCORE, cluster
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
-from tests.runtime.raft.small_group import free_addresses
+from tests.distributed.raft.small_group import free_addresses
 
 JOB = """
 import time

@@ -24,14 +24,14 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from mrcore.cluster import PbftConfig, PbftReplica
 from mrcore.cluster.pbft.actions import Execute, Send, TakeCheckpoint, Write
 from mrcore.cluster.pbft.messages import Message, decode, encode, make_request
-from mrcore.runtime.cluster.server import ServerOptions
-from mrcore.runtime.pbft.clients import name_of_client
-from mrcore.runtime.pbft.key_files import coordinator_file, make_keys
-from mrcore.runtime.pbft.pbft_coordinator import PbftCoordinator
-from mrcore.runtime.pbft.start import start_coordinator
-from mrcore.runtime.transport.signatures import SignatureBook, SigningKey
-from mrcore.runtime.transport.tokens import TokenSource
-from tests.runtime.raft.small_group import free_addresses
+from mrcore.distributed.coordinator.server import ServerOptions
+from mrcore.distributed.pbft.clients import name_of_client
+from mrcore.distributed.pbft.key_files import coordinator_file, make_keys
+from mrcore.distributed.pbft.pbft_coordinator import PbftCoordinator
+from mrcore.distributed.pbft.start import start_coordinator
+from mrcore.net.signatures import SignatureBook, SigningKey
+from mrcore.net.tokens import TokenSource
+from tests.distributed.raft.small_group import free_addresses
 
 SIZE, ENTRIES, ENTRY = 4, 64, bytes(100)
 UNDERWAY, UNDERWAY_THERE = 8, 32  # batches at a time in one process, and with sockets and disks

@@ -26,14 +26,14 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from mrcore.cluster import Durable, Group, RaftConfig, RaftNode, Snapshot
 from mrcore.cluster.raft.actions import Commit, ReportRole, Role, Send, Write
 from mrcore.cluster.raft.messages import decode, encode
-from mrcore.runtime.cluster.server import ServerOptions
-from mrcore.runtime.raft.peer_links import Group as Seats
-from mrcore.runtime.raft.raft_coordinator import RaftCoordinator
-from mrcore.runtime.raft.replica import Decided, encode_decided
-from mrcore.runtime.transport.addresses import parse_addresses
-from mrcore.runtime.transport.tokens import TokenSource, make_file
+from mrcore.distributed.coordinator.server import ServerOptions
+from mrcore.distributed.raft.peer_links import Group as Seats
+from mrcore.distributed.raft.raft_coordinator import RaftCoordinator
+from mrcore.distributed.raft.replica import Decided, encode_decided
+from mrcore.net.addresses import parse_addresses
+from mrcore.net.tokens import TokenSource, make_file
 from mrcore.scheduler.records import DriverLeft, encode_record
-from tests.runtime.raft.small_group import free_addresses
+from tests.distributed.raft.small_group import free_addresses
 
 NAMES, ENTRIES = ("1", "2", "3"), [b"x" * 100] * 64
 UNDERWAY, UNDERWAY_THERE = 8, 128  # batches at a time in one process, and with sockets and disks

@@ -17,13 +17,13 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
-from mrcore.runtime.cluster.builds import own_build
-from mrcore.runtime.cluster.driver_link import DriverLink
-from mrcore.runtime.workers.event_loop import EventLoop
+from mrcore.distributed.builds import own_build
+from mrcore.distributed.driver.driver_link import DriverLink
+from mrcore.net.event_loop import EventLoop
 from mrcore.wire.driver_messages import JobOpened, OpenJob
 from mrcore.wire.member_views import AskMembers
-from tests.runtime.cluster.small_cluster import SmallCluster
-from tests.runtime.members.processes import Processes
+from tests.distributed.members.processes import Processes
+from tests.distributed.small_cluster import SmallCluster
 
 
 class Driver:

@@ -10,8 +10,8 @@ import argparse
 import time
 from collections.abc import Callable
 
-from mrcore.executors.process_clock import ProcessClock
 from mrcore.ids import AttemptId
+from mrcore.net.process_clock import ProcessClock
 from mrcore.wire.cluster_messages import FROM_WORKER, AttemptFinished
 from mrcore.wire.frames import FrameDecoder, encode_frame
 from mrcore.wire.stamped_frames import StampedFrames

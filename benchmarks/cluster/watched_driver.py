@@ -9,8 +9,8 @@ from __future__ import annotations
 import sys
 
 from mrcore.cli.entry import entry
+from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
 from mrcore.ids import AttemptId
-from mrcore.runtime.cluster.arriving_outputs import ArrivingOutputs
 
 
 def main() -> None:

@@ -5,9 +5,9 @@ Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_comp
 import pytest
 import xxhash
 
-from mrcore.engine.expressions import Call, Col, Lit
+from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import Select, Where
-from mrcore.engine.row_steps import RowProgram
+from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.csv import CsvReader

@@ -8,8 +8,8 @@ import random
 import pytest
 import xxhash
 
-from mrcore.engine.group_layout import layout_of
 from mrcore.engine.row_spec import Grouping, RowAggregate
+from mrcore.engine.rows.group_layout import layout_of
 from mrcore.formats.row_form import Column
 from mrcore.kernels.columns import encode_key
 from mrcore.kernels.gather import GroupReader

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from itertools import chain, repeat
 
-from mrcore.engine.combiner import BUFFER_BYTES, TABLE_BYTES
+from mrcore.engine.text.combiner import BUFFER_BYTES, TABLE_BYTES
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import TAG_INT, KeyCodec, ValueCodec
 from mrcore.kernels.pairs import PairWriter, RecordFeed

@@ -11,8 +11,8 @@ import time
 import timeit
 
 import mrcore as mr
-from mrcore.runtime.streams.publisher import Publisher
-from mrcore.streaming.stopwatch import Stopwatch
+from mrcore.streaming.runner.publisher import Publisher
+from mrcore.streaming.worker.stopwatch import Stopwatch
 
 
 def measure(rows: int, folder: str) -> None:

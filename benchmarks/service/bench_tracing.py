@@ -35,7 +35,7 @@ from mrcore.telemetry.spans import SpanTree, origin_of
 
 PR_SET_CHILD_SUBREAPER = 36
 LOAD = (
-    "import time, mrcore.runtime.driver, mrcore.runtime.steps.executor, mrcore.runtime.progress.history_writer\n"
+    "import time, mrcore.runtime.driver, mrcore.executors.local.executor, mrcore.runtime.progress.history_writer\n"
     "began = time.process_time()\n"
     "import mrcore.runtime.trace.export, mrcore.telemetry.otlp_json\n"
     "print(time.process_time() - began)"

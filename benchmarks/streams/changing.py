@@ -12,7 +12,7 @@ from events import Events
 from throughput import run
 
 import mrcore as mr
-from mrcore.plan import stream_programs
+from mrcore.streaming.planner import stream_programs
 
 
 class Changing(NamedTuple):

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-import mrcore.streaming.worker
+import mrcore.streaming.worker.worker
 from mrcore.kernels.columns import Columns
 from mrcore.streaming.program import NativeProgram
 
@@ -91,7 +91,7 @@ class Events:
 
     def replace_files(self) -> Callable[[], None]:
         """Has streams that begin from now on read these events. Returns what takes that back."""
-        module: Any = mrcore.streaming.worker
+        module: Any = mrcore.streaming.worker.worker
         before, module.reading_of = module.reading_of, lambda program, memory: Generated(self, program)
 
         def take_back() -> None:
@@ -101,7 +101,7 @@ class Events:
 
 
 class Generated:
-    """Reads events; see :class:`mrcore.streaming.reading.Reading`."""
+    """Reads events; see :class:`mrcore.streaming.worker.reading.Reading`."""
 
     def __init__(self, events: Events, program: NativeProgram) -> None:
         self._events, self._names = events, [column.name for column in program.source.columns]
@@ -112,7 +112,7 @@ class Generated:
 
 
 class GeneratedFile:
-    """The only partition; see :class:`mrcore.streaming.followed_file.FollowedFile`.
+    """The only partition; see :class:`mrcore.streaming.worker.followed_file.FollowedFile`.
 
     Args:
         names: of the columns that the program needs. The others are made, too, but nobody looks at them.

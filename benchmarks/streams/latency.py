@@ -24,7 +24,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 import mrcore as mr
-from mrcore.streaming.sources.wake_up import WakeUp
+from mrcore.connectors.files.wake_up import WakeUp
 
 PROGRAM = """\
 import sys

@@ -14,8 +14,8 @@ PROGRAM = """\
 import sys, time
 began = time.perf_counter()
 import mrcore as mr
-from mrcore.epochs.events import Publish, Read, Restore
-from mrcore.runtime.streams.loop import StreamLoop
+from mrcore.streaming.epochs.events import Publish, Read, Restore
+from mrcore.streaming.runner.loop import StreamLoop
 
 loaded, perform = time.perf_counter(), StreamLoop._perform
 times = {"began": began, "loaded": loaded}

@@ -17,9 +17,9 @@ from events import Events
 from jobs import JOBS
 from throughput import Seconds, run
 
-from mrcore.epochs.events import Compact, Mark, Seal
-from mrcore.runtime.streams.loop import StreamLoop
-from mrcore.streaming.worker import StreamWorker
+from mrcore.streaming.epochs.events import Compact, Mark, Seal
+from mrcore.streaming.runner.loop import StreamLoop
+from mrcore.streaming.worker.worker import StreamWorker
 
 
 @contextmanager

@@ -86,7 +86,7 @@ def _result_of(text: str) -> tuple[str, Any]:
 
 def _aggregate_of(function: str, column: str) -> Any:
     """Returns the aggregate of a function, whose column may be followed by an argument."""
-    from mrcore.engine import column_aggregates as made
+    from mrcore.engine.aggregates import column_aggregates as made
 
     if function not in _WITH_ARGUMENT:
         how = {"approx": True} if function == "approx_distinct" else {}

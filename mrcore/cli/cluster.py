@@ -78,8 +78,8 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
 def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the workers and the jobs."""
     from mrcore.cli.options import place_of
-    from mrcore.runtime.cluster.question import ask
-    from mrcore.runtime.cluster_place import cluster_at
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.question import ask
     from mrcore.wire.view_messages import AskView, View
 
     view = ask(cluster_at(place_of(arguments)), AskView(), View, ANSWER_S)
@@ -98,7 +98,7 @@ def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.cluster_watch import ClusterWatch
     from mrcore.cli.options import place_of
     from mrcore.cli.output import check_open
-    from mrcore.runtime.cluster_place import cluster_at
+    from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.windowing.times import parse_duration
 
     check_open()
@@ -108,7 +108,7 @@ def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
 def _lines(view: View) -> list[str]:
     from mrcore.cli.tables import table
     from mrcore.cluster.clocks.hybrid import AHEAD_MAX_MS
-    from mrcore.runtime.control.clock_watch import offset_text
+    from mrcore.executors.coordinator.clock_watch import offset_text
 
     workers = [
         [one.name, one.host, one.state, f"{one.busy} of {one.slots}", ", ".join(one.addresses), one.build]
@@ -147,8 +147,8 @@ def _log_lines(log: SeenLog) -> list[str]:
 def run_metrics(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the metrics."""
     from mrcore.cli.options import place_of
-    from mrcore.runtime.cluster.question import ask
-    from mrcore.runtime.cluster_place import cluster_at
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.question import ask
     from mrcore.wire.view_messages import AskView, View
 
     view = ask(cluster_at(place_of(arguments)), AskView(wants_metrics=True), View, ANSWER_S)
@@ -182,8 +182,8 @@ def run_lookup(arguments: argparse.Namespace, closed: set[int]) -> int:
 def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Ends a job."""
     from mrcore.cli.options import place_of
-    from mrcore.runtime.cluster.opening import end_job
-    from mrcore.runtime.cluster_place import cluster_at
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.opening import end_job
 
     if not end_job(cluster_at(place_of(arguments)), arguments.name):
         raise UsageError(f"no job {arguments.name} runs or waits: 'mrcore cluster show' lists them")

@@ -8,9 +8,9 @@ from typing import Any, TypeVar
 from mrcore.cli.options import place_of
 from mrcore.cli.output import write_out
 from mrcore.cli.tables import table
+from mrcore.distributed.driver.cluster_place import cluster_at
+from mrcore.distributed.driver.question import ask
 from mrcore.errors import MrcoreError
-from mrcore.runtime.cluster.question import ask
-from mrcore.runtime.cluster_place import cluster_at
 from mrcore.wire.member_views import AskHolders, AskMembers, AskRing, HoldersView, MembersView, RingView
 
 TYPE_CHECKING = False

@@ -16,8 +16,8 @@ from msgspec.structs import asdict
 
 from mrcore.cli.cluster_members import ANSWER_S, json_of_members, json_of_view
 from mrcore.cli.json_output import write_json
+from mrcore.distributed.driver.question import ask
 from mrcore.errors import MrcoreError
-from mrcore.runtime.cluster.question import ask
 from mrcore.wire.dataset_messages import DatasetFound, DatasetsSeen, FindDataset, ListDatasets, SeenDataset
 from mrcore.wire.member_views import AskMembers, AskRing, MembersView, RingView
 from mrcore.wire.view_messages import AskView, View
@@ -26,7 +26,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.runtime.cluster.driver_job import Cluster
+    from mrcore.distributed.driver.driver_job import Cluster
     from mrcore.wire.driver_messages import FromDriver
 
 T = TypeVar("T")

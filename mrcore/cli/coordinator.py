@@ -13,9 +13,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.cli.service import Service
-    from mrcore.runtime.cluster.metrics_port import Measured
-    from mrcore.runtime.raft.peer_links import Group
-    from mrcore.runtime.transport.tokens import TokenSource
+    from mrcore.distributed.coordinator.metrics_port import Measured
+    from mrcore.distributed.raft.peer_links import Group
+    from mrcore.net.tokens import TokenSource
 
 _ABOUT = """\
 Assigns the tasks of all jobs in a cluster to its workers. Start it on one machine, then
@@ -94,9 +94,9 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the coordinator until a signal ends it."""
-    from mrcore.runtime.cluster.server import ClusterServer, ServerOptions
-    from mrcore.runtime.transport.addresses import COORDINATOR_PORT, parse_addresses
-    from mrcore.runtime.transport.tokens import TokenSource
+    from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
+    from mrcore.net.tokens import TokenSource
 
     if not arguments.state:
         raise UsageError("a coordinator without a directory: name one with --state DIR")
@@ -115,7 +115,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             state, addresses, tokens, lambda text: note(_with_own_remedy(text)), has_members=True, advertised=advertised
         )
         if arguments.log == "pbft":
-            from mrcore.runtime.pbft.start import start_coordinator
+            from mrcore.distributed.pbft.start import start_coordinator
 
             listen, peers = [
                 parse_addresses(one, COORDINATOR_PORT) if one else () for one in (arguments.listen, arguments.peers)
@@ -123,7 +123,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             return start_coordinator(options._replace(addresses=listen), peers=peers, number=arguments.id)
         if group is None:
             return ClusterServer(options)
-        from mrcore.runtime.raft.raft_coordinator import RaftCoordinator
+        from mrcore.distributed.raft.raft_coordinator import RaftCoordinator
 
         return RaftCoordinator(options, group)
 
@@ -147,9 +147,9 @@ def _with_metrics(
         if arguments.metrics_cert:
             raise UsageError("--metrics-cert without a port: add --metrics HOST[:PORT]")
         return start
-    from mrcore.runtime.cluster.metrics_port import METRICS_PORT, MetricsPort, check_reach
-    from mrcore.runtime.transport.addresses import parse_addresses
-    from mrcore.runtime.transport.certificates import given_certificate
+    from mrcore.distributed.coordinator.metrics_port import METRICS_PORT, MetricsPort, check_reach
+    from mrcore.net.addresses import parse_addresses
+    from mrcore.net.certificates import given_certificate
 
     addresses, file = parse_addresses(arguments.metrics, METRICS_PORT), arguments.metrics_cert
     certificate = given_certificate(os.fsencode(file), os.fsencode(arguments.metrics_key or file)) if file else None
@@ -178,8 +178,8 @@ def _group_of(arguments: argparse.Namespace) -> Group | None:
         if arguments.join:
             raise UsageError("--join is for --log raft: the token file of a pbft cluster says who belongs to it")
         return None
-    from mrcore.runtime.raft.peer_links import Group
-    from mrcore.runtime.transport.addresses import COORDINATOR_PORT, parse_addresses
+    from mrcore.distributed.raft.peer_links import Group
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
 
     if not arguments.peers or arguments.id is None:
         raise UsageError("--log raft needs --peers with all coordinators, and --id with the number of this one")
@@ -189,8 +189,8 @@ def _group_of(arguments: argparse.Namespace) -> Group | None:
 def run_keys(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Writes the files, and says what they are for."""
     from mrcore.cli.output import write_note
-    from mrcore.runtime.pbft.key_files import make_keys
-    from mrcore.runtime.transport.addresses import COORDINATOR_PORT, parse_addresses
+    from mrcore.distributed.pbft.key_files import make_keys
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
 
     addresses = parse_addresses(arguments.peers, COORDINATOR_PORT)
     members = make_keys(os.fsencode(arguments.out), addresses, replace=arguments.replace)

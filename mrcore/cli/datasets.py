@@ -13,8 +13,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.runtime.cluster.driver_job import Cluster
-    from mrcore.runtime.datasets.dataset_writer import PartSource
+    from mrcore.distributed.datasets.dataset_writer import PartSource
+    from mrcore.distributed.driver.driver_job import Cluster
 
 ANSWER_S = 30.0
 
@@ -54,7 +54,7 @@ def _name(given: str) -> str:
     Raises:
         UsageError: there can be none.
     """
-    from mrcore.runtime.datasets.dataset_writer import check_name
+    from mrcore.distributed.datasets.dataset_writer import check_name
 
     name = given.removeprefix("cluster:").rstrip("/")
     check_name(name)
@@ -63,14 +63,14 @@ def _name(given: str) -> str:
 
 def _cluster(arguments: argparse.Namespace) -> Cluster:
     from mrcore.cli.options import place_of
-    from mrcore.runtime.cluster_place import cluster_at
+    from mrcore.distributed.driver.cluster_place import cluster_at
 
     return cluster_at(place_of(arguments))
 
 
 def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Writes a dataset."""
-    from mrcore.runtime.datasets.dataset_writer import DatasetWriter
+    from mrcore.distributed.datasets.dataset_writer import DatasetWriter
 
     name, parts = _name(arguments.name), _parts(arguments.paths, all_files=arguments.all_files)
     with DatasetWriter(_cluster(arguments), name, arguments.replicas, write_note) as writer:
@@ -81,9 +81,9 @@ def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
     """Returns the files that paths stand for. In a folder, they keep the names that they have there."""
+    from mrcore.distributed.datasets.dataset_writer import PartSource
     from mrcore.formats.inputs import find_inputs, without_extras
     from mrcore.formats.paths import copied_paths
-    from mrcore.runtime.datasets.dataset_writer import PartSource
 
     found: dict[str, PartSource] = {}
     for given in paths if all_files else map(os.fsdecode, without_extras([*map(os.fsencode, paths)])):
@@ -118,7 +118,7 @@ def run_ls(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the datasets, or the parts of one."""
     if arguments.name is not None:
         return _list_parts(arguments)
-    from mrcore.runtime.cluster.question import ask
+    from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetsSeen, ListDatasets
 
     seen = ask(_cluster(arguments), ListDatasets(), DatasetsSeen, ANSWER_S).datasets
@@ -146,7 +146,7 @@ def _time(ms: int) -> str:
 
 
 def _list_parts(arguments: argparse.Namespace) -> int:
-    from mrcore.runtime.cluster.question import ask
+    from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetFound, FindDataset
 
     name = _name(arguments.name)
@@ -175,7 +175,7 @@ def _list_parts(arguments: argparse.Namespace) -> int:
 
 def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Copies a dataset into a directory."""
-    from mrcore.runtime.datasets.dataset_finder import copy_dataset
+    from mrcore.distributed.datasets.dataset_finder import copy_dataset
 
     size = copy_dataset(_cluster(arguments), _name(arguments.name), os.fsencode(arguments.folder))
     write_out(f"{arguments.folder}: {size:,} bytes")
@@ -184,7 +184,7 @@ def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def run_rm(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Removes a dataset."""
-    from mrcore.runtime.cluster.question import ask
+    from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetRemoved, RemoveDataset
 
     name = _name(arguments.name)

@@ -160,8 +160,8 @@ def _system_calls() -> tuple[str, list[str]]:
 
 
 def _can_query_clock() -> bool:
+    from mrcore.distributed.raft.succession import survives_clock_query
     from mrcore.resources import kernel_clock
-    from mrcore.runtime.raft.succession import survives_clock_query
 
     try:
         return survives_clock_query() and kernel_clock().error_ns >= 0
@@ -205,8 +205,8 @@ def count_words(options: Options) -> float:
     """
     import time
 
-    from mrcore.plan.lower import graph_of
     from mrcore.plan.nodes import Collect, Counting, Group, Scan, Tokens
+    from mrcore.plan.physical.lower import graph_of
     from mrcore.runtime.driver import run_graph
     from mrcore.storage.workdir import default_tmp, temporary
 

@@ -36,11 +36,11 @@ def checks_of(place: ClusterPlace, count_words: Callable[[Options], float]) -> d
 
 def _reach(place: ClusterPlace) -> str:
     """Opens a job, for which the coordinator must answer, take the token and have workers of this build."""
+    from mrcore.distributed.builds import own_build
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.executor import ClusterExecutor
+    from mrcore.executors.local.executor import JobFiles
     from mrcore.plan.options import RetryPolicy
-    from mrcore.runtime.cluster.builds import own_build
-    from mrcore.runtime.cluster.executor import ClusterExecutor
-    from mrcore.runtime.cluster_place import cluster_at
-    from mrcore.runtime.steps.executor import JobFiles
     from mrcore.storage.workdir import default_tmp, temporary
 
     start = time.monotonic()
@@ -58,8 +58,8 @@ def _reach(place: ClusterPlace) -> str:
 
 def _meet(place: ClusterPlace) -> str:
     """Compares the workers that are connected with those that the coordinator hears on its data port."""
-    from mrcore.runtime.cluster.question import ask
-    from mrcore.runtime.cluster_place import cluster_at
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.question import ask
     from mrcore.wire.member_views import AskMembers, AskRing, MembersView, RingView
     from mrcore.wire.view_messages import AskView, View
 

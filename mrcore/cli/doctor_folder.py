@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from mrcore.errors import OutputExistsError, shown
-from mrcore.executors.unix_socket import listen
+from mrcore.net.unix_socket import listen
 from mrcore.resources import file_system_type, is_network_file_system, mount_options
 from mrcore.storage import probe
 from mrcore.storage.files import writing

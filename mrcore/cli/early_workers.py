@@ -15,6 +15,6 @@ def start_workers(arguments: argparse.Namespace) -> None:
     resumes = getattr(arguments, "resume", False) and arguments.output
     if resumes and os.path.lexists(os.path.join(arguments.output, "_SUCCESS")):
         return  # most probably the job is done already
-    from mrcore.runtime.workers.early import start_for
+    from mrcore.executors.local.early import start_for
 
     start_for(arguments.paths, arguments.small, arguments.workers, rows="format" in arguments)

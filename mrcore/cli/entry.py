@@ -46,7 +46,7 @@ def leave(requests: Requests, status: object) -> NoReturn:
 
 def _leave_at_once(status: int) -> None:
     """Ends this process without taking Python apart, which takes as long as a small job. Returns if output is left."""
-    pool = sys.modules.get("mrcore.runtime.workers.pool")
+    pool = sys.modules.get("mrcore.executors.local.pool")
     if pool is not None:
         pool.close_worker_pool()
     try:

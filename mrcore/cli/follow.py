@@ -12,14 +12,14 @@ from mrcore.cli.output import check_open
 from mrcore.cli.stream_options import add_stream_options, stream_options_of
 from mrcore.errors import UsageError
 from mrcore.notes import note
-from mrcore.plan.stream_options import OPTIONS, flag_of
+from mrcore.streaming.planner.stream_options import OPTIONS, flag_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.sink import Sink
     from mrcore.engine.spec import KeyExtraction
     from mrcore.plan.nodes import Scan
-    from mrcore.runtime.streams.handle import StreamHandle
+    from mrcore.streaming.runner.handle import StreamHandle
 
 LOOK_S = 0.5
 """How often to look whether somebody still reads the output."""
@@ -108,7 +108,7 @@ def _sink_of(keys: KeyExtraction, text: Scan, arguments: argparse.Namespace) -> 
     from mrcore.plan.time_nodes import Changes
     from mrcore.runtime.sinks.names import target_of
     from mrcore.runtime.sinks.spelling import COMMAND
-    from mrcore.runtime.streams.printed import PrintedEnd
+    from mrcore.streaming.sinks.printed import PrintedEnd
     from mrcore.windowing.times import parse_duration
 
     counts = Group(Tokens(text, keys), Counting(arguments.min_count))

@@ -19,7 +19,7 @@ from mrcore.storage.remote_files import dataset_of
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.options import Options
-    from mrcore.plan.stages import StageGraph
+    from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.results import JobResult
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.names import Target
@@ -62,7 +62,7 @@ def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) 
 
 def graph_for(elements: Node, arguments: argparse.Namespace, sink: Sink | None, name: str = "") -> StageGraph:
     """Returns the stages that bring the elements to the sink or, if there is none, into the report."""
-    from mrcore.plan.lower import graph_of
+    from mrcore.plan.physical.lower import graph_of
 
     options = options_of(arguments)
     return graph_of(_end_of(elements, arguments, sink), name, options.memory, options.workers)
@@ -139,8 +139,8 @@ def perform(
 def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, result: JobResult | None) -> None:
     """Prints what the options ask for. Without a result, prints the plan."""
     if result is None:
-        from mrcore.plan.estimate import show_sizing
-        from mrcore.plan.sizing import size_graph
+        from mrcore.plan.physical.estimate import show_sizing
+        from mrcore.plan.physical.sizing import size_graph
 
         if not all(stage.is_native for stage in graph.stages):
             from mrcore.plan.explain import show_stages
@@ -194,7 +194,7 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
 
 def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobResult) -> None:
     from mrcore.cli.json_output import json_of_paths, write_json
-    from mrcore.plan.describe import describe
+    from mrcore.plan.physical.describe import describe
 
     sizing = result.plan
     about: dict[str, object] = {

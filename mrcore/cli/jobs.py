@@ -233,9 +233,9 @@ def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _cancel_detached(job: StoredJob) -> int:
     """Ends a job that was left to a cluster."""
+    from mrcore.distributed.driver.cluster_place import cluster_at
+    from mrcore.distributed.driver.opening import end_job
     from mrcore.plan.options import ClusterPlace
-    from mrcore.runtime.cluster.opening import end_job
-    from mrcore.runtime.cluster_place import cluster_at
 
     status = job.status()
     token = status.get("token_file")

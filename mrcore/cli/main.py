@@ -75,7 +75,7 @@ def _get_ready(arguments: argparse.Namespace) -> None:
         start_workers(arguments)
     if getattr(arguments, "executor", "") == "cluster":
         from mrcore.cli.options import place_of
-        from mrcore.runtime.cluster.input_finder import look_through
+        from mrcore.distributed.driver.input_finder import look_through
 
         look_through(place_of(arguments))  # input may be on the disks of its workers
     elif "MRCORE_COORDINATOR" in os.environ:
@@ -134,7 +134,7 @@ def _look_for_remote_files(arguments: argparse.Namespace) -> None:
     from mrcore.storage.remote_files import host_and_place
 
     if any(host_and_place(os.fsencode(path)) for path in getattr(arguments, "paths", ())):
-        from mrcore.runtime.cluster.input_finder import look_where_told
+        from mrcore.distributed.driver.input_finder import look_where_told
 
         look_where_told()
 

@@ -73,7 +73,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
     if form == "jsonl":
         return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates, nulls=nulls)
     if form in ("parquet", "arrow"):
-        from mrcore.runtime.workers.asking import find_columns
+        from mrcore.executors.local.asking import find_columns
 
         columnar = Arrow() if form == "arrow" else Parquet()
         return columnar_table(paths, columnar, find_columns, arguments.schema, types=types)

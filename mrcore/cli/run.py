@@ -109,7 +109,7 @@ def own_process(arguments: argparse.Namespace) -> None:
 
 
 def _end_workers() -> None:
-    pool = sys.modules.get("mrcore.runtime.workers.pool")
+    pool = sys.modules.get("mrcore.executors.local.pool")
     if pool is not None:
         pool.close_worker_pool()
 
@@ -163,7 +163,7 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
     plan = raw(job.plan) if arguments.compression == "none" else job.plan
     plan = all_files(plan) if getattr(arguments, "all_files", False) else plan
     if arguments.combiner == "off":  # then there is nothing to verify
-        from mrcore.plan.without_combiners import without_combiners
+        from mrcore.plan.physical.without_combiners import without_combiners
 
         return job._replace(plan=without_combiners(plan))
     return job._replace(plan=Verify(plan) if arguments.verify else plan)
@@ -198,7 +198,7 @@ def make_job(
         UsageError: the file has no such job, or the job does not take these arguments.
         UserCodeError: the file, or the job's constructor, raises an error.
     """
-    from mrcore.engine.user_code import UserCode
+    from mrcore.engine.udf.user_code import UserCode
     from mrcore.storage import standard_input
 
     path, name = _job_and_name(arguments)
@@ -226,9 +226,9 @@ def make_job(
 
 def _load(path: str, arguments: list[str]) -> ModuleType:
     """Returns the module of the job's file. The bytes of the file are read here, and never again."""
-    from mrcore.engine.beside import shadowing
-    from mrcore.engine.job_file import JobFile, load_job_file, module_name
-    from mrcore.engine.module_files import module_finder
+    from mrcore.engine.udf.beside import shadowing
+    from mrcore.engine.udf.job_file import JobFile, load_job_file, module_name
+    from mrcore.engine.udf.module_files import module_finder
     from mrcore.storage.source_file import is_stream, read_source
 
     has_name = not path.startswith("/dev/fd/") and not is_stream(os.fsencode(path))

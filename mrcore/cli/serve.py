@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Iterable
 
-    from mrcore.runtime.transport.addresses import Address, Endpoint
+    from mrcore.net.addresses import Address, Endpoint
     from mrcore.service.server import HttpService
     from mrcore.service.settings import Settings
 
@@ -85,7 +85,7 @@ def use_state(arguments: argparse.Namespace) -> None:
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the service until a signal ends it."""
-    from mrcore.runtime.transport.addresses import parse_addresses, resolve
+    from mrcore.net.addresses import parse_addresses, resolve
     from mrcore.service.settings import PORT
 
     try:
@@ -121,7 +121,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _listen(scheme: str, address: Address, endpoint: Endpoint, names: list[str]) -> tuple[socket.socket, str]:
-    from mrcore.runtime.transport.addresses import Address, listen_at
+    from mrcore.net.addresses import Address, listen_at
 
     try:
         listening = listen_at(endpoint)
@@ -167,7 +167,7 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
 def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
     """Refuses roots in which a verb could write code that then runs, or read a secret with which to run some."""
     import mrcore
-    from mrcore.runtime.transport.tokens import FILE_VARIABLE, usual_file
+    from mrcore.net.tokens import FILE_VARIABLE, usual_file
     from mrcore.service.allowed import is_under
 
     places: dict[str, Iterable[str | None]] = {
@@ -195,8 +195,8 @@ def _cluster(arguments: argparse.Namespace) -> tuple[str, ...]:
         if arguments.token_file is not None:
             raise UsageError("--token-file without --coordinator: it is for a cluster: see 'mrcore token new --help'")
         return ()
-    from mrcore.runtime.transport.addresses import COORDINATOR_PORT, parse_addresses
-    from mrcore.runtime.transport.tokens import TokenSource
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
+    from mrcore.net.tokens import TokenSource
     from mrcore.wire.greetings import Role
 
     parse_addresses(arguments.coordinator, COORDINATOR_PORT)

@@ -71,8 +71,8 @@ class ServedJob:
         import msgspec
 
         from mrcore.cli.output import write_note
-        from mrcore.engine.libraries import LIBRARIES_FILE, LIBRARIES_MAX, differences, warning
         from mrcore.engine.spec import Library
+        from mrcore.engine.udf.libraries import LIBRARIES_FILE, LIBRARIES_MAX, differences, warning
         from mrcore.service.job_variables import load_variables
         from mrcore.storage.small_files import read_beginning
 

@@ -57,13 +57,13 @@ class ServedStream:
 
     def _confine(self, paths: list[str], *, all_files: bool) -> None:
         """Refuses links out of the roots: later ones, and those of now, because planning reads the first rows."""
+        from mrcore.connectors.files.confinement import confine_links
+        from mrcore.connectors.files.listing import list_files
+        from mrcore.connectors.files.open_file import open_file
         from mrcore.errors import InputError
         from mrcore.formats.paths import followed_paths, text_paths
         from mrcore.formats.skipping import Skipping
         from mrcore.storage.history_files import jobs_folder
-        from mrcore.streaming.sources.confinement import confine_links
-        from mrcore.streaming.sources.listing import list_files
-        from mrcore.streaming.sources.open_file import open_file
 
         confine_links(self._order.roots, os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder()))))
         skipping = Skipping(followed_paths(text_paths((), all_files=all_files), ()))  # tables skip more

@@ -14,7 +14,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.executors.process_clock import ProcessClock
+    from mrcore.net.process_clock import ProcessClock
 
 LOOK_S = 0.5
 _writing = threading.Lock()
@@ -77,7 +77,7 @@ def write_line(text: str) -> None:
 
     Each line of the text gets a stamp of its own, because one without would lose its place when logs are merged.
     """
-    from mrcore.executors.process_clock import process_clock
+    from mrcore.net.process_clock import process_clock
 
     with _writing:
         write_note("\n".join([log_line(process_clock(), line) for line in text.splitlines() or [""]]))
@@ -88,7 +88,7 @@ def log_line(clock: ProcessClock, text: str) -> str:
 
     If the clock of this machine is too wrong for that, the line says so.
     """
-    from mrcore.runtime.control.clock_watch import offset_text
+    from mrcore.executors.coordinator.clock_watch import offset_text
 
     mark = f"[clock {offset_text(clock.wrong_ms)}] " if clock.wrong_ms else ""
     return f"{stamp_text(clock.stamp())} {mark}{text}"

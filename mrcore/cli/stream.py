@@ -15,7 +15,7 @@ from mrcore.errors import MrcoreError, UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.runtime.streams.control import Ended
+    from mrcore.streaming.runner.control import Ended
 
 _EPILOG = """\
 STATE is the folder that --state named when the stream was started. A stream that was stopped or
@@ -95,9 +95,9 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
 def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints how far a stream is."""
     from mrcore.cli.stream_lines import status_lines
-    from mrcore.runtime.streams.control import ask_status
-    from mrcore.runtime.streams.status import status_of_stored
-    from mrcore.runtime.streams.stored import StoredStream
+    from mrcore.streaming.runner.control import ask_status
+    from mrcore.streaming.runner.status import status_of_stored
+    from mrcore.streaming.runner.stored import StoredStream
 
     check_open()
     stored = StoredStream(os.fsencode(arguments.state))
@@ -124,8 +124,8 @@ def run_drain(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _end(arguments: argparse.Namespace, *, drains: bool) -> int:
-    from mrcore.runtime.streams.control import ask_to_end
-    from mrcore.runtime.streams.stored import StoredStream
+    from mrcore.streaming.runner.control import ask_to_end
+    from mrcore.streaming.runner.stored import StoredStream
 
     check_open()
     state = StoredStream(os.fsencode(arguments.state)).path
@@ -155,7 +155,7 @@ def run_inspect(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints what the state of a stream holds."""
     from mrcore.cli.json_output import write_json
     from mrcore.cli.stream_lines import describe, state_lines
-    from mrcore.runtime.streams.stored import StoredStream
+    from mrcore.streaming.runner.stored import StoredStream
 
     check_open()
     about = describe(StoredStream(os.fsencode(arguments.state)))
@@ -173,9 +173,9 @@ def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.stream_lines import counted
     from mrcore.dataflow.streams import MEMORY
     from mrcore.runtime.sinks.single import print_file
-    from mrcore.runtime.streams.replay import replay_epoch
-    from mrcore.runtime.streams.stored import StoredStream
     from mrcore.streaming.program import ADDED
+    from mrcore.streaming.runner.replay import replay_epoch
+    from mrcore.streaming.runner.stored import StoredStream
 
     check_open()
     stored = StoredStream(os.fsencode(arguments.state))

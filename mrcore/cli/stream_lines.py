@@ -7,16 +7,16 @@ import time
 
 from mrcore.cli.tables import table
 from mrcore.errors import shown
-from mrcore.runtime.streams.status import place_of, show_time
 from mrcore.storage.dead_letters import path_of_letters
+from mrcore.streaming.runner.status import place_of, show_time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from mrcore.epochs.records import Epoch, Snapshot
-    from mrcore.runtime.streams.status import StreamStatus
-    from mrcore.runtime.streams.stored import StoredStream
+    from mrcore.storage.epoch_records import Epoch, Snapshot
+    from mrcore.streaming.runner.status import StreamStatus
+    from mrcore.streaming.runner.stored import StoredStream
 
 PLACES_SHOWN = 3
 """How many partitions a line of the table of epochs names."""

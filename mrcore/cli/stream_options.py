@@ -1,10 +1,10 @@
-"""The flags of streams, made from the table in :mod:`mrcore.plan.stream_options`."""
+"""The flags of streams, made from the table in :mod:`mrcore.streaming.planner.stream_options`."""
 
 from __future__ import annotations
 
 import argparse
 
-from mrcore.plan.stream_options import OPTIONS, flag_of
+from mrcore.streaming.planner.stream_options import OPTIONS, flag_of
 
 
 def add_stream_options(parser: argparse._ActionsContainer) -> None:

@@ -15,8 +15,8 @@ from mrcore.errors import UsageError, shown
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.sink import Sink
-    from mrcore.runtime.streams.handle import StreamHandle
-    from mrcore.runtime.streams.run import StreamResult
+    from mrcore.streaming.runner.handle import StreamHandle
+    from mrcore.streaming.runner.run import StreamResult
 
 INTERVAL_S = 0.5
 """How often the line that says how far the stream is is drawn."""

@@ -99,7 +99,7 @@ def run_served(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def run_new(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Makes the file, and says where it is."""
-    from mrcore.runtime.transport.tokens import file_to_write, make_file
+    from mrcore.net.tokens import file_to_write, make_file
 
     if arguments.scope is not None:
         return run_served(arguments, closed)
@@ -113,7 +113,7 @@ def run_new(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the newest token of each kind that was asked for."""
-    from mrcore.runtime.transport.tokens import JOIN, SUBMIT, TokenSource
+    from mrcore.net.tokens import JOIN, SUBMIT, TokenSource
 
     check_open()
     source = TokenSource(os.fsencode(arguments.token_file or ""))

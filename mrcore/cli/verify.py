@@ -35,8 +35,8 @@ def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> No
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints who has signed the output; an error names the part that does not fit."""
     from mrcore.cli.output import write_out
+    from mrcore.distributed.pbft.receipts import check_receipt
     from mrcore.errors import CorruptionError
-    from mrcore.runtime.pbft.receipts import check_receipt
 
     found = check_receipt(os.fsencode(arguments.receipt), os.fsencode(arguments.output))
     fingerprint = found.members.fingerprint

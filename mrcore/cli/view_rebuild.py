@@ -106,11 +106,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _rebuild(arguments: argparse.Namespace, folder: bytes, dataset: Dataset[Any] | None) -> None:
+    from mrcore.connectors.files.cut import Cut
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Local
-    from mrcore.engine.pickling import load_program
-    from mrcore.runtime.streams.control import ask_for
-    from mrcore.streaming.sources.cut import Cut
+    from mrcore.engine.udf.pickling import load_program
+    from mrcore.streaming.runner.control import ask_for
 
     name = arguments.name
     if dataset is None or not dataset.plan.is_bounded:

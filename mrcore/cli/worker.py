@@ -12,7 +12,7 @@ from mrcore.cli.service import add_service_verb, serve, write_line
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.cli.stop_requests import Requests
-    from mrcore.runtime.agent.start import RunningWorker
+    from mrcore.distributed.worker.start import RunningWorker
 
 _ABOUT = """\
 Runs tasks of a cluster's jobs on this machine, and gives their outputs to other workers.
@@ -65,12 +65,12 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the worker until a signal ends it."""
     from mrcore import resources
     from mrcore.config import parse_size
+    from mrcore.distributed.worker.start import WorkerPlan, chosen_data_port, start_worker
     from mrcore.errors import UsageError
+    from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
+    from mrcore.net.tls import parse_pin
+    from mrcore.net.tokens import TokenSource
     from mrcore.plan.options import WORKERS_MAX, check_number
-    from mrcore.runtime.agent.start import WorkerPlan, chosen_data_port, start_worker
-    from mrcore.runtime.transport.addresses import COORDINATOR_PORT, parse_addresses
-    from mrcore.runtime.transport.tls import parse_pin
-    from mrcore.runtime.transport.tokens import TokenSource
 
     coordinator = arguments.coordinator or os.environ.get("MRCORE_COORDINATOR", "")
     if not coordinator:

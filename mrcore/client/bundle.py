@@ -8,8 +8,8 @@ import os
 import sys
 import zipfile
 
-from mrcore.engine.libraries import LIBRARIES_FILE, imported_libraries
-from mrcore.engine.module_files import checks_of_modules
+from mrcore.engine.udf.libraries import LIBRARIES_FILE, imported_libraries
+from mrcore.engine.udf.module_files import checks_of_modules
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.attachments import read_data_file
 from mrcore.storage.source_file import read_source

@@ -226,7 +226,7 @@ class ServedHandle(JobHandle[Any]):
 
     def warnings(self) -> list[str]:
         """Returns the job's warnings so far, such as of a library that has another version where the job runs."""
-        from mrcore.engine.libraries import WARNING
+        from mrcore.engine.udf.libraries import WARNING
 
         lines = _lines(self._requests.pieces(f"{self._path}/logs?worker=driver"))
         return [line.decode(errors="replace").rstrip("\n") for line in lines if line.startswith(WARNING.encode())]

@@ -20,7 +20,7 @@ import msgspec
 from mrcore import errors
 from mrcore.client.links import is_loopback
 from mrcore.errors import AuthenticationError, InputError, MrcoreError, ProtocolError, UsageError, reason, shown
-from mrcore.runtime.transport.tokens import FILE_VARIABLE, VARIABLE, usual_file
+from mrcore.net.tokens import FILE_VARIABLE, VARIABLE, usual_file
 from mrcore.service.messages import Problem
 from mrcore.service.state_folder import local_service
 from mrcore.storage.secret_files import read_secret

@@ -60,7 +60,7 @@ def paths_of(paths: Path | Iterable[Path]) -> tuple[str | bytes, ...]:
         raise UsageError(f"not a path: {paths!r}: write str, bytes, an os.PathLike, or a list of them") from None
     found = tuple(path_of(path) for path in several)
     if any(host_and_place(os.fsencode(path)) for path in found):
-        from mrcore.runtime.cluster.input_finder import look_where_told
+        from mrcore.distributed.driver.input_finder import look_where_told
 
         look_where_told()
     return found

@@ -71,11 +71,11 @@ class BatchMethods(RowMaking[T_co]):
 def _of_rows(
     plan: nodes.Node, function: Callable[..., Any], columns: tuple[Column, ...], rows: int, schema: Any
 ) -> nodes.Node:
-    from mrcore.engine.program import BatchFunction
+    from mrcore.engine.udf.program import BatchFunction
     from mrcore.formats.arrow_library import import_pyarrow
     from mrcore.formats.arrow_types import schema_of
     from mrcore.formats.record_batches import columns_made, columns_stated
-    from mrcore.plan.known_columns import without_others
+    from mrcore.plan.functions.known_columns import without_others
 
     import_pyarrow()
     stored = _stored_schema(plan, columns)
@@ -105,7 +105,7 @@ def _stored_schema(plan: nodes.Node, columns: tuple[Column, ...]) -> Any:
 
 
 def _of_text(plan: nodes.Node, function: Callable[..., Any]) -> nodes.Node:
-    from mrcore.engine.keys import is_plain
+    from mrcore.engine.text.keys import is_plain
 
     if not isinstance(plan.input if isinstance(plan, nodes.Tokens) else plan, nodes.Scan):
         raise UsageError(

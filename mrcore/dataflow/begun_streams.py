@@ -1,4 +1,5 @@
-"""Lets a stream that goes on read its input as it did when it began; see :mod:`mrcore.plan.begun_columns`."""
+"""Lets a stream that goes on read its input as it did when it began; see :mod:`mrcore.streaming.planner.begun_columns`.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +7,14 @@ import contextlib
 
 from mrcore.errors import UsageError, shown
 from mrcore.notes import note
-from mrcore.plan.begun_columns import changed_column, guessed_columns, with_begun_columns, with_begun_dialect
-from mrcore.plan.stream_ends import code_of_ends
-from mrcore.plan.upgraded_programs import code_like
+from mrcore.streaming.planner.begun_columns import (
+    changed_column,
+    guessed_columns,
+    with_begun_columns,
+    with_begun_dialect,
+)
+from mrcore.streaming.planner.stream_ends import code_of_ends
+from mrcore.streaming.planner.upgraded_programs import code_like
 from mrcore.streaming.program import CountProgram, PairProgram, PythonProgram
 
 TYPE_CHECKING = False
@@ -16,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.dataflow.sink import Sink
-    from mrcore.runtime.streams.state_folder import Identity
+    from mrcore.streaming.runner.state_folder import Identity
 
 _PARSES_SINCE = 3  # the version of the state
 

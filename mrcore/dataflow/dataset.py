@@ -26,10 +26,10 @@ if TYPE_CHECKING:
 
     from mrcore.dataflow.executors import Executor
     from mrcore.engine.aggregates import Count, First, Max, Mean, Min, Sum
-    from mrcore.engine.function_aggregates import Aggregate
-    from mrcore.engine.list_aggregates import Collect, TopK
-    from mrcore.engine.moments import Corr, Var
-    from mrcore.engine.value_aggregates import Distinct, Quantile
+    from mrcore.engine.aggregates.function_aggregates import Aggregate
+    from mrcore.engine.aggregates.list_aggregates import Collect, TopK
+    from mrcore.engine.aggregates.moments import Corr, Var
+    from mrcore.engine.aggregates.value_aggregates import Distinct, Quantile
     from mrcore.windowing.times import Timedelta
 
 T_co = TypeVar("T_co", covariant=True)
@@ -230,8 +230,8 @@ class Dataset(RowMethods[T_co]):
         if columns or within is not None:
             return self._once(columns, within)
         if not approx and (known := columns_of(self._plan)) is not None:
-            from mrcore.plan.known_columns import may_have_more
-            from mrcore.plan.other_keys import distinct_rows
+            from mrcore.plan.functions.known_columns import may_have_more
+            from mrcore.plan.functions.other_keys import distinct_rows
 
             groups: Dataset[Any] = self.group_by(*[column.name for column in known]).agg()  # which checks the columns
             is_open = self._plan.is_bounded and may_have_more(self._plan)  # changes() must follow groups directly
@@ -259,7 +259,7 @@ class Dataset(RowMethods[T_co]):
             aggregate: such as ``mr.Sum()``, or an associative function of two values.
         """
         from mrcore.engine.aggregates import check_aggregate
-        from mrcore.engine.function_aggregates import Reduce
+        from mrcore.engine.aggregates.function_aggregates import Reduce
 
         made = Reduce(aggregate) if callable(aggregate) and not hasattr(aggregate, "fold") else aggregate
         check_aggregate(made)

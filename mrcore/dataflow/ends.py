@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.handle import JobHandle
     from mrcore.runtime.results import JobResult
     from mrcore.runtime.sinks.base import Sink as Place
-    from mrcore.runtime.streams.handle import StreamHandle
-    from mrcore.runtime.streams.run import StreamResult
+    from mrcore.streaming.runner.handle import StreamHandle
+    from mrcore.streaming.runner.run import StreamResult
 
     class Written(TypedDict, total=False):
         """The arguments of an end that writes, if it is called with ``run=False``."""
@@ -303,7 +303,7 @@ class Ends(Generic[T_co]):
         self, name: str, path: Path | None, how: Writing, split: int | str | None, executor: Executor | None
     ) -> Job:
         """Returns the job that the method ``name`` runs."""
-        from mrcore.plan.lower import graph_of
+        from mrcore.plan.physical.lower import graph_of
 
         _check_bounded(self._plan)
         options, end, place = options_of(executor, parse_split(split)), self._end(nodes.Collect, None), None
@@ -408,7 +408,7 @@ class Ends(Generic[T_co]):
     ) -> JobResult | Sink:  # fmt: skip
         """Returns the result of an end; or, without ``run``, what :func:`mrcore.run` takes."""
         from mrcore.dataflow.starting import run_now
-        from mrcore.plan.lower import graph_of
+        from mrcore.plan.physical.lower import graph_of
 
         if run:
             _check_bounded(end)

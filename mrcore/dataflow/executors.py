@@ -214,7 +214,7 @@ def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
         coordinator, file, cluster.certificate, replicas=cluster.replicas, hedge=cluster.hedge,
         verify_tasks=cluster.verify_tasks,
     )  # fmt: skip
-    from mrcore.runtime.cluster.input_finder import look_through
+    from mrcore.distributed.driver.input_finder import look_through
 
     look_through(place)  # input may be on the disks of its workers
     return place

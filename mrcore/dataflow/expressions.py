@@ -9,7 +9,7 @@ import operator
 from decimal import Decimal
 from typing import Any, NoReturn
 
-from mrcore.engine.expressions import (
+from mrcore.engine.expr.expressions import (
     INT_MAX,
     IS_IN,
     PLACES_MAX,
@@ -272,7 +272,7 @@ class Expr:
         Raises:
             UsageError: the pattern does not parse, or has no such group.
         """
-        from mrcore.plan.row_makers import compiled_pattern
+        from mrcore.plan.functions.row_makers import compiled_pattern
 
         found = compiled_pattern(pattern)
         number = min(1, found.groups) if group is None else found.groupindex.get(group, group)  # type: ignore[arg-type]
@@ -320,7 +320,7 @@ def _literal(value: Any) -> Lit:
 
 
 def _entry_of(value: Any) -> Any:
-    """Returns a value as a set holds it; see :data:`mrcore.engine.expressions.SET`."""
+    """Returns a value as a set holds it; see :data:`mrcore.engine.expr.expressions.SET`."""
     if type(value) is float or (type(value) is int and abs(value) <= INT_MAX):
         return value
     made = _literal(value)

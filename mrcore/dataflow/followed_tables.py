@@ -18,19 +18,19 @@ from mrcore.errors import InputError, UsageError
 from mrcore.formats.inputs import walk_folder
 from mrcore.formats.paths import followed_paths
 from mrcore.formats.skipping import Skipping
-from mrcore.plan.kept_schema import with_kept_schema
 from mrcore.plan.nodes import Table
 from mrcore.plan.time_nodes import FollowedTable
-from mrcore.runtime.streams.state_folder import read_begun
-from mrcore.runtime.streams.stream_inputs import inputs_of, is_same_input
 from mrcore.storage.stream_records import list_records
+from mrcore.streaming.planner.kept_schema import with_kept_schema
+from mrcore.streaming.runner.state_folder import read_begun
+from mrcore.streaming.runner.stream_inputs import inputs_of, is_same_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from mrcore.formats.paths import Paths
-    from mrcore.plan.kept_schema import KeptSchema
+    from mrcore.streaming.planner.kept_schema import KeptSchema
 
 _STATE = contextvars.ContextVar[bytes | None]("state", default=None)
 
@@ -60,7 +60,7 @@ class InferredTable:
         infer: looks at the files.
         form: the class of their form.
         stated: types that the user gives.
-        arguments: see :class:`mrcore.plan.kept_schema.KeptSchema`.
+        arguments: see :class:`mrcore.streaming.planner.kept_schema.KeptSchema`.
     """
 
     def __init__(

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Generic, TypeVar
 
-from mrcore.engine import aggregates, list_aggregates, moments, value_aggregates
+from mrcore.engine import aggregates
+from mrcore.engine.aggregates import list_aggregates, moments, value_aggregates
 from mrcore.engine.row_spec import HIDDEN, RowAggregate
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS

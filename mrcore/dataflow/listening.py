@@ -10,11 +10,11 @@ from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.connectors.listen.listener import Listener
     from mrcore.dataflow.arguments import Path
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.sources import Schema
     from mrcore.plan.nodes import Node
-    from mrcore.streaming.sources.listener import Listener
     from mrcore.windowing.times import Timedelta
 
 _ENDINGS = {"jsonl": "jsonl", "csv": "csv", "text": "txt"}
@@ -31,9 +31,9 @@ def listen(
     so no later stop or crash loses it or counts it twice. One stream has a spool at a time.
 
     A sender connects and writes lines. If its first line is ``mrcore-resume NAME``, it is told how many of its lines
-    the spool has, and can go on behind them after a break: see docs/reference/formats/spool.md. A line that does not follow the
-    format is left out, and so is a last line that has not ended when the connection does. ``counters`` of the stream's
-    result has their numbers.
+    the spool has, and can go on behind them after a break: see docs/reference/formats/spool.md. A line that does not
+    follow the format is left out, and so is a last line that has not ended when the connection does. ``counters`` of
+    the stream's result has their numbers.
 
     Args:
         address: ``tcp:127.0.0.1:7000``, ``unix:events.sock``, or ``-`` for standard input, at whose end the stream is
@@ -54,9 +54,9 @@ def listen(
     Raises:
         UsageError: an argument is invalid.
     """
+    from mrcore.connectors.listen.listener import Listener
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import parse_bytes
-    from mrcore.streaming.sources.listener import Listener
     from mrcore.windowing.times import parse_duration
 
     if (spool is None) == (keep is None):

@@ -11,7 +11,7 @@ import html
 import itertools
 from typing import Any
 
-from mrcore.engine.row_reader import MEMORY, Doubt, reader_of
+from mrcore.engine.scan.row_reader import MEMORY, Doubt, reader_of
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import MrcoreError, shown
 from mrcore.formats.decompression import open_head

@@ -12,7 +12,7 @@ from typing import Any
 from mrcore.dataflow.arguments import types_of
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import check_type
-from mrcore.plan.function_columns import Function
+from mrcore.plan.functions.function_columns import Function
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

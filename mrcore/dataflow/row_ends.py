@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.ends import WrittenCells, WrittenRows
     from mrcore.dataflow.results import Result
     from mrcore.dataflow.streams import StreamOptions
-    from mrcore.runtime.streams.run import StreamResult
+    from mrcore.streaming.runner.run import StreamResult
 
     Names = str | Sequence[str]
 

@@ -45,7 +45,7 @@ class RowMaking(PartMethods[T_co]):
         Raises:
             UsageError: the elements are no text, the pattern does not parse or names no group, or a type is wrong.
         """
-        from mrcore.plan.row_makers import Extracted
+        from mrcore.plan.functions.row_makers import Extracted
 
         if columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
             raise UsageError("extract() of rows or pairs: it takes text: write mr.col('column').extract(pattern)")
@@ -71,7 +71,7 @@ class RowMaking(PartMethods[T_co]):
         Raises:
             UsageError: there are more or fewer parts, a type is unknown, or two columns have one name.
         """
-        from mrcore.plan.row_makers import Named
+        from mrcore.plan.functions.row_makers import Named
 
         many, known = len(names) + len(types), part_types(self._plan)
         if known is not None and many != len(known):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, TypeVar
 
 from mrcore.dataflow.time_methods import TimeMethods
-from mrcore.engine.expressions import Col
+from mrcore.engine.expr.expressions import Col
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.properties import columns_of, fields_of, schema_of
@@ -89,7 +89,7 @@ class RowMethods(TimeMethods[T_co]):
         columns = tuple([(name, one if callable(one) else fit_expression(self._plan, one)) for name, one in columns])
         if any(callable(made) for _, made in columns):
             from mrcore.dataflow.returned_types import function_returning
-            from mrcore.plan.function_columns import with_functions
+            from mrcore.plan.functions.function_columns import with_functions
 
             made = [(name, function_returning(name, one) if callable(one) else one) for name, one in columns]
             return self._step(with_functions, tuple(made), keeps)
@@ -187,7 +187,7 @@ class RowMethods(TimeMethods[T_co]):
         columns = columns_of(self._plan)
         if columns is None:
             return table_of(self.collect(executor), columns)  # type: ignore[arg-type]  # of rows
-        from mrcore.plan.known_columns import without_others
+        from mrcore.plan.functions.known_columns import without_others
 
         rows = without_others(self._plan, columns)
         from mrcore.runtime.sinks.table import TableSink, table_end
@@ -219,7 +219,7 @@ class RowMethods(TimeMethods[T_co]):
             UsageError: there is no such column.
         """
         from mrcore.dataflow.grouped import check_column, types_of
-        from mrcore.plan.row_functions import ColumnOf
+        from mrcore.plan.functions.row_functions import ColumnOf
 
         self._refuse_estimate()
         known = fields_of(self._plan)

@@ -13,9 +13,9 @@ from mrcore.dataflow.starting import run_now, start
 from mrcore.errors import UsageError
 from mrcore.formats.compressed import is_raw
 from mrcore.formats.paths import text_paths
-from mrcore.plan.lower import graph_of
 from mrcore.plan.nodes import Collect, Verify, Write, ends_of
 from mrcore.plan.options import check_reducers, parse_split
+from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.sinks.names import target_of
 from mrcore.runtime.sinks.places import output_path, sink_at
 from mrcore.runtime.sinks.spelling import PYTHON
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.streams import StreamOptions
     from mrcore.runtime.handle import JobHandle
     from mrcore.runtime.results import JobResult, JobResults
-    from mrcore.runtime.streams.handle import StreamHandle
+    from mrcore.streaming.runner.handle import StreamHandle
 
 _OF_EXECUTOR = ("max_attempts", "skip_bad", "speculation", "timeout", "resources")  # that run() can replace
 
@@ -148,7 +148,7 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
 
     Ends whose dataset follows files never end. They take ``state=DIR`` and the other options of
     :class:`mrcore.dataflow.streams.StreamOptions`, and their handle is a
-    :class:`mrcore.runtime.streams.handle.StreamHandle`, which can stop them. All of them get the same rows.
+    :class:`mrcore.streaming.runner.handle.StreamHandle`, which can stop them. All of them get the same rows.
 
     Raises:
         UsageError: an argument is invalid. ``handle.wait()`` raises all other errors.

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.executors import Executor
     from mrcore.plan.nodes import End
     from mrcore.runtime.sinks.base import Sink as Place
-    from mrcore.runtime.streams.epoch_sinks import StreamEnd
+    from mrcore.streaming.sinks.epoch_sinks import StreamEnd
 
 
 class Sink(NamedTuple):
@@ -53,10 +53,10 @@ class Sink(NamedTuple):
 def explain_end(end: End, executor: Executor | None) -> str:
     """Returns the plan of an end as text: steps, stages, workers and budgets."""
     from mrcore.dataflow.executors import options_of
-    from mrcore.plan.estimate import show_sizing
     from mrcore.plan.explain import show_stages, show_tree
-    from mrcore.plan.lower import graph_of
-    from mrcore.plan.sizing import size_graph
+    from mrcore.plan.physical.estimate import show_sizing
+    from mrcore.plan.physical.lower import graph_of
+    from mrcore.plan.physical.sizing import size_graph
     from mrcore.terminal import escape_controls
 
     options = options_of(executor)

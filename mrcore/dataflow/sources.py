@@ -13,8 +13,8 @@ from typing import Any, TypeVar, overload
 from mrcore import config
 from mrcore.dataflow.arguments import Path, paths_of, types_of
 from mrcore.errors import UsageError
+from mrcore.executors.local.early import start_early, start_for
 from mrcore.formats.paths import table_paths, text_paths
-from mrcore.runtime.workers.early import start_early, start_for
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -226,8 +226,8 @@ def read_ipc(
 def _columnar(paths: Paths, form: Parquet | Arrow, schema: Schema | None) -> Dataset[Any]:
     if "pyarrow" not in sys.modules:
         start_early(1)  # it will say which columns there are
+    from mrcore.executors.local.asking import find_columns
     from mrcore.plan.tables import columnar_table
-    from mrcore.runtime.workers.asking import find_columns
 
     infer = functools.partial(columnar_table, paths, form, find_columns, _given(schema), may_grow=paths.is_followed)
     return _table(paths, infer, type(form), {}, {}, is_stated=schema is not None)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from typing import TextIO, TypeAlias
 
     from mrcore.plan.options import Options
-    from mrcore.plan.stages import StageGraph
+    from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.results import JobResult, JobResults
     from mrcore.runtime.sinks.base import Sink
@@ -68,7 +68,7 @@ def _may_log(graph: StageGraph) -> bool:
     """Whether functions of the user's run, which may log."""
     if all(stage.is_native for stage in graph.stages):  # most jobs, which need not load what answers this
         return False
-    from mrcore.plan.programs import calls_users_code
+    from mrcore.plan.physical.programs import calls_users_code
 
     return calls_users_code(graph)
 

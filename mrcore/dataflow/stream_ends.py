@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from mrcore.dataflow.executors import Executor
-    from mrcore.runtime.streams.handle import StreamHandle
-    from mrcore.runtime.streams.view import ViewAnswer, ViewRequest
-    from mrcore.runtime.streams.view_reader import StreamView
+    from mrcore.streaming.runner.handle import StreamHandle
+    from mrcore.streaming.view.view import ViewAnswer, ViewRequest
+    from mrcore.streaming.view.view_reader import StreamView
     from mrcore.windowing.times import Timedelta
 
 
@@ -34,7 +34,7 @@ class View(NamedTuple):
 
     Other programs of the same user read it with :func:`mrcore.open_view`. It goes on after a stop or a crash.
 
-    From its first :meth:`~mrcore.runtime.streams.handle.StreamHandle.cut` on, it also writes what is new into its
+    From its first :meth:`~mrcore.streaming.runner.handle.StreamHandle.cut` on, it also writes what is new into its
     state, for :meth:`mrcore.Dataset.write_view` and :func:`mrcore.serve`.
 
     Args:
@@ -57,8 +57,8 @@ class View(NamedTuple):
         Raises:
             UsageError: its elements have no key.
         """
-        from mrcore.runtime.streams.served_end import ServedEnd
-        from mrcore.runtime.streams.view import ViewEnd
+        from mrcore.streaming.sinks.served_end import ServedEnd
+        from mrcore.streaming.view.view import ViewEnd
         from mrcore.windowing.times import parse_duration
 
         if not isinstance(self.name, str) or not self.name:
@@ -92,7 +92,7 @@ def checked_key(what: str, plan: Node, key: str | Sequence[str]) -> tuple[str, .
     Raises:
         UsageError: the rows have no such column.
     """
-    from mrcore.plan.view_forms import key_of
+    from mrcore.streaming.planner.view_forms import key_of
 
     columns = columns_of(plan)
     if columns is None and key:
@@ -137,7 +137,7 @@ class ForEachEpoch(NamedTuple):
         Raises:
             UsageError: a call of the function would do nothing.
         """
-        from mrcore.runtime.streams.function_end import FunctionEnd
+        from mrcore.streaming.sinks.function_end import FunctionEnd
 
         function = function_of("ForEachEpoch", self.function)
         if any(is_lazy(function) for is_lazy in (iscoroutinefunction, isgeneratorfunction, isasyncgenfunction)):
@@ -160,7 +160,7 @@ def open_view(state: Path, name: str = "") -> StreamView:
     Raises:
         UsageError: no stream runs there, or it has no such view.
     """
-    from mrcore.runtime.streams.view_reader import StreamView
+    from mrcore.streaming.view.view_reader import StreamView
 
     view = StreamView(_Elsewhere(os.path.abspath(os.fsencode(path_of(state))), name))
     len(view)  # says what is wrong
@@ -168,13 +168,13 @@ def open_view(state: Path, name: str = "") -> StreamView:
 
 
 class _Elsewhere(NamedTuple):
-    """A view in another process; see :class:`mrcore.runtime.streams.view_reader.ViewSource`."""
+    """A view in another process; see :class:`mrcore.streaming.view.view_reader.ViewSource`."""
 
     state: bytes
     name: str
 
     def ask(self, request: ViewRequest) -> ViewAnswer:
-        from mrcore.runtime.streams.control import ask_view
+        from mrcore.streaming.runner.control import ask_view
 
         return ask_view(self.state, self.name, request)
 

@@ -9,7 +9,7 @@ from mrcore.dataflow.arguments import path_of
 from mrcore.dataflow.executors import Local, local_of, options_of
 from mrcore.errors import UsageError
 from mrcore.notes import note
-from mrcore.plan.stream_options import OPTIONS, parse_settings, spelled
+from mrcore.streaming.planner.stream_options import OPTIONS, parse_settings, spelled
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
     from mrcore.dataflow.executors import Executor
     from mrcore.dataflow.sink import Sink
-    from mrcore.plan.stream_programs import StreamCode
-    from mrcore.runtime.streams.epoch_sinks import StreamEnd
-    from mrcore.runtime.streams.handle import StreamHandle
+    from mrcore.streaming.planner.stream_programs import StreamCode
+    from mrcore.streaming.runner.handle import StreamHandle
+    from mrcore.streaming.sinks.epoch_sinks import StreamEnd
     from mrcore.windowing.times import Timedelta
 
 
@@ -88,13 +88,13 @@ def stream_of(
         UsageError: an argument is wrong, or streams do not have a step of the dataset.
     """
     from mrcore.dataflow.begun_streams import as_begun
-    from mrcore.epochs.options import Options
-    from mrcore.plan.kept_schema import schema_of
-    from mrcore.plan.passing_programs import is_passing
-    from mrcore.plan.upgraded_programs import code_like
-    from mrcore.runtime.streams.handle import StreamHandle
-    from mrcore.runtime.streams.run import StreamPlan
-    from mrcore.runtime.streams.state_folder import read_begun
+    from mrcore.streaming.epochs.options import Options
+    from mrcore.streaming.planner.kept_schema import schema_of
+    from mrcore.streaming.planner.passing_programs import is_passing
+    from mrcore.streaming.planner.upgraded_programs import code_like
+    from mrcore.streaming.runner.handle import StreamHandle
+    from mrcore.streaming.runner.run import StreamPlan
+    from mrcore.streaming.runner.state_folder import read_begun
 
     check_option_names(how)
     state = _state_of(sinks, how)
@@ -195,8 +195,8 @@ def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
     """
     from msgspec.structs import replace
 
-    from mrcore.plan.view_forms import added_form
-    from mrcore.runtime.streams.served_end import ServedEnd
+    from mrcore.streaming.planner.view_forms import added_form
+    from mrcore.streaming.sinks.served_end import ServedEnd
 
     views = {number: end for number, end in enumerate(ends) if isinstance(end, ServedEnd)}
     if len({end.rows.view for end in views.values()}) < len(views):
@@ -218,8 +218,8 @@ def _check_compacted(sinks: Sequence[Sink]) -> None:
 
 def _end_of(sink: Sink, compact: int) -> StreamEnd:
     """Returns where the rows of an end go."""
-    from mrcore.runtime.streams.output_folder import FolderEnd
-    from mrcore.runtime.streams.stream_inputs import absolute
+    from mrcore.streaming.runner.stream_inputs import absolute
+    from mrcore.streaming.sinks.output_folder import FolderEnd
 
     if sink.stream_end is not None:
         return sink.stream_end

@@ -18,12 +18,12 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.connectors.files.cut import Cut
     from mrcore.dataflow.arguments import Path
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Executor
     from mrcore.dataflow.view_ends import ViewResult
     from mrcore.dataflow.windowed import Windowed
-    from mrcore.streaming.sources.cut import Cut
     from mrcore.windowing.times import Timedelta
     from mrcore.windowing.windows import Sessions, Sliding, Tumbling
 
@@ -184,13 +184,13 @@ class TimeMethods(BatchMethods[T_co]):
         are not in it.
 
         Args:
-            cut: what :meth:`mrcore.runtime.streams.handle.StreamHandle.cut` returned for a stream of the same files.
+            cut: what :meth:`mrcore.streaming.runner.handle.StreamHandle.cut` returned for a stream of the same files.
 
         Raises:
             UsageError: the dataset does not follow files.
             InputError: only a part of a compressed file or of a table was read.
         """
-        from mrcore.plan.up_to_cut import up_to_cut
+        from mrcore.streaming.planner.up_to_cut import up_to_cut
 
         if self._plan.is_bounded:
             raise UsageError("upto() of a dataset that ends: call it on one that was read with follow=True")
@@ -239,8 +239,8 @@ def _as_at_cut(clock: Clock, plan: Node) -> Clock:
     data = next((node.cut for node in walk(plan) if isinstance(node, Table | Scan) and node.cut), None)
     if data is None:
         return clock
-    from mrcore.plan.up_to_cut import with_horizons
-    from mrcore.streaming.sources.cut import Cut
+    from mrcore.connectors.files.cut import Cut
+    from mrcore.streaming.planner.up_to_cut import with_horizons
 
     return with_horizons(clock, Cut.decode(data))
 

@@ -11,7 +11,7 @@ from mrcore.views.reader import ServedView
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.runtime.streams.handle import StreamHandle
+    from mrcore.streaming.runner.handle import StreamHandle
 
 
 class ViewResult(NamedTuple):
@@ -55,7 +55,7 @@ def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
     folder = folder_of(path)
     if stream is None:
         return ServedView(folder)
-    from mrcore.runtime.streams.handle import StreamHandle
+    from mrcore.streaming.runner.handle import StreamHandle
 
     if not isinstance(stream, StreamHandle):
         raise UsageError(f"serve() with {stream!r}: give what submit(mr.View('name'), state=...) returned, or nothing")

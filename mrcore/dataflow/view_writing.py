@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import os
 
+from mrcore.connectors.files.cut import Cut
+from mrcore.connectors.files.listing import covers
 from mrcore.dataflow.executors import options_of
 from mrcore.dataflow.starting import run_now
 from mrcore.dataflow.stream_ends import checked_key
 from mrcore.dataflow.view_ends import ViewResult
 from mrcore.errors import OutputExistsError, UsageError, shown
-from mrcore.plan import view_forms
 from mrcore.plan.nodes import Scan, Table, walk
 from mrcore.plan.properties import columns_of, element_type
 from mrcore.runtime.sinks.places import sink_at
-from mrcore.runtime.streams.view_records import records_of_pairs, records_of_rows
 from mrcore.storage.key_file import records_of_part
-from mrcore.streaming.sources.cut import Cut
-from mrcore.streaming.sources.listing import covers
+from mrcore.streaming.planner import view_forms
+from mrcore.streaming.view.view_records import records_of_pairs, records_of_rows
 from mrcore.views.documents import CutNote
 from mrcore.views.kinds import merge
 from mrcore.views.sorting import Sorter
@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from mrcore.dataflow.executors import Executor
     from mrcore.plan.nodes import Node
     from mrcore.plan.options import Options
-    from mrcore.plan.view_forms import Batch
     from mrcore.runtime.results import JobResult
+    from mrcore.streaming.planner.view_forms import Batch
     from mrcore.views.documents import StreamNotes
     from mrcore.views.form import Form
 

@@ -67,7 +67,7 @@ class Windowed:
         Raises:
             UsageError: the windows are sessions, which :meth:`WindowGroups.late` knows.
         """
-        from mrcore.plan.late_rows import late_rows
+        from mrcore.plan.functions.late_rows import late_rows
 
         if isinstance(self._windows, Sessions):
             raise UsageError("late() of sessions, of which each key has its own: write group_by('user').late()")

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 import msgspec
 from xxhash import xxh3_64_intdigest
 
-from mrcore.engine.expression_types import type_of
-from mrcore.engine.expressions import Col, Expression, columns_in, is_native, show
+from mrcore.engine.expr.expression_types import type_of
+from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
 from mrcore.windowing.times import TIME_MAX, UNITS
@@ -232,7 +232,7 @@ class TooLate(msgspec.Struct, frozen=True, array_like=True, tag="late"):
 class Sessions(msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
     """Puts rows that a :class:`Clock` gives into the sessions of their key. Only groups by these and the key follow.
 
-    A stage of its own finds them; see :mod:`mrcore.plan.session_stages`.
+    A stage of its own finds them; see :mod:`mrcore.plan.physical.session_stages`.
 
     Attributes:
         by: the columns of the key.
@@ -307,7 +307,7 @@ def columns_after(columns: tuple[Column, ...], steps: Sequence[RowStep]) -> tupl
     """Returns the columns that rows have after some steps.
 
     Raises:
-        UsageError: as of :func:`mrcore.engine.expression_types.type_of`.
+        UsageError: as of :func:`mrcore.engine.expr.expression_types.type_of`.
     """
     known = {column.name: column for column in columns}
     for step in steps:

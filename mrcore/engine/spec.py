@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.expressions import Expression
+from mrcore.engine.expr.expressions import Expression
 from mrcore.engine.row_spec import Grouping, RowStep, Sampling
 from mrcore.engine.skipped_rows import SkipReport
 from mrcore.findings import Finding
@@ -44,7 +44,8 @@ NO_DOCUMENT = -1
 class Span(msgspec.Struct, frozen=True, array_like=True):
     """A piece of one input: bytes ``[start, stop)`` of a file, or a whole stream.
 
-    A task reads compressed input from a plain file, which :mod:`mrcore.engine.unpacking` gives it, with a span for it.
+    A task reads compressed input from a plain file, which :mod:`mrcore.engine.scan.unpacking` gives it, with a span for
+    it.
     """
 
     path: bytes
@@ -87,7 +88,7 @@ OTHER_VERSION = "\0other version\0"
 
 
 class Code(msgspec.Struct, frozen=True, array_like=True):
-    """A file with a user's functions, written by :mod:`mrcore.engine.program`."""
+    """A file with a user's functions, written by :mod:`mrcore.engine.udf.program`."""
 
     name: bytes  # file name in the job's folder
     size: int

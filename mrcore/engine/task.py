@@ -6,10 +6,10 @@ import errno
 
 import msgspec
 
-from mrcore.engine.map_task import run_map
-from mrcore.engine.reduce_task import run_reduce
 from mrcore.engine.skipped_rows import SkipLog
 from mrcore.engine.spec import CopyText, FindSessions, GroupRows, RunSource
+from mrcore.engine.text.map_task import run_map
+from mrcore.engine.text.reduce_task import run_reduce
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
 from mrcore.storage.files import write_error
@@ -46,10 +46,10 @@ def _run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     is_reduce = isinstance(spec.source, RunSource)
     if isinstance(spec.operator, GroupRows):
         if is_reduce and isinstance(spec.operators[-1], FindSessions):
-            from mrcore.engine.session_merge import run_session_merge
+            from mrcore.engine.rows.session_merge import run_session_merge
 
             return run_session_merge(spec, env)
-        from mrcore.engine.group_tasks import run_group_map, run_group_reduce
+        from mrcore.engine.rows.group_tasks import run_group_map, run_group_reduce
 
         return run_group_reduce(spec, env) if is_reduce else run_group_map(spec, env)
     if isinstance(spec.operator, CopyText):
@@ -60,13 +60,13 @@ def _run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         return run_reduce(spec, env) if is_reduce else run_map(spec, env)
     # These are imported only when they are needed, because native jobs have to start quickly.
     if is_reduce and len(spec.operators) > 1:
-        from mrcore.engine.grouped_merge import run_grouped_merge
+        from mrcore.engine.rows.grouped_merge import run_grouped_merge
 
         return run_grouped_merge(spec, env)
     if is_reduce:
-        from mrcore.engine.python_reduce import run_python_reduce
+        from mrcore.engine.python.python_reduce import run_python_reduce
 
         return run_python_reduce(spec, env)
-    from mrcore.engine.python_map import run_python_map
+    from mrcore.engine.python.python_map import run_python_map
 
     return run_python_map(spec, env)

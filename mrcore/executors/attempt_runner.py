@@ -39,8 +39,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from mrcore.engine.record_page import RecordPage
     from mrcore.engine.spec import Library
+    from mrcore.engine.udf.record_page import RecordPage
     from mrcore.executors.containment import Container
     from mrcore.executors.user_modules import UserModules
     from mrcore.ids import Trace
@@ -91,7 +91,7 @@ class Runner:
         self._env = TaskEnv(page=page)
         self._env.folder, self._env.is_apart = folder, is_apart
         if is_apart:
-            from mrcore.executors.part_reader import open_reader  # for workers of clusters alone
+            from mrcore.transfer.part_reader import open_reader  # for workers of clusters alone
 
             set_reader(open_reader)
         self._quota, self._slot = quota, slot
@@ -194,7 +194,7 @@ class Runner:
     def _compare_libraries(self, libraries: tuple[Library, ...], note: Callable[[str, str], None]) -> None:
         """Tells the driver of libraries that were loaded here since the last attempt, and have another version."""
         if new := [one for one in libraries if one[0] in sys.modules and one not in self._compared]:
-            from mrcore.engine.libraries import differences
+            from mrcore.engine.udf.libraries import differences
 
             self._compared.update(new)
             for difference in differences(new):

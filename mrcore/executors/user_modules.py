@@ -28,8 +28,8 @@ class UserModules:
     def prepare(self) -> None:
         """Sets up the module finder and ``__main__`` as users' functions need them; to be called before they load."""
         if not self.is_prepared:
-            from mrcore.engine.module_files import module_finder
-            from mrcore.engine.user_main import stand_in
+            from mrcore.engine.udf.module_files import module_finder
+            from mrcore.engine.udf.user_main import stand_in
 
             module_finder()
             stand_in()

@@ -28,7 +28,7 @@ import threading
 
 from mrcore import resources
 from mrcore.engine.interruption import INTERRUPT, take_no_notice
-from mrcore.engine.record_page import RECORD_PAGE_BYTES, RecordPage
+from mrcore.engine.udf.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.errors import MrcoreError
 from mrcore.executors.attach import FREE, Attach, decode_attach
 from mrcore.executors.beginning import bind_to, take_no_requests
@@ -37,19 +37,19 @@ from mrcore.executors.forked import SignalsGivenBack
 from mrcore.executors.process_state import process_state
 from mrcore.executors.questions import CLONES_MAX, MARK, answer, decode_question, encode_clones
 from mrcore.executors.task_log import TaskLog
-from mrcore.executors.unix_socket import connect
 from mrcore.executors.user_modules import UserModules
 from mrcore.executors.worker_process import MARK_VARIABLE
 from mrcore.formats.arrow_library import NumPy, import_pyarrow
 from mrcore.ids import FileKind, kind_of_file
 from mrcore.kernels.process import clone, die_with_parent, end_children, mark_process
+from mrcore.net.unix_socket import connect
 from mrcore.storage import standard_input
 from mrcore.storage.budget import DiskQuota
 from mrcore.wire.frames import FrameDecoder, encode_frame
 
 _LATER = (
-    "executors.attempt_runner", "executors.worker_client", "engine.group_tasks", "engine.parquet_rows",
-    "engine.python_map", "engine.row_output",
+    "executors.attempt_runner", "executors.worker_client", "engine.rows.group_tasks", "engine.scan.parquet_rows",
+    "engine.python.python_map", "engine.rows.row_output",
 )  # fmt: skip
 """Modules that a job needs whose rows pyarrow reads, and that an answer does not need."""
 _PAUSE_MS = 2  # within which the next question comes, if there is one

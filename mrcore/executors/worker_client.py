@@ -23,8 +23,8 @@ from socket import SHUT_RDWR
 from mrcore.engine.interruption import INTERRUPT, Interrupted
 from mrcore.executors.attempt_runner import Outcome, Runner
 from mrcore.executors.departure import depart, let_dead_go
-from mrcore.executors.process_clock import process_clock
 from mrcore.ids import AttemptId, FailureClass, parse_attempt
+from mrcore.net.process_clock import process_clock
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import TEXT_MAX, NoteKind, RunningAttempt, clipped
 from mrcore.wire.cluster_messages import FROM_COORDINATOR, FROM_COORDINATOR_BYTES_MAX, FROM_WORKER

@@ -253,7 +253,7 @@ cdef str short(object element):
 
 
 cdef class RecordFeed:
-    """Runs a chain on the records of text. It is a sink for :class:`mrcore.engine.keys.KeyFeed`.
+    """Runs a chain on the records of text. It is a sink for :class:`mrcore.engine.text.keys.KeyFeed`.
 
     Args:
         chain: gets each record as ``bytes`` or, with an encoding, as ``str``.

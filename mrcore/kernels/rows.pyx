@@ -58,7 +58,7 @@ cdef class RowPairs:
         use: one of :data:`USES`: a side of a join, rows that are sorted, or rows of groups.
         keys: ``(column, as_float, descends)`` for each column of the key.
         order: the same, for the key by which rows of groups are sorted there.
-        least: tells which keys are wanted, as :class:`mrcore.engine.least_keys.LeastKeys` does; None: all.
+        least: tells which keys are wanted, as :class:`mrcore.engine.shuffle.least_keys.LeastKeys` does; None: all.
         known: rows with other keys are not wanted; None: all are.
         bounds: tells which rows of groups are wanted; None: all.
     """

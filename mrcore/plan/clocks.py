@@ -6,15 +6,15 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.expressions import Call, Col, Lit
+from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import TIMES
-from mrcore.engine.untimed import PARSED
+from mrcore.engine.rows.untimed import PARSED
 from mrcore.errors import UsageError
+from mrcore.plan.functions.window_functions import visible
 from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, on_top_of, rebuild
 from mrcore.plan.part_nodes import RowBatches, Sample
 from mrcore.plan.properties import columns_of
 from mrcore.plan.time_nodes import Clocked, EventTime
-from mrcore.plan.window_functions import visible
 
 
 def leave_out_repeats(plan: Node) -> Node:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.formats.row_form import Column
-from mrcore.plan.row_makers import Named
+from mrcore.plan.functions.row_makers import Named
 
 
 class CountRow(Named):

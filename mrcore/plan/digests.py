@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 from xxhash import xxh3_128_digest
 
-from mrcore.engine.expressions import Call, Col
+from mrcore.engine.expr.expressions import Call, Col
 from mrcore.formats.row_form import Column
 
 _PLAIN = (type(None), bool, int, float, str, bytes)

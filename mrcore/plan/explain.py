@@ -9,13 +9,14 @@ from typing import Any
 import msgspec
 
 from mrcore.config import show_size
-from mrcore.engine.expressions import SHOWN_WHOLE, show
-from mrcore.engine.program import BatchFunction
+from mrcore.engine.expr.expressions import SHOWN_WHOLE, show
 from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping
+from mrcore.engine.udf.program import BatchFunction
 from mrcore.formats.row_form import Arrow, Csv, JsonLines, Parquet
-from mrcore.plan import functions, row_functions
-from mrcore.plan.map_joins import map_join_of
-from mrcore.plan.native_rows import LEFT_ROWS, conditions_on
+from mrcore.plan import functions
+from mrcore.plan.functions import row_functions
+from mrcore.plan.functions.row_makers import RowMaker
+from mrcore.plan.functions.sampled import ByContent, ByPlace
 from mrcore.plan.nodes import (
     Apply,
     Batches,
@@ -42,9 +43,9 @@ from mrcore.plan.nodes import (
     Write,
 )
 from mrcore.plan.part_nodes import Best, Limit, RowBatches, Sample
-from mrcore.plan.row_makers import RowMaker
-from mrcore.plan.sampled import ByContent, ByPlace
-from mrcore.plan.stages import (
+from mrcore.plan.physical.map_joins import map_join_of
+from mrcore.plan.physical.native_rows import LEFT_ROWS, conditions_on
+from mrcore.plan.physical.stages import (
     Call,
     Different,
     Elements,
@@ -273,12 +274,12 @@ def told_stages(graph: StageGraph) -> list[dict[str, Any]]:
 
 def _opaque_type(graph: StageGraph, index: int) -> str:
     """Returns the type of an object for which a resumed job compares files; empty if it compares all functions."""
-    from mrcore.plan.programs import is_ours_alone, programs_of
+    from mrcore.plan.physical.programs import is_ours_alone, programs_of
 
     stage = graph.stages[index]
     if stage.is_native or is_ours_alone(stage):
         return ""
-    from mrcore.engine.fingerprint import opaque_type
+    from mrcore.engine.udf.fingerprint import opaque_type
 
     return next(filter(None, map(opaque_type, programs_of(graph, index))), "")
 
@@ -296,7 +297,7 @@ def _show_source(source: Source, fold: Fold | None) -> str:
     if isinstance(read, Shuffled):
         return f"stage {read.stage}, shuffled there"
     if isinstance(read, Rows) and source.chain.calls:
-        from mrcore.plan.native_rows import columns_read
+        from mrcore.plan.physical.native_rows import columns_read
 
         read = msgspec.structs.replace(read, columns=columns_read(source)[0])
     words = [_show_read(read)]

@@ -10,7 +10,7 @@ import re
 
 import msgspec
 
-from mrcore.engine.pruning import may_be_true
+from mrcore.engine.expr.pruning import may_be_true
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.column_ranges import Range
 from mrcore.formats.folders import columns_in, value_of
@@ -25,7 +25,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from mrcore.engine.expressions import Expression
+    from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.inputs import Input
     from mrcore.formats.paths import Paths
 

@@ -7,12 +7,12 @@ from typing import Any, NoReturn
 
 import msgspec
 
+from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.row_spec import Lookup
-from mrcore.engine.wide_values import key_of
 from mrcore.errors import UsageError
 from mrcore.formats.arrow_types import narrow_type
 from mrcore.formats.row_form import NUMBERS, WIDE_TYPES
-from mrcore.plan.row_functions import Packed, value_of_column
+from mrcore.plan.functions.row_functions import Packed, value_of_column
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

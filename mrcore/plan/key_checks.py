@@ -25,7 +25,7 @@ def check_keys(keys: KeyExtraction) -> None:
     except UnicodeEncodeError:
         raise UsageError(f"not UTF-8: {keys.tokenizer!r}: write other bytes of a pattern as \\xff") from None
     if keys.tokenizer.startswith(REGEX):
-        from mrcore.engine.regex import compile_tokens
+        from mrcore.engine.text.regex import compile_tokens
 
         compile_tokens(keys.tokenizer.removeprefix(REGEX))
     elif keys.tokenizer != "lines":

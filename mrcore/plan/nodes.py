@@ -22,7 +22,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from mrcore.engine.expressions import Expression
+from mrcore.engine.expr.expressions import Expression
 from mrcore.engine.row_spec import RowAggregate, RowStep
 from mrcore.engine.spec import LINES as LINES
 from mrcore.engine.spec import KeyExtraction
@@ -278,7 +278,7 @@ class Join(Node, frozen=True, eq=False):
     whole: tuple[bool, bool] = (False, False)  # whether the rows of each side have no other columns
     held: bool = False  # each process holds the right rows in memory; see mrcore.plan.rewrite.held_sides
     first: str = ""  # which side is to be shuffled first, if any; see mrcore.plan.rewrite.first_sides
-    table_bytes: int = 0  # up to which size its rows may be held instead; 0: never; see mrcore.plan.map_joins
+    table_bytes: int = 0  # up to which size its rows may be held instead; 0: never; see mrcore.plan.physical.map_joins
 
     @property
     def inputs(self) -> tuple[Node, ...]:
@@ -313,7 +313,7 @@ class Cache(Step, frozen=True, eq=False):
 class Cached(Node, frozen=True, eq=False):
     """The elements that an earlier job has left in a cell."""
 
-    stored: Any  # a mrcore.plan.stages.Stored
+    stored: Any  # a mrcore.plan.physical.stages.Stored
     type: str | None = None  # of its elements, as mrcore.plan.properties.element_type() returns it
     has_numbers: bool = False
 

@@ -6,8 +6,8 @@ from mrcore.plan.nodes import Order, Step, Table
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.program import BatchFunction
     from mrcore.engine.row_spec import Sampling
+    from mrcore.engine.udf.program import BatchFunction
     from mrcore.formats.row_form import Column
 
 

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import codecs
 
-from mrcore.engine import expressions, row_spec
+from mrcore.engine import row_spec
+from mrcore.engine.expr import expressions
 from mrcore.engine.row_spec import Grouping, columns_after, columns_made, columns_used
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, JsonLines
 from mrcore.plan.nodes import (
@@ -124,7 +125,7 @@ def schema_of(node: Node) -> Schema | None:
     if isinstance(node, RowBatches):
         return Schema(node.code.made)
     if isinstance(node, Apply):
-        from mrcore.plan.row_makers import RowMaker
+        from mrcore.plan.functions.row_makers import RowMaker
 
         made = node.code.columns if isinstance(node.code, RowMaker) else None
         return None if made is None else Schema(made, node.code.inner)  # type: ignore[attr-defined]

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from mrcore.engine.expression_types import converted, scale_of, type_of_leaf, typed_call
-from mrcore.engine.expressions import IS_IN, OPERATIONS, Call, Col, Lit, columns_in, compact, fold, literals_of
+from mrcore.engine.expr.expression_types import converted, scale_of, type_of_leaf, typed_call
+from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, Call, Col, Lit, columns_in, compact, fold, literals_of
 from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError
 from mrcore.formats.csv_schema import number_option
@@ -31,7 +31,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from mrcore.engine.expressions import Expression
+    from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.row_spec import RowAggregate
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
@@ -146,7 +146,7 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     """Returns an expression of rows in which columns are parsed where it needs numbers.
 
     Raises:
-        UsageError: as of :func:`mrcore.engine.expression_types.type_of`, if it has such a column.
+        UsageError: as of :func:`mrcore.engine.expr.expression_types.type_of`, if it has such a column.
     """
     schema, expression = schema_of(rows), fit_times(rows, expression)
     used = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
@@ -263,7 +263,7 @@ def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> 
         fitted.append((name, descends))
     if not made:
         return make(rows, order)
-    from mrcore.plan.known_columns import without_others
+    from mrcore.plan.functions.known_columns import without_others
 
     kept = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
     rows = Select(rows, tuple(made.items()), True)

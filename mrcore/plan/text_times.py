@@ -11,7 +11,7 @@ import re
 
 import msgspec
 
-from mrcore.engine.expressions import TIME_PARTS, Call, Col, Lit, columns_in, compact, fold, literal_of
+from mrcore.engine.expr.expressions import TIME_PARTS, Call, Col, Lit, columns_in, compact, fold, literal_of
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.column_sample import texts_of
 from mrcore.formats.growing import without_incomplete_lines
@@ -28,7 +28,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from mrcore.engine.expressions import Expression
+    from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node

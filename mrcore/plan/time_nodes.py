@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from mrcore.connectors.listen.listener import Listener
 from mrcore.engine import row_spec
 from mrcore.plan.nodes import Scan, Step, Table
-from mrcore.streaming.sources.listener import Listener
 
 PLAYED = "the rows of a test, which only a mrcore.testing.StreamDriver plays"
 """The path of the table that stands for such rows."""
@@ -16,7 +16,7 @@ class FollowedTable(Table, frozen=True, eq=False):
     Attributes:
         listener: the files are those of a spool; None: somebody else writes them.
         given: names and types of the columns that are not guessed.
-        arguments: see :class:`mrcore.plan.kept_schema.KeptSchema`.
+        arguments: see :class:`mrcore.streaming.planner.kept_schema.KeptSchema`.
     """
 
     listener: Listener | None = None

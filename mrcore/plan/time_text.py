@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.engine.expressions import Call, Lit, columns_in
+from mrcore.engine.expr.expressions import Call, Lit, columns_in
 from mrcore.engine.row_spec import HIDDEN
 from mrcore.formats.row_form import Csv
 from mrcore.plan.nodes import Select

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from mrcore.engine.expression_types import common, converted
-from mrcore.engine.expressions import Col
+from mrcore.engine.expr.expression_types import common, converted
+from mrcore.engine.expr.expressions import Col
 from mrcore.plan.nodes import Select, Union
 from mrcore.plan.properties import columns_of, has_all_columns, inner_of_union, maker_of
 from mrcore.plan.text_numbers import fit_branches

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from mrcore.engine.expressions import Col, Lit
+from mrcore.engine.expr.expressions import Col, Lit
+from mrcore.plan.functions.other_keys import unused_name
+from mrcore.plan.functions.row_functions import result_of_nothing
+from mrcore.plan.functions.row_makers import Named
 from mrcore.plan.nodes import Apply, GroupBy, Items, Node, Select, Union
-from mrcore.plan.other_keys import unused_name
 from mrcore.plan.part_nodes import Limit
 from mrcore.plan.properties import columns_of, fields_of
-from mrcore.plan.row_functions import result_of_nothing
-from mrcore.plan.row_makers import Named
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

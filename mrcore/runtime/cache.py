@@ -1,8 +1,8 @@
 """Keeps the elements of ``Dataset.cache()`` on disk for later jobs of the program.
 
 The first job that makes the elements leaves them in a cell, which the dataset's plan holds. Later plans read the cell
-and do not compute the elements again (:func:`mrcore.plan.lower.graph_of`). The files are removed with the last plan
-that refers to the cell, and at the end of the program; the next job sweeps those of a program that was killed.
+and do not compute the elements again (:func:`mrcore.plan.physical.lower.graph_of`). The files are removed with the last
+plan that refers to the cell, and at the end of the program; the next job sweeps those of a program that was killed.
 
 Functions may read the variables and data files that are sent with a job, so jobs share a cell only if these are equal.
 """
@@ -14,7 +14,7 @@ import threading
 import weakref
 
 from mrcore.errors import MrcoreError
-from mrcore.plan.stages import Stored, StoredPart
+from mrcore.plan.physical.stages import Stored, StoredPart
 from mrcore.storage.files import publish
 from mrcore.storage.partfile import copy_part
 from mrcore.storage.workdir import WorkDir, temporary

@@ -15,16 +15,16 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.engine.untimed import check_times, left_out_of_windows
+from mrcore.engine.rows.untimed import check_times, left_out_of_windows
 from mrcore.errors import BadRecordError, CorruptionError, InputError, JobCancelledError, UserCodeError, shown
 from mrcore.executors.job_events import Planned
 from mrcore.formats.growing import IncompleteLineError, Snapshots
 from mrcore.formats.inputs import Found
 from mrcore.notes import note
-from mrcore.plan.describe import describe, describe_folders
-from mrcore.plan.native_lines import OTHER_ENCODING
-from mrcore.plan.sizing import size_graph
-from mrcore.plan.stages import Files, Runs, Shuffled, Stored, Text
+from mrcore.plan.functions.native_lines import OTHER_ENCODING
+from mrcore.plan.physical.describe import describe, describe_folders
+from mrcore.plan.physical.sizing import size_graph
+from mrcore.plan.physical.stages import Files, Runs, Shuffled, Stored, Text
 from mrcore.runtime.finished import find_finished
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.job_scope import JobScope, earlier_snapshots
@@ -43,8 +43,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.plan.options import Options
-    from mrcore.plan.sizing import Sizing
-    from mrcore.plan.stages import Stage, StageGraph
+    from mrcore.plan.physical.sizing import Sizing
+    from mrcore.plan.physical.stages import Stage, StageGraph
     from mrcore.runtime.finished import Finished
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
@@ -95,8 +95,8 @@ def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
     cuts = [files.cut for files in graph.inputs if files.cut]
     if not cuts or options.retries.skip_bad != 0:
         return options
+    from mrcore.connectors.files.cut import Cut
     from mrcore.skip_limit import SKIPS_MAX
-    from mrcore.streaming.sources.cut import Cut
 
     skipped = min(SKIPS_MAX, sum([Cut.decode(cut).skipped for cut in cuts]))
     return options._replace(retries=options.retries.skipping(skipped))
@@ -222,7 +222,7 @@ def _fill_caches(steps: StageSteps) -> None:
     """Moves the output of cached stages into their cells, now that the job is done."""
     if all(stage.cell is None for stage in steps.graph.stages):
         return
-    from mrcore.plan.native_lines import reader_of
+    from mrcore.plan.functions.native_lines import reader_of
 
     found = _inputs_of(steps.graph, steps.sizing)
     for index, stage in enumerate(steps.graph.stages):

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from mrcore.executors.job_events import JobEvent
     from mrcore.runtime.progress.meter import Progress
     from mrcore.runtime.results import JobResult, JobResults
-    from mrcore.runtime.streams.run import StreamResult
+    from mrcore.streaming.runner.run import StreamResult
 
     R = TypeVar("R", bound="JobResult | JobResults | StreamResult", default="JobResult")
 else:

@@ -1,10 +1,10 @@
 """The identity of a job: a later run can resume the job only if it asks the same question of the same inputs.
 
-The work directory holds the identity in a sealed file (``docs/reference/formats/identity.md``). A run that resumes the job makes
-the identity anew, from the present code and inputs, and is refused if there is a :func:`difference`. Code may differ:
-each stage has a digest of its functions and of the stages that it reads, and the run reuses what stages with equal
-digests left (:func:`kept_stages`). Inputs are compared by path, size, time of the last change and inode; their bytes
-are not read.
+The work directory holds the identity in a sealed file (``docs/reference/formats/identity.md``). A run that resumes the
+job makes the identity anew, from the present code and inputs, and is refused if there is a :func:`difference`. Code may
+differ: each stage has a digest of its functions and of the stages that it reads, and the run reuses what stages with
+equal digests left (:func:`kept_stages`). Inputs are compared by path, size, time of the last change and inode; their
+bytes are not read.
 
 After an upgrade of mrcore the same digests decide. They do not cover its version, but a revision, which a release
 raises if its tasks leave other bytes than those of the release before. Nothing is reused then of a job with compressed
@@ -24,8 +24,8 @@ from xxhash import xxh3_128_hexdigest
 
 from mrcore.errors import CorruptionError, InputError, plain_text, shown
 from mrcore.formats.growing import Snapshot
-from mrcore.plan.describe import describe
-from mrcore.plan.stages import Earlier, LeftRows, Lines, Rows, Stored, Text
+from mrcore.plan.physical.describe import describe
+from mrcore.plan.physical.stages import Earlier, LeftRows, Lines, Rows, Stored, Text
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
 from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.inputs import Input
     from mrcore.plan.options import Options
-    from mrcore.plan.stages import Stage, StageGraph
+    from mrcore.plan.physical.stages import Stage, StageGraph
 
 STREAM = -1
 VALUE_CHARS = 60  # longest value of an option in a message
@@ -121,15 +121,15 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
                 if isinstance(read, LeftRows) and read.steps:
                     parts.append(repr(read.steps))
             else:
-                from mrcore.engine.fingerprint import fingerprint_of
+                from mrcore.engine.udf.fingerprint import fingerprint_of
 
                 parts.append(fingerprint_of(read.items))
             parts += [made[side.stage] for side in source.sides]
         if stage.is_native:
             parts.append(repr(stage.fold and stage.fold.aggregate))
         else:
-            from mrcore.engine.fingerprint import fingerprint
-            from mrcore.plan.programs import programs_of
+            from mrcore.engine.udf.fingerprint import fingerprint
+            from mrcore.plan.physical.programs import programs_of
 
             parts += map(fingerprint, programs_of(graph, index))
         made.append(xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass")))

@@ -13,8 +13,8 @@ import sys
 from mrcore.config import SMALL_INPUT
 from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import InputError, JobCancelledError, MrcoreError, UsageError, shown
-from mrcore.executors.process_clock import process_clock
 from mrcore.formats.inputs import OUTPUT_WORK
+from mrcore.net.process_clock import process_clock
 from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from mrcore.executors.base import Executor
+    from mrcore.executors.local.executor import JobFiles
     from mrcore.formats.growing import Snapshot, Snapshots
     from mrcore.formats.inputs import Input
     from mrcore.ids import Trace
@@ -41,7 +42,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.progress.history_writer import HistoryWriter
     from mrcore.runtime.sinks.group import SinkGroup
     from mrcore.runtime.skipped import Skipped
-    from mrcore.runtime.steps.executor import JobFiles
     from mrcore.storage.history import JobRecord
     from mrcore.storage.workdir import WorkDir
 
@@ -153,7 +153,7 @@ class JobScope:
         """Returns the name of a job that an earlier run has left to a cluster; empty if there is none."""
         if not isinstance(self._options.cluster, ClusterPlace) or not self._sinks.is_resumable or output is None:
             return ""
-        from mrcore.runtime.cluster.job_runs import name_in
+        from mrcore.distributed.driver.job_runs import name_in
 
         return name_in(os.path.join(output, OUTPUT_WORK))
 
@@ -202,15 +202,15 @@ class JobScope:
             ))  # fmt: skip
         if (remote := next((one.path for one in self._inputs if find_remote(one.path) is not None), None)) is not None:
             raise InputError(f"input on another machine: {shown(remote)}: run the job there with --executor cluster")
+        from mrcore.executors.local.pool import worker_pool
         from mrcore.executors.worker_process import check_not_worker
-        from mrcore.runtime.workers.pool import worker_pool
 
         check_not_worker()
         processes = max(1, min(workers, tasks))
         if not streams and options.attachments is None:  # else they would have the wrong variables
             pool = worker_pool()
             pool.loop.soon(lambda: pool.prepare(processes, places))  # they start while this one loads the rest
-        from mrcore.runtime.steps.executor import LocalExecutor
+        from mrcore.executors.local.executor import LocalExecutor
 
         place = self._place(workers, streams=streams)
         task = options.task
@@ -226,8 +226,8 @@ class JobScope:
             raise UsageError("a stream on a cluster: workers elsewhere cannot read it: save it as a file first")
         if isinstance(cluster, EnginePlace):
             return self._foreign_executor(cluster)
-        from mrcore.runtime.cluster.executor import ClusterExecutor
-        from mrcore.runtime.cluster_place import cluster_at
+        from mrcore.distributed.driver.cluster_place import cluster_at
+        from mrcore.distributed.driver.executor import ClusterExecutor
 
         place, task = self._place(0, streams=False), self._options.task
         executor = ClusterExecutor(
@@ -237,7 +237,7 @@ class JobScope:
         begun = self._stack.enter_context(executor)
         self._proofs = executor.proofs
         if self._replaced:
-            from mrcore.runtime.cluster.opening import end_job
+            from mrcore.distributed.driver.opening import end_job
 
             end_job(cluster_at(cluster), self._replaced)
             self._replaced = ""
@@ -245,9 +245,9 @@ class JobScope:
 
     def _foreign_executor(self, engine: EnginePlace) -> Executor:
         """Returns an executor whose workers are those of another engine."""
-        from mrcore.runtime.foreign.cluster import ForeignCluster
-        from mrcore.runtime.foreign.engines import pool_of
-        from mrcore.runtime.foreign.executor import ForeignExecutor
+        from mrcore.distributed.dask_ray.cluster import ForeignCluster
+        from mrcore.distributed.dask_ray.engines import pool_of
+        from mrcore.distributed.dask_ray.executor import ForeignExecutor
 
         begun = self._stack.enter_context(ForeignCluster(pool_of(engine), self.tmp))
         options = self._options
@@ -257,7 +257,7 @@ class JobScope:
 
     def _place(self, workers: int, *, streams: bool) -> JobFiles:
         """Returns where the files are of a run that begins now. They last if the job can be resumed."""
-        from mrcore.runtime.steps.executor import JobFiles
+        from mrcore.executors.local.executor import JobFiles
 
         is_durable = False
         if self._identity is not None and not streams:  # a stream cannot be read again
@@ -332,7 +332,7 @@ class JobScope:
         """
         outputs = self._publish(jobs, counters, skipped)
         if self._proofs:
-            from mrcore.runtime.pbft.receipts import write_receipts
+            from mrcore.distributed.pbft.receipts import write_receipts
 
             write_receipts(self._sinks.folders, self._proofs)
         return outputs

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
     from mrcore.formats.row_form import Column, TableForm
     from mrcore.formats.text_options import TextOptions
-    from mrcore.plan.sizing import Sizing
-    from mrcore.plan.stages import Lines, Stage
+    from mrcore.plan.physical.sizing import Sizing
+    from mrcore.plan.physical.stages import Lines, Stage
 
     Reader = Callable[[str], Iterator[Any]]
 
@@ -185,19 +185,19 @@ def _types_of(read: object) -> tuple[str | None, ...]:
 
 
 def _read_rows(columns: tuple[Column, ...], delimiter: str, path: str) -> Iterator[Any]:
-    from mrcore.engine.row_reader import read_rows
+    from mrcore.engine.scan.row_reader import read_rows
 
     return read_rows(os.fsencode(path), columns, delimiter)
 
 
 def _read_table(table: TableForm, path: str) -> Iterator[Any]:
-    from mrcore.engine.parquet_rows import read_table_rows
+    from mrcore.engine.scan.parquet_rows import read_table_rows
 
     return read_table_rows(os.fsencode(path), table)
 
 
 def _read_native(stage: Stage, path: str) -> Iterator[Any]:
-    from mrcore.plan.native_lines import read_lines, reader_of
+    from mrcore.plan.functions.native_lines import read_lines, reader_of
 
     is_json = stage.lines is not None and stage.lines.format == "jsonl"
     parse: Callable[[bytes], Any] = msgspec.json.decode if is_json else reader_of(stage)

@@ -1,4 +1,5 @@
-"""Decides whether a request may go on, before anything else looks at it. ``docs/operations/security.md`` has the threats.
+"""Decides whether a request may go on, before anything else looks at it. ``docs/operations/security.md`` has the
+threats.
 
 1. Its ``Host`` is a name of this service. Else a page elsewhere could point its own name at our address.
 2. Its ``Origin``, if it has one, is this service. A browser that changes something by its cookie must name one.

@@ -1,4 +1,6 @@
-"""The state directory of the service, which one service has at a time. ``docs/reference/formats/service.md`` lists its files."""
+"""The state directory of the service, which one service has at a time. ``docs/reference/formats/service.md`` lists its
+files.
+"""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
 """Names the records of jobs, locks them, and removes the oldest ones when there are too many.
 
-``docs/reference/formats/history.md`` says what the files hold. A record is a folder ``ID`` under ``$XDG_STATE_HOME/mrcore/jobs``.
-A job makes it under a hidden name, ``.ID``, and renames it when it holds the lock. So whoever sees ``ID`` can tell by
-the lock whether the job lives, because the system frees the lock of a dead process. To remove a record, mrcore takes
-its lock, hides it again, and then empties it, so nobody ever reads half a record. Only one process removes records at a
-time.
+``docs/reference/formats/history.md`` says what the files hold. A record is a folder ``ID`` under
+``$XDG_STATE_HOME/mrcore/jobs``. A job makes it under a hidden name, ``.ID``, and renames it when it holds the lock. So
+whoever sees ``ID`` can tell by the lock whether the job lives, because the system frees the lock of a dead process. To
+remove a record, mrcore takes its lock, hides it again, and then empties it, so nobody ever reads half a record. Only
+one process removes records at a time.
 """
 
 from __future__ import annotations

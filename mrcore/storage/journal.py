@@ -4,8 +4,8 @@ The coordinator appends the records of its decisions, and acts when they are dur
 within a millisecond, acts when its records are in the page cache, and syncs about once a second. After a crash, the
 owner opens the journal, takes the snapshot and the records after it, and has the same state as before. Records and
 snapshots are opaque bytes here. :mod:`mrcore.storage.journal_file` has the grammar, and
-:mod:`mrcore.storage.journal_replay` the rule that tells a torn tail from damage; ``docs/internals/design/storage.md`` has
-the reasons.
+:mod:`mrcore.storage.journal_replay` the rule that tells a torn tail from damage; ``docs/internals/design/storage.md``
+has the reasons.
 
 1. **What an append with a sync has written is durable** when it returns. What an append without a sync has written
    survives the end of the process, however it comes. A loss of power may take it, up to the last sync that has

@@ -1,7 +1,7 @@
 """Reads the manifest of an output directory, for a job that resumes or replaces what is there.
 
-``docs/reference/formats/output.md`` has the format. A part file is a job's only if a manifest names it, because other programs
-have files called ``part-00000`` too.
+``docs/reference/formats/output.md`` has the format. A part file is a job's only if a manifest names it, because other
+programs have files called ``part-00000`` too.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Which submitter of the service owns which output or state: ``owners.db``, described in ``docs/reference/formats/service.md``.
+"""Which submitter of the service owns which output or state: ``owners.db``, described in
+``docs/reference/formats/service.md``.
 
 The process of a job or stream records a place when it has made it, so places that its code names count too, and of two
 that race, one fails. The owner of a folder owns all that is in it. A row outlives the record of its job, and counts for

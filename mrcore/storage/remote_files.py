@@ -1,8 +1,8 @@
 """Input files on the disks of other machines: ``HOST:PATH``, and ``cluster:NAME``, a dataset that workers keep.
 
-The worker of a cluster on that machine gives them by its data port (``docs/reference/formats/fetch.md``). It has looked at the
-files and keeps a list of them, so a file is named by the list and its number there. Whoever knows the key of the list
-may read its files.
+The worker of a cluster on that machine gives them by its data port (``docs/reference/formats/fetch.md``). It has looked
+at the files and keeps a list of them, so a file is named by the list and its number there. Whoever knows the key of the
+list may read its files.
 
 :func:`mrcore.storage.mapped.open_input` opens such a file, too, and then gives a descriptor that only stands for it.
 The functions here read from descriptors of both kinds. From this one, the system lets nobody read anything. So code

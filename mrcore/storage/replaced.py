@@ -5,7 +5,7 @@
     OUT/epoch-000000000012/part-00000.csv              where a job has found the file
     OUT/_replaced/epoch-000000000012/part-00000.csv    where it is now, for some minutes
 
-So a job that began before the larger file was there goes on; :mod:`mrcore.runtime.streams.merged_epochs` moves and
+So a job that began before the larger file was there goes on; :mod:`mrcore.streaming.sinks.merged_epochs` moves and
 removes them. For all other files, this costs nothing.
 """
 

@@ -1,8 +1,8 @@
 """Run files: sorted records in checksummed blocks, in segments of one partition and one run each.
 
 A map task writes one run file, however often its memory is full: each spill adds a run, with a segment for each
-partition that has records in it. A merge of too many runs writes more run files. ``docs/reference/formats/runfile.md`` has a
-worked example.
+partition that has records in it. A merge of too many runs writes more run files. ``docs/reference/formats/runfile.md``
+has a worked example.
 
 Grammar, all integers little-endian::
 

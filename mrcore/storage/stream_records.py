@@ -1,9 +1,9 @@
 """Remembers which streams were started here, for ``mrcore stream list``.
 
-``docs/reference/formats/history.md`` says what the files hold. Each state of a stream has one, beside the records of jobs, which
-the next start with this state replaces. Whether a stream runs, only the lock of its state says, so a killed stream
-needs no care. As for jobs, no stream depends on its record: what cannot be written is left out, and what cannot be read
-counts as missing.
+``docs/reference/formats/history.md`` says what the files hold. Each state of a stream has one, beside the records of
+jobs, which the next start with this state replaces. Whether a stream runs, only the lock of its state says, so a killed
+stream needs no care. As for jobs, no stream depends on its record: what cannot be written is left out, and what cannot
+be read counts as missing.
 
 Beside its record, a running stream writes its status about once a second.
 """

@@ -1,1 +1,1 @@
-"""What a worker of a stream does in an epoch: it reads its partitions, and keeps the state of open windows."""
+"""Streams: their planner, epochs, operators, state, workers, sinks and views, and the runner that drives them."""

@@ -19,7 +19,7 @@ OF_OBJECTS = ("pairs", "elements")
 TYPED = ("bytes", "number")
 """The types of the columns of these lines. Other values say what they are (:mod:`mrcore.kernels.output`)."""
 ADDED = ".added"
-"""Ends the names of files that have what an epoch has added to keys (:mod:`mrcore.streaming.staged_states`)."""
+"""Ends the names of files that have what an epoch has added to keys (:mod:`mrcore.streaming.worker.staged_states`)."""
 
 
 class Output(msgspec.Struct, frozen=True):

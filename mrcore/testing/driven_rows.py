@@ -6,7 +6,7 @@ import datetime
 import decimal
 from typing import Any
 
-from mrcore.engine.expressions import INT_MAX, OPERATIONS
+from mrcore.engine.expr.expressions import INT_MAX, OPERATIONS
 from mrcore.errors import UsageError
 from mrcore.windowing.times import EVENT_MAX, EVENT_MIN
 

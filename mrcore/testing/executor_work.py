@@ -9,7 +9,6 @@ import random
 import time
 from collections import Counter
 
-from mrcore.engine.program import Program, write_program
 from mrcore.engine.spec import (
     CallFunctions,
     CountKeys,
@@ -21,6 +20,7 @@ from mrcore.engine.spec import (
     TaskSpec,
     TextSource,
 )
+from mrcore.engine.udf.program import Program, write_program
 from mrcore.executors.base import Merge, Step
 from mrcore.executors.job_events import Watcher
 

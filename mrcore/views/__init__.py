@@ -1,7 +1,8 @@
 """Views in folders: what a batch job made of the past, and what a stream has made since, behind one set of keys.
 
 Readers need nothing but files. They ask no stream, unpickle nothing, and run no function of a user, so that a service
-can answer for anybody's view. ``docs/reference/formats/view.md`` describes the files, and ``docs/internals/design/views.md`` says why.
+can answer for anybody's view. ``docs/reference/formats/view.md`` describes the files, and
+``docs/internals/design/views.md`` says why.
 
 ::
 

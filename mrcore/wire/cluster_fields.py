@@ -110,7 +110,8 @@ class JobKey(Field, frozen=True):
 
 
 class RecordPosition(Field, frozen=True):
-    """The name of the record on which a user's function failed, as :mod:`mrcore.engine.record_page` describes it."""
+    """The name of the record on which a user's function failed, as :mod:`mrcore.engine.udf.record_page` describes it.
+    """
 
     path: Annotated[bytes, msgspec.Meta(max_length=PATH_BYTES_MAX)]
     offset: Bytes  # in a text, that of its first byte in the file

@@ -5,7 +5,7 @@ that are about its steps, and what workers say of its attempts. So it knows of i
 after a break or a restart it asks for the same steps again. It fetches the outputs that it wants from the workers that
 hold them.
 
-Records, stages and options are opaque here; :mod:`mrcore.runtime.cluster.submissions` encodes and checks them.
+Records, stages and options are opaque here; :mod:`mrcore.distributed.driver.submissions` encodes and checks them.
 """
 
 from __future__ import annotations

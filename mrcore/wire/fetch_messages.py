@@ -1,7 +1,8 @@
 """What a reader of outputs and the worker that holds them say to each other, on a connection of its own.
 
-``docs/reference/formats/fetch.md`` has the grammar. Each side sends a magic and a nonce. Then the reader sends requests, each for
-some files of one job, and the server answers file after file, in the order in which they were asked for::
+``docs/reference/formats/fetch.md`` has the grammar. Each side sends a magic and a nonce. Then the reader sends
+requests, each for some files of one job, and the server answers file after file, in the order in which they were asked
+for::
 
     reader                                          server
     magic, nonce                       ---------->

@@ -1,7 +1,8 @@
 """Encodes and decodes what two sides say before either trusts the other: hello, proof and refusal.
 
-:mod:`mrcore.wire.handshake` decides who sends what and when; ``docs/reference/formats/wire.md`` has the grammar. All layouts are
-fixed and have at most ``HANDSHAKE_FRAME_MAX`` bytes, so that it costs next to nothing to read a stranger's message.
+:mod:`mrcore.wire.handshake` decides who sends what and when; ``docs/reference/formats/wire.md`` has the grammar. All
+layouts are fixed and have at most ``HANDSHAKE_FRAME_MAX`` bytes, so that it costs next to nothing to read a stranger's
+message.
 """
 
 from __future__ import annotations

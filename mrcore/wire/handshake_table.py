@@ -1,6 +1,7 @@
 """The state machine of the handshake: states, events, actions, and one table of the transitions.
 
-:mod:`mrcore.wire.handshake` runs it, and nothing else changes a state. ``docs/reference/formats/wire.md`` shows the same table.
+:mod:`mrcore.wire.handshake` runs it, and nothing else changes a state. ``docs/reference/formats/wire.md`` shows the
+same table.
 """
 
 from __future__ import annotations

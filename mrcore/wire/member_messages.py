@@ -41,7 +41,7 @@ def key_of_members(secret: bytes, token: bytes) -> bytes:
     """Returns the key of a cluster's members: another one for each join token, so that who had the old one has no part.
 
     Args:
-        secret: the coordinator's, of :func:`mrcore.runtime.cluster.state_folder.own_secret`.
+        secret: the coordinator's, of :func:`mrcore.distributed.coordinator.state_folder.own_secret`.
     """
     return hmac.digest(secret, _CONTEXT + hmac.digest(secret, token, hashlib.sha256), hashlib.sha256)
 
@@ -53,7 +53,7 @@ def name_of(key: bytes) -> str:
 
 
 class SpeakingEnd:
-    """The side that dials; see :class:`mrcore.runtime.transport.greeting.Exchange` for its methods until it is known.
+    """The side that dials; see :class:`mrcore.net.greeting.Exchange` for its methods until it is known.
 
     Args:
         key: of the members.

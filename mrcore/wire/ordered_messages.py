@@ -101,7 +101,7 @@ class AskProof(_Message, frozen=True, tag="ask_proof"):
 
 
 class StepProof(_Message, frozen=True, tag="step_proof"):
-    """A coordinator's signature: see :func:`mrcore.runtime.pbft.receipts.statement`."""
+    """A coordinator's signature: see :func:`mrcore.distributed.pbft.receipts.statement`."""
 
     step: Name
     signature: Proof

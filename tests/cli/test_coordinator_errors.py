@@ -6,8 +6,8 @@ import pytest
 
 from mrcore.cli import coordinator
 from mrcore.cli.main import main
-from mrcore.runtime.cluster import server
-from mrcore.runtime.transport.tokens import make_file
+from mrcore.distributed.coordinator import server
+from mrcore.net.tokens import make_file
 from mrcore.storage.files import write_error
 
 

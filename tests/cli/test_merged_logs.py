@@ -4,7 +4,7 @@ import itertools
 
 from mrcore.cli.service import log_line, write_line
 from mrcore.cli.stamp_text import stamp_text
-from mrcore.executors.process_clock import ProcessClock
+from mrcore.net.process_clock import ProcessClock
 from mrcore.wire.stamped_frames import StampedFrames
 from tests.simulation.planted import planted
 
@@ -41,7 +41,7 @@ def test_no_effect_stands_before_its_cause_although_clocks_differ():
 
 
 def test_without_stamps_that_are_taken_over_effects_stand_before_their_causes():
-    with planted("executors/process_clock.py", "self._clock.receive(stamp, now_ms)", "pass"):
+    with planted("net/process_clock.py", "self._clock.receive(stamp, now_ms)", "pass"):
         assert merged(0) == STORY
         assert merged(-300) == [*STORY[1:3], STORY[0], STORY[3]]
         assert merged(300) == [STORY[0], STORY[3], *STORY[1:3]]

@@ -137,7 +137,7 @@ def _replace_in_database(path, texts):
 @contextlib.contextmanager
 def same_everywhere(folder):
     """Enters a folder. For this process its path is :data:`HERE`, and the inode of a file follows from its name."""
-    from mrcore.streaming.sources import cut, identity, open_file
+    from mrcore.connectors.files import cut, identity, open_file
 
     real, realpath, file_status = os.path.realpath(folder), os.path.realpath, identity.file_status
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 import mrcore as mr
-from mrcore.runtime.streams.stored import StoredStream
-from mrcore.streaming.sources.cut import Cut
+from mrcore.connectors.files.cut import Cut
+from mrcore.streaming.runner.stored import StoredStream
 from tests.compatibility.archives import cases_in, same_everywhere, unpack, write_input
 from tests.compatibility.stream_cases import CASES, SECONDS, VIEWS, lines, start, view_case, written_rows
 
@@ -58,7 +58,7 @@ def test_a_view_answers_and_its_stream_goes_on_and_a_batch_job_replaces_its_past
 
 
 def test_a_batch_job_fits_the_view_of_a_stream_whose_digest_an_upgrade_has_changed(tmp_path, monkeypatch):
-    monkeypatch.setattr("mrcore.engine.installed._OUR_VERSION", "other")
+    monkeypatch.setattr("mrcore.engine.udf.installed._OUR_VERSION", "other")
     with same_everywhere(unpack("0.9.0", "views", tmp_path, "pairs-in-folder")):
         stream = start(view_case("pairs", "view"), 2)
         try:

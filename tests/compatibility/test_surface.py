@@ -20,7 +20,9 @@ ALLOWED = {
     ("mrcore * --to", "default"): "the name of an output file says its format",
     ("mrcore stream run --[es][pyn]*", "default"): "--epoch, --sync and --snapshot default to what the end says",
 }
-"""Differences that break no program, or that docs/reference/compatibility.md lists: a pattern of keys and a fact, and why."""
+"""Differences that break no program, or that docs/reference/compatibility.md lists: a pattern of keys and a fact, and
+why.
+"""
 
 
 @pytest.fixture(scope="module")

@@ -132,8 +132,8 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
 
 @pytest.mark.parametrize("advice", CASES)
 def test_the_advice_works(advice, monkeypatch):
-    monkeypatch.setattr("mrcore.plan.lower.FLAT_MAPS_MAX", 10)
-    monkeypatch.setattr("mrcore.engine.expressions.CALLS_MAX", 400)
+    monkeypatch.setattr("mrcore.plan.physical.lower.FLAT_MAPS_MAX", 10)
+    monkeypatch.setattr("mrcore.engine.expr.expressions.CALLS_MAX", 400)
     refused, followed, wanted = CASES[advice]
     with pytest.raises(mr.MrcoreError, match=re.escape(advice)):
         refused().collect(INLINE)

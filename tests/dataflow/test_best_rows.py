@@ -7,8 +7,8 @@ import pytest
 from rows_reference import best
 
 import mrcore as mr
-from mrcore.engine import python_reduce
-from mrcore.plan import native_rows
+from mrcore.engine.python import python_reduce
+from mrcore.plan.physical import native_rows
 from mrcore.runtime.stages import python_tasks
 
 HERE = mr.Inline()

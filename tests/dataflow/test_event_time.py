@@ -9,7 +9,7 @@ from windows_reference import answer, story_of
 import mrcore as mr
 from mrcore.dataflow.executors import options_of
 from mrcore.plan import nodes
-from mrcore.plan.lower import lower
+from mrcore.plan.physical.lower import lower
 from mrcore.plan.rewrite import prepare
 from mrcore.runtime.driver import run_ends
 

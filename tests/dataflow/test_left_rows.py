@@ -5,7 +5,8 @@ import json
 import pytest
 
 import mrcore as mr
-from mrcore.plan import lower, properties
+from mrcore.plan import properties
+from mrcore.plan.physical import lower
 
 FLOATS = ["", "0.1", "1e300", "-0.0", "nan", "inf", "3"]
 TEXTS = ["", '""', "a", '"b, ""c"""', '"x\ny"', "é"]

@@ -10,8 +10,8 @@ import cloudpickle
 import pytest
 
 import mrcore as mr
-from mrcore.engine import least_keys
-from mrcore.engine.least_keys import LeastKeys
+from mrcore.engine.shuffle import least_keys
+from mrcore.engine.shuffle.least_keys import LeastKeys
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 HERE = mr.Inline()

@@ -11,9 +11,9 @@ from plan_reference import interpret
 
 import mrcore as mr
 from mrcore.dataflow.mapreduce import plan_of
-from mrcore.plan.lower import graph_of
 from mrcore.plan.nodes import Verify, Write
-from mrcore.plan.programs import programs_of
+from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.programs import programs_of
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 

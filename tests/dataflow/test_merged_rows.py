@@ -5,9 +5,9 @@ import random
 import pytest
 
 import mrcore as mr
-from mrcore.engine import python_reduce
-from mrcore.plan import native_rows
+from mrcore.engine.python import python_reduce
 from mrcore.plan.joins import HOWS
+from mrcore.plan.physical import native_rows
 from mrcore.runtime.stages import python_tasks
 
 

@@ -18,7 +18,7 @@ from plan_strategies import plans, texts
 import mrcore as mr
 from mrcore.dataflow.executors import options_of
 from mrcore.plan import nodes
-from mrcore.plan.lower import lower
+from mrcore.plan.physical.lower import lower
 from mrcore.plan.rewrite import rewrite
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.runtime.driver import run_ends

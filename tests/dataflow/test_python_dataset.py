@@ -5,7 +5,7 @@ from each import each
 
 import mrcore as mr
 from mrcore.plan import nodes
-from mrcore.plan.lower import lower
+from mrcore.plan.physical.lower import lower
 
 PAIRS = [("b", 1), ("a", 2), ("b", 3)]
 

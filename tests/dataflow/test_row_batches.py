@@ -12,7 +12,7 @@ import pyarrow.compute as pc
 import pytest
 
 import mrcore as mr
-from mrcore.engine.row_output import RowTaker
+from mrcore.engine.rows.row_output import RowTaker
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 HERE = mr.Inline()

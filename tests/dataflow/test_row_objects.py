@@ -7,9 +7,10 @@ import pytest
 
 import mrcore as mr
 from mrcore import col
-from mrcore.plan import native_rows, row_functions
+from mrcore.plan.functions import row_functions
 from mrcore.plan.joins import HOWS
 from mrcore.plan.nodes import Join, Where, walk
+from mrcore.plan.physical import native_rows
 from mrcore.plan.rewrite.early_conditions import place_conditions
 from mrcore.runtime.stages import python_tasks
 

@@ -3,9 +3,9 @@
 import pytest
 
 import mrcore as mr
-from mrcore.engine import python_reduce
-from mrcore.engine.row_output import RowTaker, write_merged
-from mrcore.plan import native_rows, partitions
+from mrcore.engine.python import python_reduce
+from mrcore.engine.rows.row_output import RowTaker, write_merged
+from mrcore.plan.physical import native_rows, partitions
 from mrcore.runtime.stages import python_tasks
 
 ROWS = [

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from mrcore.plan.stream_options import OPTIONS, flag_of
+from mrcore.streaming.planner.stream_options import OPTIONS, flag_of
 
 ROOT = Path(__file__).parents[2]
 PATH = r"(?:mrcore|csrc|tests|docs|benchmarks|\.ci)/[\w./-]*|setup\.py|CHANGELOG\.md"

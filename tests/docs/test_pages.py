@@ -50,7 +50,7 @@ class How(NamedTuple):
 
 NOT, LEFT_OUT = "not", "left out"
 HOSTS = "needs other machines: test_machines.py does it on this one"
-ENGINES = "needs Dask and Ray: tests/runtime/foreign/test_dask_and_ray.py has them"
+ENGINES = "needs Dask and Ray: tests/distributed/dask_ray/test_dask_and_ray.py has them"
 PAGES: dict[str, dict[str, How]] = {
     "README.md": {
         "pip install . &&": How(NOT, "installs: .ci/run runs it"),

@@ -19,7 +19,7 @@ def page():
 
 
 def test_the_page_is_made_from_the_code(page):
-    is_current = (DOCS / "reference" / "python.md").read_text(encoding="utf-8") == page  # pytest takes long to compare such texts
+    is_current = (DOCS / "reference/python.md").read_text(encoding="utf-8") == page  # pytest is slow to compare them
     assert is_current, "docs/reference/python.md is out of date: run python docs/make_reference.py"
 
 

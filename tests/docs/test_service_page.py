@@ -1,4 +1,6 @@
-"""The blocks of ``docs/operations/service.md``, as :mod:`tests.docs.test_pages` runs those of others, beside a real service."""
+"""The blocks of ``docs/operations/service.md``, as :mod:`tests.docs.test_pages` runs those of others, beside a real
+service.
+"""
 
 import json
 import shutil

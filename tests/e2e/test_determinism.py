@@ -21,7 +21,7 @@ JOBS = [
     ("ngrams", "--cross-lines", "--tokenizer", "regex:[a-f]+"), ("index", "-R", "4"), ("index", "--counts", "--lower"),
     ("distinct",), ("distinct", "--of", "lines", "-R", "3"), ("distinct", "--approx"),
 ]  # fmt: skip
-PATHS = {  # constants of engine/combiner.py that decide which way a token takes
+PATHS = {  # constants of engine/text/combiner.py that decide which way a token takes
     "as it comes": {}, "table": {"FIRST_RATIO": 2, "BYPASS_RATIO": 2},
     "direct": {"FIRST_TOKENS": 1, "FIRST_RATIO": -1, "BYPASS_RATIO": -1},
     "a small table": {"TABLE_BYTES": 64 << 10},
@@ -125,7 +125,7 @@ def patch(module):
 
 class Finder(importlib.abc.MetaPathFinder):
     def find_spec(self, name, path, target=None):
-        if name != "mrcore.engine.combiner":
+        if name != "mrcore.engine.text.combiner":
             return None
         spec = importlib.machinery.PathFinder.find_spec(name, path)
         run = spec.loader.exec_module

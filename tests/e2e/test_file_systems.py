@@ -18,7 +18,7 @@ from mrcore import resources
 from mrcore.cli.doctor_folder import check_folder
 from mrcore.cli.main import main
 from mrcore.errors import OutputExistsError, UsageError
-from mrcore.executors.unix_socket import connect, listen
+from mrcore.net.unix_socket import connect, listen
 from mrcore.service import database
 from mrcore.service.state_folder import lock_state
 from mrcore.storage.files import is_file_locked, link_or_copy

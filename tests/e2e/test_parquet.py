@@ -225,7 +225,7 @@ def test_row_groups_that_have_no_wanted_row_are_not_read(folder, monkeypatch):
         results = [way(few).write_jsonl(out, split=split, executor=mr.Inline()) for out, split in outs.items()]
         assert [result.counters["row_groups_skipped"] for result in results] == [19, 19]
         with monkeypatch.context() as without:
-            without.setattr("mrcore.engine.parquet_rows.may_be_true", lambda *_: True)
+            without.setattr("mrcore.engine.scan.parquet_rows.may_be_true", lambda *_: True)
             whole = way(few).write_jsonl(f"w{number}", executor=mr.Inline())
         assert "row_groups_skipped" not in whole.counters
         assert list(whole.read()) == list(results[0].read()) == list(results[1].read()) != []

@@ -12,8 +12,8 @@ import pytest
 from each import thinned
 
 import mrcore as mr
-from mrcore.engine import collector
 from mrcore.engine.context import RESERVED
+from mrcore.engine.shuffle import collector
 from mrcore.kernels.groups import Values
 
 HERE = Path(__file__).parent

@@ -12,8 +12,8 @@ from mrcore import errors
 from mrcore.errors import MrcoreError
 from mrcore.executors.base import error_of
 from mrcore.executors.inline import Inline
+from mrcore.executors.local.executor import JobFiles, LocalExecutor
 from mrcore.plan.options import RetryPolicy
-from mrcore.runtime.steps.executor import JobFiles, LocalExecutor
 from mrcore.testing.executor_contract import ExecutorContract
 
 pytestmark = pytest.mark.usefixtures("tried_again_at_once")

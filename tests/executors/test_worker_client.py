@@ -11,13 +11,13 @@ import task_specs
 from task_specs import python_map_spec, reduce_spec
 
 from mrcore.engine.interruption import INTERRUPT
-from mrcore.engine.program import Program, write_program
 from mrcore.engine.spec import RunSource, Span, encode_spec
+from mrcore.engine.udf.program import Program, write_program
 from mrcore.executors.attach import FREE, Attach
-from mrcore.executors.process_clock import ProcessClock
-from mrcore.executors.unix_socket import listen
 from mrcore.executors.worker_process import WorkerProcess
 from mrcore.ids import AttemptId, CancelReason, FailureClass
+from mrcore.net.process_clock import ProcessClock
+from mrcore.net.unix_socket import listen
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import InputFile, NoteKind
 from mrcore.wire.cluster_messages import FROM_COORDINATOR, FROM_WORKER

@@ -12,12 +12,12 @@ from descriptors import none_left_open
 from each import each
 
 from mrcore import resources
-from mrcore.engine.record_page import RecordPage
+from mrcore.engine.udf.record_page import RecordPage
 from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors import worker_process
 from mrcore.executors.attach import FREE, Attach
-from mrcore.executors.unix_socket import listen
 from mrcore.executors.worker_process import WorkerProcess, check_not_worker, shown_signal, start_error
+from mrcore.net.unix_socket import listen
 
 
 @pytest.fixture

@@ -12,9 +12,9 @@ import pyarrow.parquet as pq
 import pytest
 
 import mrcore as mr
+from mrcore.connectors.files.listing import list_files
 from mrcore.formats.paths import followed_paths, text_paths
 from mrcore.formats.skipping import Skipping
-from mrcore.streaming.sources.listing import list_files
 
 HERE = mr.Inline()
 BOOKKEEPING = [

@@ -8,7 +8,7 @@ from each import each
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mrcore.engine.python_output import PythonOutput
+from mrcore.engine.python.python_output import PythonOutput
 from mrcore.errors import CorruptionError, InputError
 from mrcore.formats.typed_text import parse_line, read_typed
 from mrcore.kernels.chain import Chain, YieldError

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from random_tables import EDGES, KINDS, Field, calm_value
 
 import mrcore as mr
-from mrcore.engine.expressions import Lit
+from mrcore.engine.expr.expressions import Lit
 
 MACROS = """
 CREATE MACRO int_floor(a, b) AS

@@ -1,4 +1,4 @@
-"""Expressions of columns in native code, against what mrcore.engine.expressions says in Python that they mean."""
+"""Expressions of columns in native code, against what mrcore.engine.expr.expressions says in Python that they mean."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mrcore.dataflow.expressions import expression_of
-from mrcore.engine.expression_types import type_of, typed
-from mrcore.engine.expressions import OPERATIONS, Call, Col, Expression, Lit, function_of
+from mrcore.engine.expr.expression_types import type_of, typed
+from mrcore.engine.expr.expressions import OPERATIONS, Call, Col, Expression, Lit, function_of
 from mrcore.engine.row_spec import RowStep, Select, Where, columns_after
-from mrcore.engine.row_steps import RowProgram
+from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.compute import Computer
 from mrcore.kernels.json import JsonReader
-from mrcore.plan.row_functions import json_row
+from mrcore.plan.functions.row_functions import json_row
 
 TYPES = {"i": "int", "j": "int", "f": "float", "g": "float", "s": "string", "t": "string", "b": "bool", "c": "bool",
          "x": "binary", "y": "binary"}  # fmt: skip

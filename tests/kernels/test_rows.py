@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from row_batches import json_batches
 from rows_reference import Row, best, rows
 
-from mrcore.engine.least_keys import LeastKeys
+from mrcore.engine.shuffle.least_keys import LeastKeys
 from mrcore.kernels.best import BestBounds
 from mrcore.kernels.codec import KeyCodec, ValueCodec
 from mrcore.kernels.merge import encode_bytes_record

@@ -19,9 +19,9 @@ from lab_cluster import LabCluster
 from lab_machine import Machine
 from network_lab import Lab, why_no_lab
 
-from mrcore.runtime.transport.addresses import Address
-from mrcore.runtime.transport.greeting import PeerConnection
-from mrcore.runtime.transport.tcp import LEASE_S
+from mrcore.net.addresses import Address
+from mrcore.net.greeting import PeerConnection
+from mrcore.net.tcp import LEASE_S
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ import os
 import time
 
 from mrcore.cli.entry import entry
+from mrcore.distributed.raft import succession
 from mrcore.resources import KernelClock
-from mrcore.runtime.raft import succession
 
 SWITCH = "ahead"
 AHEAD_NS, WRONG_NS = 200_000_000, 250_000_000

@@ -13,12 +13,12 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from mrcore.executors.process_clock import ProcessClock
+from mrcore.executors.coordinator.coordinator import Coordinator
+from mrcore.executors.coordinator.file_log import FileLog
+from mrcore.executors.coordinator.observer import Observer
+from mrcore.executors.coordinator.settings import Settings
 from mrcore.ids import AttemptId
-from mrcore.runtime.control.coordinator import Coordinator
-from mrcore.runtime.control.file_log import FileLog
-from mrcore.runtime.control.observer import Observer
-from mrcore.runtime.control.settings import Settings
+from mrcore.net.process_clock import ProcessClock
 from mrcore.scheduler.records import Record, decode_record, encode_record
 from mrcore.storage.disk import RealDisk, RealFile
 from mrcore.storage.journal_replay import Replay as Reader
@@ -79,7 +79,7 @@ class _Heard(Observer):
 
 
 class _NoJobs:
-    """Has no tasks, and no disk: see :class:`mrcore.runtime.control.dispatch.Jobs`."""
+    """Has no tasks, and no disk: see :class:`mrcore.executors.coordinator.dispatch.Jobs`."""
 
     def spec(self, job: str, stage: int, task: int) -> bytes:
         raise AssertionError(f"{job} runs here")

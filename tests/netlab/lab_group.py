@@ -16,8 +16,8 @@ from network_lab import Lab
 
 from mrcore.cluster.raft.entries import Entry, Kind
 from mrcore.cluster.raft.log import RaftLog
-from mrcore.runtime.raft.raft_disk import Kept, Written
-from mrcore.runtime.raft.replica import Decided
+from mrcore.distributed.raft.raft_disk import Kept, Written
+from mrcore.distributed.raft.replica import Decided
 from mrcore.scheduler.records import Record, decode_record
 from mrcore.storage.disk import RealFile
 from mrcore.storage.journal_replay import Replay as Reader

@@ -15,7 +15,7 @@ from lab_machine import Machine
 from lab_room import MRCORE
 from network_lab import Lab
 
-from mrcore.runtime.pbft.pbft_disk import Changed, Kept
+from mrcore.distributed.pbft.pbft_disk import Changed, Kept
 from mrcore.scheduler.records import Record
 from mrcore.storage.disk import RealFile
 from mrcore.storage.journal_replay import Replay

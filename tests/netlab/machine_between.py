@@ -6,14 +6,14 @@ import contextlib
 import socket
 import threading
 
-from mrcore.executors.port_tls import dialler_context
+from mrcore.net.port_tls import dialler_context
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from lab_machine import Machine
     from network_lab import Lab
 
-    from mrcore.runtime.transport.certificates import Certificate
+    from mrcore.net.certificates import Certificate
 
 
 def catch(lab: Lab, address: str, machine: Machine, certificate: Certificate | None) -> threading.Thread:

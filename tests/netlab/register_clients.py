@@ -13,10 +13,10 @@ import sys
 import threading
 import time
 
+from mrcore.distributed.driver.cluster_place import cluster_at
+from mrcore.distributed.driver.question import ask
 from mrcore.errors import MrcoreError
 from mrcore.plan.options import ClusterPlace
-from mrcore.runtime.cluster.question import ask
-from mrcore.runtime.cluster_place import cluster_at
 from mrcore.wire.dataset_messages import CommitDataset, DatasetFound, DatasetProgress, FindDataset
 
 CLIENTS, NAMES, ANSWER_S = 4, 2, 3.0

@@ -11,8 +11,8 @@ import os
 import socket
 import sys
 
-from mrcore.executors.segment_server import SegmentServer
-from mrcore.runtime.transport.certificates import own_certificate
+from mrcore.net.certificates import own_certificate
+from mrcore.transfer.segment_server import SegmentServer
 
 JOB, KEY = "tail", bytes(32)
 FILE_BYTES = 1000

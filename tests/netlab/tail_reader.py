@@ -14,11 +14,11 @@ import queue
 import sys
 import time
 
-from mrcore.executors import fetcher as fetcher_module
-from mrcore.executors.fetch_events import Action, Event, HolderBusy, Input, Place
-from mrcore.executors.fetcher import Fetched, Fetcher
-from mrcore.executors.fetching import Fetching
-from mrcore.executors.port_tls import dialler_context
+from mrcore.net.port_tls import dialler_context
+from mrcore.transfer import fetcher as fetcher_module
+from mrcore.transfer.fetch_events import Action, Event, HolderBusy, Input, Place
+from mrcore.transfer.fetcher import Fetched, Fetcher
+from mrcore.transfer.fetching import Fetching
 from mrcore.wire.fetch_messages import WHOLE
 
 JOB, KEY = "tail", bytes(32)

@@ -12,9 +12,9 @@ from lab_cluster import COUNT_WORDS, until
 from lab_room import MRCORE
 from machine_between import catch
 
-from mrcore.executors.port_tls import dialler_context
-from mrcore.runtime.transport.certificates import own_certificate
-from mrcore.runtime.transport.tls import TlsFilter
+from mrcore.net.certificates import own_certificate
+from mrcore.net.port_tls import dialler_context
+from mrcore.net.tls import TlsFilter
 
 SECRET_JOB = """
 from operator import add

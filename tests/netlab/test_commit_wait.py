@@ -11,13 +11,13 @@ from fast_clock import WRONG_NS
 from lab_group import LabGroup, entries_of
 
 from mrcore.cluster.raft.entries import Kind
-from mrcore.runtime.raft.replica import Decided
+from mrcore.distributed.raft.replica import Decided
 
 CLIENT = """
 import sys, time
 from mrcore.plan.options import ClusterPlace
-from mrcore.runtime.cluster.question import ask
-from mrcore.runtime.cluster_place import cluster_at
+from mrcore.distributed.driver.question import ask
+from mrcore.distributed.driver.cluster_place import cluster_at
 from mrcore.wire.dataset_messages import CommitDataset, DatasetFound, DatasetProgress, FindDataset
 cluster = cluster_at(ClusterPlace(sys.argv[1], b".config/mrcore/token"))
 print(ask(cluster, CommitDataset("old", "a" * 32, 1, ()), DatasetProgress, 60).is_written, flush=True)

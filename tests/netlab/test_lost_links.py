@@ -6,7 +6,7 @@ import termios
 
 from packet_relay import lengthen
 
-from mrcore.runtime.transport.tcp import End
+from mrcore.net.tcp import End
 
 LEASE_S = 1.5
 LARGE = bytes(range(256)) * 4000

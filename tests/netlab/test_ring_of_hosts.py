@@ -8,7 +8,7 @@ from frame_spy import Spy
 from lab_cluster import LabCluster, until
 from lab_room import MRCORE
 
-from mrcore.runtime.transport.tokens import JOIN, parse_tokens
+from mrcore.net.tokens import JOIN, parse_tokens
 from mrcore.wire.member_messages import key_of_members
 
 LINES = 8
@@ -29,7 +29,7 @@ class Classified(mr.MapReduce):
 # With leases of ten seconds, the speed of this machine would decide whether an attempt lives until the ring answers.
 LONG_LEASES = """
 from mrcore.cli.entry import entry
-from mrcore.runtime.cluster.server import ClusterServer
+from mrcore.distributed.coordinator.server import ClusterServer
 from mrcore.scheduler.config import SchedulerConfig
 begin, config = ClusterServer.__init__, SchedulerConfig(lease_ns=300 * 10**9)
 ClusterServer.__init__ = lambda self, how, *more, **named: begin(self, how._replace(scheduler=config), *more, **named)

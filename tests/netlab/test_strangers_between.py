@@ -9,7 +9,7 @@ from frame_spy import Spy
 from machine_between import catch
 
 from mrcore.errors import AuthenticationError
-from mrcore.runtime.transport.certificates import own_certificate
+from mrcore.net.certificates import own_certificate
 
 SECRET = b"what only the two of them may know"
 

@@ -9,7 +9,7 @@ import os
 
 from mrcore.cli.entry import entry
 from mrcore.cluster.pbft.messages import Batch, Kind, Message, read_body
-from mrcore.runtime.pbft.pbft_coordinator import PbftCoordinator
+from mrcore.distributed.pbft.pbft_coordinator import PbftCoordinator
 
 SWITCH = "lies"
 _send = PbftCoordinator.send

@@ -12,10 +12,10 @@ import sys
 from poll_loop import PollLoop
 
 from mrcore.errors import MrcoreError
-from mrcore.runtime.transport.addresses import COORDINATOR_PORT, parse_addresses, resolve
-from mrcore.runtime.transport.dialler import Dialler, dialler_greeting
-from mrcore.runtime.transport.greeting import Known
-from mrcore.runtime.transport.tokens import TokenSource
+from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses, resolve
+from mrcore.net.dialler import Dialler, dialler_greeting
+from mrcore.net.greeting import Known
+from mrcore.net.tokens import TokenSource
 from mrcore.wire.greetings import Role
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import mrcore as mr
-from mrcore.plan.lower import graph_of
+from mrcore.plan.physical.lower import graph_of
 
 a, INLINE = mr.col("a"), mr.Inline()
 

@@ -9,9 +9,9 @@ from native_verbs import MemorySink
 
 import mrcore as mr
 from mrcore.engine.spec import TaskResult
-from mrcore.plan.lower import graph_of
 from mrcore.plan.nodes import Size, Write
 from mrcore.plan.options import Options
+from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.driver import run_graph
 from mrcore.runtime.stages.typed_delivery import agreed_types
 

@@ -9,8 +9,8 @@ from native_verbs import MemorySink, counts, run_verb
 from mrcore import config
 from mrcore.errors import InputError, OutputExistsError
 from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Consumed, Planned, StageBegan
-from mrcore.plan import partitions as sizes
 from mrcore.plan.options import Options
+from mrcore.plan.physical import partitions as sizes
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.sinks.directory import DirectorySink
 

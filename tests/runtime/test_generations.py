@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.runtime.control.dispatch import AnswerHeartbeat
+from mrcore.executors.coordinator.dispatch import AnswerHeartbeat
 from mrcore.scheduler.records import AttemptCharged, AttemptCommitted
 from mrcore.wire import cluster_fields as fields
 from mrcore.wire import cluster_messages as wire

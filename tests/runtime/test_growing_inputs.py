@@ -10,13 +10,13 @@ from log_writer import held_by_writer
 from native_verbs import counts, run_verb
 
 import mrcore as mr
+from mrcore.distributed.sent_tasks import SentInput, state_here
 from mrcore.errors import InputError
 from mrcore.executors.job_events import AttemptEnded, Planned
-from mrcore.executors.sent_tasks import SentInput, state_here
 from mrcore.formats import growing
-from mrcore.plan.lower import graph_of
 from mrcore.plan.nodes import Collect
 from mrcore.plan.options import Options
+from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.driver import run_graph
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.sinks.directory import DirectorySink

@@ -9,9 +9,9 @@ from each import each
 from native_verbs import MemorySink, counts, distinct, index, run_verb
 
 from mrcore.config import MIB
-from mrcore.engine import reduce_task
-from mrcore.engine.merging import Limits
+from mrcore.engine.shuffle.merging import Limits
 from mrcore.engine.spec import KeyExtraction
+from mrcore.engine.text import reduce_task
 from mrcore.plan.options import Options
 
 WORD = 13  # bytes of a word of 12 letters and a space

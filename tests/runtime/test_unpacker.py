@@ -12,9 +12,9 @@ import time
 import pytest
 
 from mrcore.engine.environment import TaskEnv
+from mrcore.engine.scan.unpacking import TEXT as TEXT_FILE
+from mrcore.engine.scan.unpacking import plain
 from mrcore.engine.spec import CountKeys, PartWrite, Span, TaskSpec, TextSource
-from mrcore.engine.unpacking import TEXT as TEXT_FILE
-from mrcore.engine.unpacking import plain
 from mrcore.errors import BudgetError, InputError
 from mrcore.runtime.stages.unpacker import Unpacker
 from mrcore.storage.budget import DiskBudget

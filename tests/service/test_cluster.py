@@ -13,9 +13,9 @@ from mrcore.service.cluster_messages import ClusterCoordinator, ClusterLog, Ring
 from mrcore.service.cluster_reading import _with_shares, cluster_of
 from mrcore.service.cluster_watch import Look
 from mrcore.wire.view_messages import SeenCoordinator, SeenLog, View
-from tests.runtime.cluster.small_cluster import SmallCluster
-from tests.runtime.pbft.small_pbft import SmallPbft
-from tests.runtime.raft.small_group import SmallGroup
+from tests.distributed.pbft.small_pbft import SmallPbft
+from tests.distributed.raft.small_group import SmallGroup
+from tests.distributed.small_cluster import SmallCluster
 from tests.service.running_service import COUNTS, wait_for
 
 KEYS = "keys/driver.keys"
@@ -24,7 +24,7 @@ QUICK = "from mrcore.service import cluster_watch\ncluster_watch.EVERY_S = 0.2"
 
 @pytest.fixture
 def cluster(tmp_path, monkeypatch):
-    monkeypatch.setattr("mrcore.runtime.cluster.step_waits.PATIENCE_S", 0.0)
+    monkeypatch.setattr("mrcore.distributed.coordinator.step_waits.PATIENCE_S", 0.0)
     (tmp_path / "cluster").mkdir()
     with contextlib.closing(SmallCluster(tmp_path / "cluster", 0, has_hosts=True)) as made:
         made.options = "--coordinator", made.server.addresses[0], "--token-file", str(tmp_path / "cluster/token")

@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from mrcore.cli.submitted_verbs import grammar
-from mrcore.runtime.transport.certificates import own_certificate
+from mrcore.net.certificates import own_certificate
 from mrcore.service.app import OPERATIONS
 from mrcore.service.command_line import CommandLines
 from mrcore.service.messages import SCOPES, Submission

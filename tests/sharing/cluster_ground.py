@@ -12,12 +12,12 @@ from typing import Any
 from poll_loop import PollLoop
 
 from mrcore.errors import MrcoreError
-from mrcore.runtime.transport.addresses import Address, parse_addresses, resolve
-from mrcore.runtime.transport.certificates import Certificate, own_certificate
-from mrcore.runtime.transport.dialler import Dialler, dialler_greeting
-from mrcore.runtime.transport.greeting import Exchange, Known
-from mrcore.runtime.transport.listener import Listener, Security, coordinator_greeting
-from mrcore.runtime.transport.tokens import TokenSource, make_file
+from mrcore.net.addresses import Address, parse_addresses, resolve
+from mrcore.net.certificates import Certificate, own_certificate
+from mrcore.net.dialler import Dialler, dialler_greeting
+from mrcore.net.greeting import Exchange, Known
+from mrcore.net.listener import Listener, Security, coordinator_greeting
+from mrcore.net.tokens import TokenSource, make_file
 from mrcore.wire.greetings import Role
 from mrcore.wire.handshake import TIMEOUT_NS
 

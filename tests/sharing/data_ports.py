@@ -13,13 +13,13 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from mrcore.errors import MrcoreError
-from mrcore.executors.fetch_events import Input, Place, ReportLost
-from mrcore.executors.fetcher import Fetched, Fetcher
-from mrcore.executors.port_tls import dialler_context
-from mrcore.executors.segment_server import SegmentServer
-from mrcore.runtime.transport.certificates import Certificate
+from mrcore.net.certificates import Certificate
+from mrcore.net.port_tls import dialler_context
 from mrcore.storage.budget import DiskBudget
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+from mrcore.transfer.fetch_events import Input, Place, ReportLost
+from mrcore.transfer.fetcher import Fetched, Fetcher
+from mrcore.transfer.segment_server import SegmentServer
 
 JOB, KEY = "means", bytes(range(32))
 

@@ -19,7 +19,7 @@ def none_left_open() -> Iterator[None]:
 
     Idle worker processes of tests before it end first: they hold some, and let them go when they have waited enough.
     """
-    if (cluster := sys.modules.get("mrcore.runtime.workers.pool")) is not None:
+    if (cluster := sys.modules.get("mrcore.executors.local.pool")) is not None:
         cluster.close_worker_pool()
     before = _open_ones()
     yield

@@ -9,8 +9,8 @@ import os
 import signal
 from typing import Any
 
-from mrcore.runtime.streams import worker_main
-from mrcore.streaming import followed_rows
+from mrcore.streaming.runner import worker_main
+from mrcore.streaming.worker import followed_rows
 
 DEATH = "MRCORE_TEST_DEATH"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from mrcore.epochs.options import Options
+from mrcore.streaming.epochs.options import Options
 from mrcore.windowing.windows import Sliding, Tumbling
 
 if TYPE_CHECKING:

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
     from epoch_input import Input, Plan
 
-    from mrcore.epochs.events import CutDone
-    from mrcore.epochs.records import Epoch, Output, PartitionCut, Record
+    from mrcore.storage.epoch_records import Epoch, Output, PartitionCut, Record
+    from mrcore.streaming.epochs.events import CutDone
 
 Files = dict[str, tuple[Row, ...]]
 

@@ -11,8 +11,8 @@ from zlib import crc32
 
 import msgspec
 
-from mrcore.epochs import events
-from mrcore.epochs.records import Output, PartitionCut, StateRun
+from mrcore.storage.epoch_records import Output, PartitionCut, StateRun
+from mrcore.streaming.epochs import events
 from mrcore.windowing.lattice import Lattice
 from mrcore.windowing.panes import place_of
 from mrcore.windowing.times import TIME_MAX, TIME_MIN

@@ -15,13 +15,13 @@ from epoch_laws import Laws, broken
 from epoch_worker import Disk, Row, Worker
 from seeded_world import play_seed
 
-from mrcore.epochs import events
-from mrcore.epochs.ledger import Ledger
-from mrcore.epochs.records import Epoch, Snapshot
 from mrcore.errors import WorkerLostError
+from mrcore.storage.epoch_records import Epoch, Snapshot
+from mrcore.streaming.epochs import events
+from mrcore.streaming.epochs.ledger import Ledger
 
 if TYPE_CHECKING:
-    from mrcore.epochs.records import Record
+    from mrcore.storage.epoch_records import Record
 
 STEPS_MAX = 10_000
 """A story that takes longer has stopped for ever."""

@@ -15,17 +15,17 @@ from typing import Any
 
 import mrcore as mr
 from mrcore import resources
-from mrcore.epochs import events
-from mrcore.epochs.records import Epoch
 from mrcore.executors import process_tree
-from mrcore.runtime.streams.handle import StreamHandle
-from mrcore.runtime.streams.loop import StreamLoop
-from mrcore.runtime.streams.run import StreamResult
-from mrcore.runtime.streams.state_folder import StateFolder
-from mrcore.streaming import followed_rows
+from mrcore.storage.epoch_records import Epoch
+from mrcore.streaming.epochs import events
+from mrcore.streaming.runner.handle import StreamHandle
+from mrcore.streaming.runner.loop import StreamLoop
+from mrcore.streaming.runner.run import StreamResult
+from mrcore.streaming.runner.state_folder import StateFolder
+from mrcore.streaming.worker import followed_rows
 
 ACTIONS = ("Assign", "Cut", "Close", "WriteJournal", "Publish", "Mark", "Seal", "Compact", "End")
-"""What the ledger wants of the runtime; see mrcore/epochs/events.py."""
+"""What the ledger wants of the runtime; see mrcore/streaming/epochs/events.py."""
 SAME = "all rows were those of a batch job, and no file that a reader had seen changed"
 
 

@@ -51,7 +51,7 @@ class Leftovers:
     def pytest_sessionfinish(self, session: pytest.Session) -> object:
         """Looks, when all the others have finished, and pytest-xdist has ended its workers."""
         result = yield
-        if (own := sys.modules.get("mrcore.runtime.workers.pool")) is not None:
+        if (own := sys.modules.get("mrcore.executors.local.pool")) is not None:
             own.close_worker_pool()  # idle workers of this process, which end with it otherwise
         gc.collect()  # files of cached elements go with the last plan that knows them
         self.found = [*self._files(), *self._processes()]

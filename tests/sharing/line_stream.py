@@ -10,12 +10,12 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from mrcore.streaming.followed_text import FollowedText, TextBuffer
-from mrcore.streaming.sources.descriptors import Descriptors
-from mrcore.streaming.sources.followed import Followed
-from mrcore.streaming.sources.identity import Position
-from mrcore.streaming.sources.lineage import Lineage
-from mrcore.streaming.sources.unseen_logs import first_look
+from mrcore.connectors.files.descriptors import Descriptors
+from mrcore.connectors.files.followed import Followed
+from mrcore.connectors.files.identity import Position
+from mrcore.connectors.files.lineage import Lineage
+from mrcore.connectors.files.unseen_logs import first_look
+from mrcore.streaming.worker.followed_text import FollowedText, TextBuffer
 
 STEPS_MAX = 1000  # of one partition in one run: more would be for ever
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from mrcore.engine.spec import KeyExtraction
-from mrcore.plan.lower import graph_of
 from mrcore.plan.nodes import Counting, Distinct, Group, Node, Postings, Scan, Size, Sort, Tokens, Write
 from mrcore.plan.options import Options
+from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.driver import run_graph
 from mrcore.storage.workdir import WorkDir, temporary
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from mrcore.engine.spec import TaskResult
-    from mrcore.plan.stages import StageGraph
+    from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.results import JobResult
     from mrcore.runtime.sinks.base import FileId, Sink

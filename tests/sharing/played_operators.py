@@ -7,8 +7,8 @@ import pytest
 from row_batches import json_batches
 
 import mrcore as mr
-from mrcore.plan import stream_programs
-from mrcore.streaming.operator_choice import operator_of
+from mrcore.streaming.operators.operator_choice import operator_of
+from mrcore.streaming.planner import stream_programs
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 COLUMNS = {"ts": "int", "user": "string", "v": "int"}

@@ -14,7 +14,7 @@ from plan_reference import Texts, aggregated, called
 from mrcore.engine.context import Context
 from mrcore.plan import nodes
 from mrcore.plan.functions import with_file
-from mrcore.plan.stages import (
+from mrcore.plan.physical.stages import (
     Chain,
     Different,
     Elements,

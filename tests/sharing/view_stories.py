@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import mrcore as mr
-from mrcore.runtime.streams.handle import StreamHandle
-from mrcore.streaming.sources.cut import Cut
+from mrcore.connectors.files.cut import Cut
+from mrcore.streaming.runner.handle import StreamHandle
 
 INLINE = mr.Inline()
 TYPES = {"ts": int, "shop": str, "item": int, "price": float}

@@ -9,9 +9,9 @@ import pytest
 from killed_streams import lines_of
 
 import mrcore as mr
-from mrcore.runtime.streams.handle import StreamHandle
-from mrcore.runtime.streams.loop import StreamLoop
-from mrcore.streaming.sources.cut import Cut
+from mrcore.connectors.files.cut import Cut
+from mrcore.streaming.runner.handle import StreamHandle
+from mrcore.streaming.runner.loop import StreamLoop
 
 SCHEMA = {"ts": int, "user": str}
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import re
 
-from mrcore.streaming.row_windows import Due, FixedWindows, SessionWindows
+from mrcore.streaming.operators.row_windows import Due, FixedWindows, SessionWindows
 from mrcore.windowing.lattice import Lattice
 from mrcore.windowing.sessions import Queued
 from mrcore.windowing.times import TIME_MIN

@@ -3,9 +3,9 @@
     python -m tests.simulation.mutants [--write] [NAME ...]
 
 ``mutants.txt`` has those of the scheduler, ``checked_mutants.txt`` those that concern checked results, and
-``tests/epochs/mutants.txt`` those of the ledger of streams: a name and what is wrong, the law, the seed where it is
-known to be found, the file, and the lines that change, as in a patch. The command plays seeds from the first one on
-with each of them, or with those that are named, until a law is broken, and prints which and where; ``--write`` takes
+``tests/streaming/epochs/mutants.txt`` those of the ledger of streams: a name and what is wrong, the law, the seed where
+it is known to be found, the file, and the lines that change, as in a patch. The command plays seeds from the first one
+on with each of them, or with those that are named, until a law is broken, and prints which and where; ``--write`` takes
 the seeds down, so that the tests need not search. Exit status 1 when one lives, or another law than the named one has
 found it.
 """
@@ -22,7 +22,7 @@ from tests.simulation.planted import planted
 
 TEXT = Path(__file__).with_name("mutants.txt")
 CHECKED = Path(__file__).with_name("checked_mutants.txt")
-STREAMS = Path(__file__).parents[1] / "epochs" / "mutants.txt"
+STREAMS = Path(__file__).parents[1] / "streaming" / "epochs" / "mutants.txt"
 SEEDS = 300
 
 

@@ -6,13 +6,11 @@ import random
 import pytest
 from data_ports import DataPort, relay
 
-from mrcore.engine.keys import KeyFeed
-from mrcore.engine.sampling import KeyCollector
+from mrcore.engine.shuffle.sampling import KeyCollector
 from mrcore.engine.spec import KeyExtraction
-from mrcore.engine.text_feed import _align
+from mrcore.engine.text.keys import KeyFeed
+from mrcore.engine.text.text_feed import _align
 from mrcore.errors import InputError
-from mrcore.executors import remote_reader
-from mrcore.executors.listed_inputs import ListedFile
 from mrcore.formats.inputs import find_inputs
 from mrcore.storage.mapped import open_input, state_of
 from mrcore.storage.remote_files import (
@@ -24,6 +22,8 @@ from mrcore.storage.remote_files import (
     read_into,
     set_reader,
 )
+from mrcore.transfer import remote_reader
+from mrcore.transfer.listed_inputs import ListedFile
 from mrcore.wire.cluster_fields import PLAIN
 
 KEY = bytes(range(1, 33))

@@ -10,7 +10,7 @@ import reference
 import xxhash
 from descriptors import none_left_open
 
-from mrcore.engine.merging import Limits, Merging, find_runs
+from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
 from mrcore.errors import CorruptionError, DiskFullError, InputError, MrcoreError, OutputExistsError
 from mrcore.kernels.merge import decode
 from mrcore.storage.partfile import file_check

@@ -9,7 +9,7 @@ import pytest
 import reference
 import xxhash
 
-from mrcore.engine.merging import Limits, Merging, find_runs
+from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
 from mrcore.errors import CorruptionError
 from mrcore.kernels.merge import Merge, decode
 from mrcore.storage.runfile import VERSION, RunReader

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from killed_streams import Observer
 
-from mrcore.runtime.streams import worker_template
+from mrcore.streaming.runner import worker_template
 
 
 @pytest.fixture

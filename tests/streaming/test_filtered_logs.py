@@ -7,7 +7,7 @@ from killed_streams import lines_of
 from watched_streams import SCHEMA, append, counts, crash, cut_behind, start, totals, until
 
 import mrcore as mr
-from mrcore.streaming.worker import StreamWorker
+from mrcore.streaming.worker.worker import StreamWorker
 
 FILTERS = {
     "where": lambda rows: rows.where(mr.col("user") != "dropped"),
@@ -24,7 +24,7 @@ def program(folder, name, follow=True, **how):
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch):
-    monkeypatch.setattr("mrcore.streaming.partition_time.FILTERED_IDLE_S", 0.02)
+    monkeypatch.setattr("mrcore.streaming.worker.partition_time.FILTERED_IDLE_S", 0.02)
 
 
 @pytest.mark.parametrize(("name", "workers"), [("where", 1), ("where", 2), ("computed time", 1), ("filter", 1)])

@@ -7,7 +7,7 @@ from killed_streams import lines_of
 from watched_streams import SCHEMA, append, counts, crash, cut_behind, start, totals, until
 
 import mrcore as mr
-from mrcore.streaming.sources.cut import Cut
+from mrcore.connectors.files.cut import Cut
 
 YEAR_2099, HOUR, DAY = 4_070_908_800, 3600, 86_400
 WRONG = [(YEAR_2099 + second, "wrong") for second in range(3)]
@@ -75,7 +75,7 @@ def test_local_times_of_any_zone_move_the_watermark(tmp_path):
 
 
 def test_a_log_with_only_future_rows_holds_no_window(tmp_path, monkeypatch):
-    monkeypatch.setattr("mrcore.streaming.partition_time.FILTERED_IDLE_S", 0.01)
+    monkeypatch.setattr("mrcore.streaming.worker.partition_time.FILTERED_IDLE_S", 0.01)
     append(tmp_path / "a.csv", (1, "ann"), (30, "bob"))
     append(tmp_path / "b.csv", *WRONG)
     stream = start(counts(timed(logs(tmp_path))), tmp_path)

@@ -10,8 +10,8 @@ import pytest
 from killed_streams import ended, lines_of
 
 import mrcore as mr
-from mrcore.runtime.streams.control import ask_to_end
-from mrcore.runtime.streams.loop import StreamLoop
+from mrcore.streaming.runner.control import ask_to_end
+from mrcore.streaming.runner.loop import StreamLoop
 
 SCHEMA = {"ts": int, "user": str}
 

@@ -19,7 +19,7 @@ MAY_OPEN = {  # path::function, and why the file is not opened in storage/
     "mrcore/cli/doctor.py::count_words": "writes the little text that it then counts, as a user would",
     "mrcore/cli/doctor.py::_memory": "reads a setting of the kernel in /sys: no data file",
     "mrcore/executors/task_log.py::TaskLog.direct": "what users' functions print: it becomes descriptors 1 and 2",
-    "mrcore/executors/unix_socket.py::_address": "a directory as such, so that a socket in it has a short name",
+    "mrcore/net/unix_socket.py::_address": "a directory as such, so that a socket in it has a short name",
     "mrcore/executors/worker.py::_map_page": "a page of memory shared with the parent: no file",
     "mrcore/executors/worker_process.py::Line.__init__": "the same page, at the parent's",
     "mrcore/formats/typed_text.py::read_typed": "reads published output for the user, after the job",
@@ -39,9 +39,9 @@ MAY_OPEN = {  # path::function, and why the file is not opened in storage/
 }
 
 MAY_ASK_ADDRESSES = {
-    "mrcore/engine/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
+    "mrcore/engine/expr/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
     "mrcore/plan/digests.py::_part": "nodes with one function are equal while they live; nothing is written by it",
-    "mrcore/engine/canonical.py::_address": "finds in a table what was met before; nothing is written or sorted by it",
+    "mrcore/engine/udf/canonical.py::_address": "finds what was met before; nothing is written or sorted by it",
 }
 
 MAY_CONNECT = ("mrcore/executors/", "mrcore/runtime/")

@@ -48,7 +48,8 @@ def test_help_loads_no_dependency_and_no_engine(tmp_path: Path) -> None:
     )
     modules = loaded_by(ask, tmp_path)
     assert tops(modules) & EVERY_DEPENDENCY == set()
-    modules = set(modules) - {"mrcore.plan", "mrcore.plan.stream_options", "mrcore.skip_limit"}  # for flags
+    planner = "mrcore.streaming.planner"
+    modules -= {"mrcore.streaming", planner, f"{planner}.stream_options", "mrcore.skip_limit"}  # for flags
     packages = {module.split(".")[1] for module in modules if module.startswith("mrcore.")}
     assert packages <= {"cli", "errors", "config", "notes", "terminal", "urls", "version"}
 
@@ -66,7 +67,7 @@ def test_a_native_job_loads_nothing_heavy(job: str, workers: int, tmp_path: Path
     modules = loaded_by(f"from mrcore.cli.main import main; main({arguments!r})", tmp_path)
     assert tops(modules) & HEAVY == set()
     assert "mrcore.engine.spec" in modules
-    assert "mrcore.engine.regex" not in modules, "only who asks for it pays for it"
+    assert "mrcore.engine.text.regex" not in modules, "only who asks for it pays for it"
     assert ("mrcore.kernels.hyperloglog" in modules) == (job == "distinct --approx")
 
 
@@ -75,7 +76,7 @@ def test_a_native_dataset_loads_nothing_heavy(tmp_path: Path) -> None:
     ask = "import mrcore as mr; mr.read_text('text').words().count().top(1).collect(mr.Inline())"
     modules = loaded_by(ask, tmp_path)
     assert tops(modules) & HEAVY == set()
-    assert not {"mrcore.runtime.stages.python_tasks", "mrcore.plan.explain", "mrcore.plan.programs"} & modules
+    assert not {"mrcore.runtime.stages.python_tasks", "mrcore.plan.explain", "mrcore.plan.physical.programs"} & modules
 
 
 def test_a_worker_loads_nothing_heavy(tmp_path: Path) -> None:

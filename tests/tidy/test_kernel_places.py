@@ -36,7 +36,7 @@ MISSING = {  # kernel::place, and why there is nothing
     "codec::csrc/mr_codec.c": "Python objects to bytes and back; LEB128 and zigzag are mr_record.h's",
     "columns::csrc/mr_columns.c": "a batch is declared in mr_column.h, and mr_lines.c writes it",
     "columns::reference": "csv of the standard library reads its lines",
-    "compute::reference": "mrcore.engine.expressions has a Python function for each operation",
+    "compute::reference": "mrcore.engine.expr.expressions has a Python function for each operation",
     "cpu::benchmarks/kernels/bench_cpu.py": "chooses a path; the paths are measured in the kernels that take them",
     "cpu::reference": "says what the machine has: there is nothing to compute",
     "pairs::csrc/mr_pairs.c": "takes Python objects; what it adds them to are mr_table_add.c and mr_radix.c",

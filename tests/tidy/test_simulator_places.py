@@ -54,7 +54,7 @@ SOUND = {
     "mrcore/testing/world/clock.py": "import heapq\nif TYPE_CHECKING:\n    from mrcore.testing.world.disk import Disk",
     "mrcore/testing/world/disk.py": "from mrcore.testing.world.clock import Clock",
     "mrcore/testing/checkers/law.py": "from mrcore.testing.stories.story import Witness",
-    "mrcore/testing/stories/story.py": "from mrcore.runtime.control.observer import Observer",
+    "mrcore/testing/stories/story.py": "from mrcore.executors.coordinator.observer import Observer",
 }
 
 

@@ -14,8 +14,8 @@ from view_stories import INLINE, append, cut_all, running, sales, sell, words
 from xxhash import xxh3_64_hexdigest
 
 import mrcore as mr
-from mrcore.engine.csv_rows import WINDOW
-from mrcore.streaming.sources.cut import Cut
+from mrcore.connectors.files.cut import Cut
+from mrcore.engine.scan.csv_rows import WINDOW
 from mrcore.views import moment, sorting
 from mrcore.views.queries import ViewQuestion, answer
 from mrcore.views.values import as_json, pack, unpack

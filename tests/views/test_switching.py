@@ -11,8 +11,8 @@ import pytest
 from view_stories import INLINE, append, cut_all, running, sales, sell, until, words
 
 import mrcore as mr
-from mrcore.runtime.streams.live_part import LivePart
 from mrcore.storage.folder_lock import lock_folder
+from mrcore.streaming.sinks.live_part import LivePart
 from mrcore.views import generations, reader
 from mrcore.views.switch import NewVersion
 

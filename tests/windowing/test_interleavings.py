@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from windows_reference import answer, story_of
 
-from mrcore.streaming.row_windows import FixedWindows, SessionWindows
+from mrcore.streaming.operators.row_windows import FixedWindows, SessionWindows
 from mrcore.windowing.lattice import Lattice
 from mrcore.windowing.sessions import Queued
 from mrcore.windowing.times import TIME_MAX

@@ -3,7 +3,7 @@
 import pytest
 
 from mrcore.errors import ProtocolError
-from mrcore.executors.process_clock import ProcessClock
+from mrcore.net.process_clock import ProcessClock
 from mrcore.wire.driver_messages import TO_DRIVER, WorkerSaid
 from mrcore.wire.frames import encode_frame
 from mrcore.wire.stamped_frames import StampedFrames

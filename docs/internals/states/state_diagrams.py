@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 KINDS = {
     **{kind: f"mrcore.scheduler.{kind}" for kind in ("job", "stage", "task", "attempt", "worker")},
     "partition": "mrcore.windowing.watermarks",
-    "epoch": "mrcore.epochs.epoch",
+    "epoch": "mrcore.streaming.epochs.epoch",
 }
 """The modules that have a ``TABLE``: those of the scheduler from the largest thing to the smallest, then streams."""
 
@@ -40,7 +40,8 @@ def draw_page(table: Table, path: str, introduction: str) -> str:
     parts = [
         f"# States of {_article(table.name)} {table.name}",
         _plain(introduction),
-        f"Drawn from the table in `{path}` by `docs/internals/states/make.py`. It begins as {table.initial}. Final: {final}.",
+        f"Drawn from the table in `{path}` by `docs/internals/states/make.py`. "
+        f"It begins as {table.initial}. Final: {final}.",
         "\n".join(["```mermaid", *draw_picture(table), "```"]),
         "\n".join(["| state | event | next | why |", "|---|---|---|---|", *map(_line, table.rows)]),
     ]

@@ -7,7 +7,7 @@ and their like as keys, so these are always grouped.
 
 from __future__ import annotations
 
-from mrcore.engine.expressions import INT_MAX, Call, Col, Lit
+from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
 from mrcore.engine.row_spec import HIDDEN, RowAggregate
 from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.value import DECIMALS
@@ -40,7 +40,7 @@ def group_values(plan: Node) -> Node:
         below = node.inputs[0] if len(node.inputs) == 1 else None
         if not isinstance(below, Apply):
             return node
-        from mrcore.plan.row_functions import ColumnOf, PairOf
+        from mrcore.plan.functions.row_functions import ColumnOf, PairOf
 
         if isinstance(below.code, PairOf):
             return _behind_counts(node, below, below.code.name)
@@ -64,7 +64,7 @@ def _behind_values(node: Node, values: Apply, name: str) -> Node:
     if isinstance(node, Distinct) and not node.approx:
         return values.reading((_groups(rows, name, 0),))
     if isinstance(node, Group) and isinstance(node.aggregate, Counting) and node.aggregate.least <= INT_MAX:
-        from mrcore.plan.row_functions import PairOf
+        from mrcore.plan.functions.row_functions import PairOf
 
         if node == Group(values, node.aggregate):  # without other fields
             return Apply(_groups(rows, name, node.aggregate.least), "flat_map", PairOf(name, _COUNT))

@@ -9,8 +9,8 @@ from __future__ import annotations
 import functools
 from collections import Counter
 
-from mrcore.engine.expressions import Call, Expression, columns_in, compact
-from mrcore.engine.pruning import may_fail, renamed
+from mrcore.engine.expr.expressions import Call, Expression, columns_in, compact
+from mrcore.engine.expr.pruning import may_fail, renamed
 from mrcore.plan.nodes import GroupBy, Join, Node, Order, Where, walk
 from mrcore.plan.properties import columns_of
 from mrcore.plan.time_nodes import InSessions

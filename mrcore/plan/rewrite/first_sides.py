@@ -12,14 +12,14 @@ from typing import NamedTuple
 
 import msgspec
 
-from mrcore.engine.expressions import IS_IN, Call, Col, Lit, entries_of, fold
+from mrcore.engine.expr.expressions import IS_IN, Call, Col, Lit, entries_of, fold
 from mrcore.plan.joins import SPARED
 from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, cached_in_nodes, rebuild
 from mrcore.plan.part_nodes import Limit
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.expressions import Expression
+    from mrcore.engine.expr.expressions import Expression
 
 MOST = 0.5  # of the rows of the first side's files, how many may be left
 EQUAL, LESS, UNKNOWN = 0.1, 1 / 3, 0.5

@@ -12,7 +12,7 @@ from collections import Counter
 import msgspec
 
 from mrcore import resources
-from mrcore.engine.expressions import is_native
+from mrcore.engine.expr.expressions import is_native
 from mrcore.engine.row_spec import OF_ORDER
 from mrcore.formats import parquet
 from mrcore.kernels.lookup import HOWS

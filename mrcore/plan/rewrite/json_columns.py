@@ -1,15 +1,15 @@
 """Lets columns of type ``json``, whose values may each have another type, be keys, numbers and operands.
 
 Groups and joins know only plain types. So such a key is a string while they work, and becomes its value again behind
-them (:mod:`mrcore.engine.json_values`).
+them (:mod:`mrcore.engine.expr.json_values`).
 """
 
 from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, fold, literals_of, set_of
-from mrcore.engine.json_values import key_of
+from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, fold, literals_of, set_of
+from mrcore.engine.expr.json_values import key_of
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
 from mrcore.formats.row_form import JsonLines
 from mrcore.plan.nodes import GroupBy, Join, Node, Select, Table, Where, rebuild
@@ -21,7 +21,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from mrcore.engine.expressions import Expression
+    from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.row_form import Column
 
 OF_ANY_VALUES = ("distinct", "approx_distinct", "first", "last")
@@ -117,7 +117,7 @@ def _groups(node: GroupBy) -> Node:
     names = _of_json(node.input, (*node.by, *compared))
     if not names:
         return node
-    from mrcore.plan.other_keys import unused_name
+    from mrcore.plan.functions.other_keys import unused_name
 
     used = tuple(columns_used(node.by, node.aggregates))
     taken = (*used, *[one.name for one in node.aggregates])

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from mrcore.engine.expressions import Col, columns_in
+from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.engine.row_spec import BOUNDS, HIDDEN
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import (
@@ -30,14 +30,14 @@ from mrcore.formats.arrow_types import (
 )
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines
-from mrcore.plan.function_columns import FunctionColumns
+from mrcore.plan.functions.function_columns import FunctionColumns
+from mrcore.plan.functions.known_columns import KnownColumns
+from mrcore.plan.functions.other_keys import KeysAsText, KeysOfText
+from mrcore.plan.functions.row_makers import Named
 from mrcore.plan.joins import renamed
-from mrcore.plan.known_columns import KnownColumns
 from mrcore.plan.nodes import Apply, GroupBy, Items, Join, Node, Order, Select, Table, Union, Where, Write, walk
-from mrcore.plan.other_keys import KeysAsText, KeysOfText
 from mrcore.plan.part_nodes import Best, Limit, RowBatches, Sample
 from mrcore.plan.properties import columns_of, has_all_columns, maker_of
-from mrcore.plan.row_makers import Named
 from mrcore.plan.time_nodes import Clocked, EventTime, InSessions, InWindows, LateForDays, LateForSessions
 from mrcore.plan.unions import union_of
 

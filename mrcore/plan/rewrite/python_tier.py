@@ -6,9 +6,10 @@ import msgspec
 
 from mrcore.engine import row_spec
 from mrcore.engine.aggregates import Count
-from mrcore.engine.group_layout import has_series
+from mrcore.engine.rows.group_layout import has_series
 from mrcore.formats.row_form import WIDE_TYPES
-from mrcore.plan import functions, row_functions
+from mrcore.plan import functions
+from mrcore.plan.functions import row_functions
 from mrcore.plan.nodes import (
     Apply,
     Counting,
@@ -84,7 +85,7 @@ def join(node: Join) -> Node:
 def row_step(node: Where | Select | Order | Best) -> Node:
     """Returns a step on rows made of Python functions."""
     if isinstance(node, Best):
-        from mrcore.plan.best_rows import BestOf, GroupedPair, RowsOfBest
+        from mrcore.plan.functions.best_rows import BestOf, GroupedPair, RowsOfBest
 
         pairs = Apply(node.input, "map", GroupedPair(node.by, node.order, node.names, node.columns))
         return Apply(Group(pairs, BestOf(node.limit), early=True), "flat_map", RowsOfBest(node.names))

@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.row_spec import Clock, Sessions, TooLate, Windows
-from mrcore.plan.nodes import Apply, Group, Node
-from mrcore.plan.properties import columns_of
-from mrcore.plan.time_nodes import Clocked, InSessions, InWindows, LateForDays, LateForSessions
-from mrcore.plan.window_functions import (
+from mrcore.plan.functions.window_functions import (
     ClockOfRows,
     IsLate,
     RowsInSessions,
@@ -14,6 +11,9 @@ from mrcore.plan.window_functions import (
     RowsTooLate,
     SessionPair,
 )
+from mrcore.plan.nodes import Apply, Group, Node
+from mrcore.plan.properties import columns_of
+from mrcore.plan.time_nodes import Clocked, InSessions, InWindows, LateForDays, LateForSessions
 
 
 def step_of(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.expression_types import typed
+from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.row_spec import TypesOf
 from mrcore.plan.nodes import Cache, Checkpoint, Collect, GroupBy, Join, Node, Order, Select, Where, rebuild, walk
 from mrcore.plan.part_nodes import Best
@@ -14,7 +14,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from mrcore.engine.expressions import Expression
+    from mrcore.engine.expr.expressions import Expression
 
 
 def state_columns(plan: Node) -> Node:

@@ -7,8 +7,8 @@ already, and a key of JSON that a job does not need never stops it.
 
 from __future__ import annotations
 
-from mrcore.engine.expressions import Col, Lit
-from mrcore.engine.pruning import may_fail
+from mrcore.engine.expr.expressions import Col, Lit
+from mrcore.engine.expr.pruning import may_fail
 from mrcore.engine.row_spec import RowAggregate
 from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.plan.nodes import (
@@ -39,7 +39,7 @@ def count_rows(plan: Node) -> Node:
     def change(node: Node) -> Node:
         if not isinstance(node, Size) or not _are_made_natively(node.input):
             return node
-        from mrcore.plan.row_functions import ColumnOf
+        from mrcore.plan.functions.row_functions import ColumnOf
 
         tables = [one for one in walk(node.input) if isinstance(one, Table)]
         read = () if all(isinstance(one.form, Columnar | JsonLines) for one in tables) else columns_of(node.input) or ()

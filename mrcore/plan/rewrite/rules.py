@@ -93,7 +93,7 @@ def read_column(plan: Node) -> Node:
         column = node.input if isinstance(node, Tokens) else None
         if not isinstance(column, Apply) or type(table := column.input) is not Table:
             return node
-        from mrcore.plan.row_functions import ColumnOf
+        from mrcore.plan.functions.row_functions import ColumnOf
 
         if not isinstance(column.code, ColumnOf):
             return node
@@ -164,9 +164,9 @@ def _keeps_all(aggregate: object) -> bool:
     """Whether an aggregate keeps all values, so that it is of no use to apply it early."""
     if aggregate is None or isinstance(aggregate, Counting | Postings):
         return False
-    from mrcore.engine.list_aggregates import Collect
-    from mrcore.engine.value_aggregates import Quantile
-    from mrcore.plan.without_combiners import Late
+    from mrcore.engine.aggregates.list_aggregates import Collect
+    from mrcore.engine.aggregates.value_aggregates import Quantile
+    from mrcore.plan.physical.without_combiners import Late
 
     return isinstance(aggregate, Collect | Late) or (isinstance(aggregate, Quantile) and not aggregate.approx)
 

@@ -68,8 +68,8 @@ def _of_branch(node: Node, sample: Sampling) -> Node:
     placed = _by_place(node, sample)
     if placed is not None:
         return placed
-    from mrcore.plan.row_functions import PairOf
-    from mrcore.plan.sampled import ByContent
+    from mrcore.plan.functions.row_functions import PairOf
+    from mrcore.plan.functions.sampled import ByContent
 
     maker = maker_of(node)
     by_key = isinstance(maker, Group) and maker.reduce is None
@@ -79,7 +79,7 @@ def _of_branch(node: Node, sample: Sampling) -> Node:
 
 def _by_place(node: Node, sample: Sampling) -> Node | None:
     """Returns the same if the elements have places, else None."""
-    from mrcore.plan.sampled import ByPlace
+    from mrcore.plan.functions.sampled import ByPlace
 
     steps = []
     while isinstance(node, _PASSED) or (isinstance(node, Apply) and node.kind in ("map", "filter", "key_by")):
@@ -97,7 +97,7 @@ def _by_place(node: Node, sample: Sampling) -> Node | None:
 def _is_source(node: Node) -> bool:
     """Whether tasks read these elements from files, each at a place of its own."""
     if isinstance(node, Tokens):
-        from mrcore.engine.keys import is_plain
+        from mrcore.engine.text.keys import is_plain
 
         return isinstance(node.input, Scan) and not node.document and is_plain(node.keys)
     return isinstance(node, Scan | Table | Items)
@@ -105,7 +105,7 @@ def _is_source(node: Node) -> bool:
 
 def _is_sampled(node: Node) -> bool:
     """Whether a function chooses among elements that have places."""
-    from mrcore.plan.sampled import ByPlace
+    from mrcore.plan.functions.sampled import ByPlace
 
     return isinstance(node, Apply) and isinstance(node.code, ByPlace)
 
@@ -116,7 +116,7 @@ def _apart(node: Node) -> Node | None:
     What chains share is kept on disk, where nothing is known of places. None: the elements have none.
     """
     from mrcore.plan.functions import TokensOf
-    from mrcore.plan.sampled import Apart
+    from mrcore.plan.functions.sampled import Apart
 
     steps = list[Node]()
     while not _is_source(node):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.engine.expressions import Col, columns_in
+from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
 from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Where, walk
 from mrcore.plan.part_nodes import Best, Limit

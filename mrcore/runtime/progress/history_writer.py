@@ -21,10 +21,10 @@ from mrcore.executors.job_events import (
     WorkerBegan,
     WorkerEnded,
 )
-from mrcore.executors.process_clock import process_clock
+from mrcore.executors.local.worker_slot import RecordKeeper
+from mrcore.net.process_clock import process_clock
 from mrcore.plan.options import ClusterPlace
 from mrcore.runtime.trace.context import is_sampled, named_resource, names_collector
-from mrcore.runtime.workers.worker_slot import RecordKeeper
 from mrcore.storage.history_files import new_id
 
 TYPE_CHECKING = False

@@ -22,9 +22,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    from mrcore.distributed.datasets.dataset_writer import DatasetWriter, PartSource
     from mrcore.engine.spec import TaskResult
     from mrcore.plan.options import EnginePlace
-    from mrcore.runtime.datasets.dataset_writer import DatasetWriter, PartSource
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
 
@@ -63,8 +63,8 @@ class DatasetSink(Unresumed):
 
     def open(self, tmp: bytes) -> WorkDir:
         """Claims the name, before the job works for nothing; see :class:`mrcore.runtime.sinks.base.Sink`."""
-        from mrcore.runtime.cluster_place import cluster_at
-        from mrcore.runtime.datasets.dataset_writer import DatasetWriter
+        from mrcore.distributed.datasets.dataset_writer import DatasetWriter
+        from mrcore.distributed.driver.cluster_place import cluster_at
 
         place = self.cluster
         if not isinstance(place, ClusterPlace):
@@ -119,8 +119,8 @@ class DatasetSink(Unresumed):
         return [self._source(name, part) for name, part in with_names(self._parts, self.ending)]
 
     def _source(self, name: str, part: TaskResult) -> PartSource:
+        from mrcore.distributed.datasets.dataset_writer import PartSource
         from mrcore.formats.compression import compression_in
-        from mrcore.runtime.datasets.dataset_writer import PartSource
         from mrcore.wire.dataset_messages import PartFacts
 
         packing = compression_in(name)
@@ -154,7 +154,7 @@ def dataset_sink(
     Raises:
         UsageError: the name or one of the options cannot be.
     """
-    from mrcore.runtime.datasets.dataset_writer import check_name
+    from mrcore.distributed.datasets.dataset_writer import check_name
 
     name = os.fsdecode(target)
     check_name(name)

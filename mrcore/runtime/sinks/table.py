@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from mrcore.engine.expressions import Col
+from mrcore.engine.expr.expressions import Col
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import PLAIN, has_own_type, output_schema
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES

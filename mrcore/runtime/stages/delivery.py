@@ -7,8 +7,8 @@ import itertools
 from typing import Any
 
 from mrcore.formats.text_encoder import TextEncoder
-from mrcore.plan.native_lines import read_lines, reader_of
-from mrcore.plan.stages import Elements, Lines, Number, Top
+from mrcore.plan.functions.native_lines import read_lines, reader_of
+from mrcore.plan.physical.stages import Elements, Lines, Number, Top
 from mrcore.runtime.stages.left_parts import remove_file
 
 TYPE_CHECKING = False
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from mrcore.engine.spec import TaskResult
-    from mrcore.plan.stages import Stage
+    from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.stages.single_file import SingleFile
     from mrcore.storage.budget import DiskBudget
@@ -105,7 +105,7 @@ class Delivery:
         """Delivers the part files that a task has listed."""
         import msgspec
 
-        from mrcore.engine.folder_parts import check_number
+        from mrcore.engine.rows.folder_parts import check_number
         from mrcore.storage.part_list import beside, read_list
 
         assert self._sink is not None

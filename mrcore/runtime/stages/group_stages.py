@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 
-from mrcore.engine.row_sampling import RowKeys, SampledFile
 from mrcore.engine.row_spec import Pieces
+from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
 from mrcore.engine.spec import (
     FindSessions,
     GroupRows,
@@ -18,19 +18,19 @@ from mrcore.engine.spec import (
     TaskSpec,
 )
 from mrcore.executors.base import Merge, Step
-from mrcore.plan.native_rows import conditions_on
-from mrcore.plan.partitions import shuffle_of
-from mrcore.plan.stages import LeftRows, Lines, Rows, Shuffled
+from mrcore.executors.local.asking import find_splitters
+from mrcore.plan.physical.native_rows import conditions_on
+from mrcore.plan.physical.partitions import shuffle_of
+from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
 from mrcore.runtime.stages.left_parts import LeftPart, side_sources, span_of
 from mrcore.runtime.stages.quote_chain import Beginning, beginnings, were_right
-from mrcore.runtime.workers.asking import find_splitters
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.engine.spec import Operator, Target, TaskResult
-    from mrcore.plan.stages import Stage
+    from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.stages.stage_steps import StageSteps
 
     Take = Callable[[TaskResult], None]

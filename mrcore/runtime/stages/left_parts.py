@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.executors.base import Executor
-    from mrcore.plan.stages import LeftRows, StageGraph
+    from mrcore.plan.physical.stages import LeftRows, StageGraph
     from mrcore.storage.budget import DiskBudget
 
 

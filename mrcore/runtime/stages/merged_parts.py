@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore import config
-from mrcore.engine.merging import Limits, Merging, find_runs
-from mrcore.engine.pickling import loads
+from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
+from mrcore.engine.udf.pickling import loads
 from mrcore.kernels.output import elements_of, first_elements, lines_of
 from mrcore.runtime.stages.left_parts import LeftPart
 from mrcore.storage.partfile import PartWriter

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from mrcore.engine.sampling import plan_splitters
+from mrcore.engine.shuffle.sampling import plan_splitters
 from mrcore.engine.spec import RowSource
 from mrcore.executors.base import Merge, Step
-from mrcore.plan.sizing import size_reduce
-from mrcore.plan.stages import Exchange, Lines, Runs, Top
+from mrcore.plan.physical.sizing import size_reduce
+from mrcore.plan.physical.stages import Exchange, Lines, Runs, Top
 from mrcore.runtime.stages.delivery import best_lines
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file
 from mrcore.runtime.stages.native_tasks import NativeTasks
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.engine.spec import TaskResult
-    from mrcore.plan.stages import Stage
+    from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.stages.stage_steps import StageSteps
 
     Take = Callable[[TaskResult], None]
@@ -90,8 +90,8 @@ class NativeStages:
         if text.column is None:
             splitters = plan_splitters(inputs, partitions, tasks.keys)
         else:
-            from mrcore.engine.row_sampling import RowKeys, SampledFile
-            from mrcore.runtime.workers.asking import find_splitters
+            from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
+            from mrcore.executors.local.asking import find_splitters
 
             assert text.form is not None
             rows = RowSource((), text.form, (text.column,), skips=1 << 30)
@@ -147,6 +147,6 @@ def _counted(stage: Stage, maps: Sequence[TaskResult]) -> int:
     """Returns how many keys map tasks have counted, or about how many different ones."""
     if stage.exchange is None:
         return sum(result.tokens for result in maps)
-    from mrcore.engine.sketch import merge_sketches
+    from mrcore.engine.text.sketch import merge_sketches
 
     return round(merge_sketches(maps).estimate())

@@ -18,7 +18,7 @@ from mrcore.engine.spec import (
     TextSource,
 )
 from mrcore.plan.nodes import Counting, Postings
-from mrcore.plan.stages import Number, Top
+from mrcore.plan.physical.stages import Number, Top
 from mrcore.storage.documents import write_documents
 from mrcore.storage.mapped import shown_name
 
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import Operator, Target
-    from mrcore.plan.input_splits import Splits
-    from mrcore.plan.stages import Stage
+    from mrcore.plan.physical.input_splits import Splits
+    from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.storage.workdir import WorkDir
 

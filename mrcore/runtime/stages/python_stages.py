@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from mrcore.executors.base import Merge, Step
-from mrcore.plan.map_joins import table_bytes
-from mrcore.plan.stages import Earlier, Runs, Stored
+from mrcore.plan.physical.map_joins import table_bytes
+from mrcore.plan.physical.stages import Earlier, Runs, Stored
 from mrcore.runtime.stages.first_parts import first_parts
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file
 from mrcore.runtime.stages.merged_parts import PartMerger
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import TaskResult
-    from mrcore.plan.stages import Stage
+    from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 

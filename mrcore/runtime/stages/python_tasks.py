@@ -9,8 +9,6 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.pickling import dump_item, surroundings
-from mrcore.engine.program import write_program
 from mrcore.engine.spec import (
     NO_DOCUMENT,
     CallFunctions,
@@ -25,17 +23,19 @@ from mrcore.engine.spec import (
     TaskSpec,
     TextSource,
 )
+from mrcore.engine.udf.pickling import dump_item, surroundings
+from mrcore.engine.udf.program import write_program
 from mrcore.errors import UserCodeError
 from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.kernels.codec import encode_values, show_kinds
 from mrcore.kernels.merge import encode_bytes_record
 from mrcore.plan.digests import digest_of
 from mrcore.plan.joins import RIGHT, SPARED, JoinedRows
-from mrcore.plan.map_joins import map_join_of
-from mrcore.plan.native_rows import batches_of, columns_read, conditions_on, doing_of, feeding_of
-from mrcore.plan.partitions import python_partitions, shuffle_of
-from mrcore.plan.programs import calls_users_code, programs_of
-from mrcore.plan.stages import LeftRows, Lines, Objects, Output, Rows, Runs, Shuffled, Stored, Text
+from mrcore.plan.physical.map_joins import map_join_of
+from mrcore.plan.physical.native_rows import batches_of, columns_read, conditions_on, doing_of, feeding_of
+from mrcore.plan.physical.partitions import python_partitions, shuffle_of
+from mrcore.plan.physical.programs import calls_users_code, programs_of
+from mrcore.plan.physical.stages import LeftRows, Lines, Objects, Output, Rows, Runs, Shuffled, Stored, Text
 from mrcore.runtime.stages.left_parts import side_sources, span_of
 from mrcore.runtime.stages.quote_chain import row_sources, text_sources
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
@@ -44,13 +44,13 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from mrcore.engine.program import Program
     from mrcore.engine.row_spec import RowStep
     from mrcore.engine.spec import Code, Operator, Target, TaskResult
-    from mrcore.plan.map_joins import MapJoin
+    from mrcore.engine.udf.program import Program
     from mrcore.plan.options import Options
-    from mrcore.plan.sizing import Sizing
-    from mrcore.plan.stages import Source, Stage, StageGraph, StoredPart
+    from mrcore.plan.physical.map_joins import MapJoin
+    from mrcore.plan.physical.sizing import Sizing
+    from mrcore.plan.physical.stages import Source, Stage, StageGraph, StoredPart
     from mrcore.runtime.stages.left_parts import LeftPart, LeftParts
     from mrcore.runtime.stages.native_tasks import Grant
     from mrcore.storage.budget import DiskBudget
@@ -95,7 +95,7 @@ class PythonTasks:
         has_users = calls_users_code(graph)
         around = surroundings() if has_users else ([], {})
         if has_users and options.cluster is not None:
-            from mrcore.engine.libraries import imported_libraries
+            from mrcore.engine.udf.libraries import imported_libraries
 
             files = [*around[1], *[file.path for file, _ in around[0]]]
             limits["libraries"] = imported_libraries(files, sys.path, of_main=True)

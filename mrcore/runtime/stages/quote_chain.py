@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from mrcore.engine.csv_rows import count_rows
+from mrcore.engine.scan.csv_rows import count_rows
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import BadRecordError
 from mrcore.formats.csv_header import read_header
@@ -28,10 +28,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.expressions import Expression
+    from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.spec import Span, TaskResult
     from mrcore.formats.row_form import Column, RowForm
-    from mrcore.plan.stages import LeftRows, Rows, Text
+    from mrcore.plan.physical.stages import LeftRows, Rows, Text
 
 
 class Beginning(NamedTuple):

@@ -154,7 +154,7 @@ class _TableFile:
         self._add(part.output)
 
     def write(self, blocks: Iterable[bytes]) -> None:
-        from mrcore.engine.parquet_part import ParquetPart
+        from mrcore.engine.rows.parquet_part import ParquetPart
 
         path = self._scope.work.file(f"merged-{self._stage}")
         remove_file(path, self._scope.disk)  # left by the run that this one resumes

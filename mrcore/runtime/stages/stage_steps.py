@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 
-from mrcore.engine.unpacking import needs_unpacker
+from mrcore.engine.scan.unpacking import needs_unpacker
 from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.sinks.single import DescriptorSink, FileSink
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskResult
     from mrcore.executors.base import Executor, Step
     from mrcore.plan.options import Options
-    from mrcore.plan.sizing import Sizing
-    from mrcore.plan.stages import StageGraph
+    from mrcore.plan.physical.sizing import Sizing
+    from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.job_scope import JobScope
     from mrcore.runtime.results import Clock
     from mrcore.runtime.sinks.base import Sink

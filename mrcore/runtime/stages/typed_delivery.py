@@ -12,12 +12,12 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.python_output import PythonOutput, literal
+from mrcore.engine.python.python_output import PythonOutput, literal
 from mrcore.errors import UserCodeError
 from mrcore.formats.typed_text import LINES, NUMBERS, parse_line
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.output import Output, lines_of, mixed_lines, put_typed
-from mrcore.plan.stages import Elements, Number
+from mrcore.plan.physical.stages import Elements, Number
 from mrcore.runtime.stages.left_parts import remove_file
 from mrcore.storage.runfile import RunReader
 

@@ -2,7 +2,7 @@
 
 Each piece is a file in the job's folder from when it is written until its task is done. The thread writes only a few
 more than are being read. If it meets an error, it ends, and the tasks that still wait unpack the input by themselves
-(:mod:`mrcore.engine.unpacking`), so they meet the same error, and report it as their own.
+(:mod:`mrcore.engine.scan.unpacking`), so they meet the same error, and report it as their own.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ import itertools
 import os
 import threading
 
-from mrcore.engine.pieces import Piece, PieceCutter, borders_of
+from mrcore.engine.scan.pieces import Piece, PieceCutter, borders_of
+from mrcore.engine.scan.unpacking import ASKED, LOCK, PREFIX, TEXT, name_of, needs_unpacker
 from mrcore.engine.spec import RowSource, TextSource
-from mrcore.engine.unpacking import ASKED, LOCK, PREFIX, TEXT, name_of, needs_unpacker
 from mrcore.errors import BudgetError, InputError
 from mrcore.formats.compressed import HEAD_BYTES, packing_of
 from mrcore.formats.decompression import planned_text, text_reader

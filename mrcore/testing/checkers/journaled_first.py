@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from mrcore.executors.coordinator.dispatch import AnswerFiles
 from mrcore.ids import CancelReason
-from mrcore.runtime.control.dispatch import AnswerFiles
 from mrcore.scheduler.actions import (
     AddInputs,
     CancelAttempt,

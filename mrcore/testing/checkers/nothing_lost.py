@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.runtime.control.coordinator import Coordinator
+    from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.scheduler.actions import Action
     from mrcore.scheduler.events import Event
     from mrcore.scheduler.records import Record

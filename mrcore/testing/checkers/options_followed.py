@@ -17,7 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.runtime.control.coordinator import Coordinator
+    from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.scheduler.actions import Action, StartAttempt
     from mrcore.scheduler.spec import JobOptions
     from mrcore.testing.checkers.model import Run

@@ -13,7 +13,7 @@ from mrcore.testing.checkers.law import Law
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.runtime.control.coordinator import Coordinator
+    from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.scheduler.records import Record
     from mrcore.testing.stories.story import Story
 

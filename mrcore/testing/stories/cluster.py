@@ -21,7 +21,7 @@ from mrcore.testing.world.world import World
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from mrcore.runtime.control.coordinator import Coordinator
+    from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.testing.stories.scenario import JobPlan, Scenario
     from mrcore.testing.world.trace import Trace
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 from typing import TYPE_CHECKING
 
+from mrcore.executors.coordinator.holdings import key_of
 from mrcore.ids import LossReason
-from mrcore.runtime.control.holdings import key_of
 from mrcore.testing.stories.context import COORDINATOR, SECRET
 from mrcore.testing.stories.fetching import Fetch
 from mrcore.testing.stories.outputs import FINAL, published_name

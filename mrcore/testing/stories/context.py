@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from typing import TYPE_CHECKING
 
-from mrcore.executors.process_clock import ProcessClock
+from mrcore.net.process_clock import ProcessClock
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

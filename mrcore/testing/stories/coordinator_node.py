@@ -1,7 +1,7 @@
 """The coordinator's node: the real coordinator on a simulated disk and network, which crashes and restarts.
 
-The node also keeps the jobs' tasks and outputs (:class:`mrcore.runtime.control.dispatch.Jobs`). What happens is counted
-as ``coordinator.KIND``, for the kinds in :data:`KINDS`, and the rows of the scheduler's tables as
+The node also keeps the jobs' tasks and outputs (:class:`mrcore.executors.coordinator.dispatch.Jobs`). What happens is
+counted as ``coordinator.KIND``, for the kinds in :data:`KINDS`, and the rows of the scheduler's tables as
 ``row.TABLE.STATE.EVENT``.
 """
 
@@ -10,11 +10,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from mrcore.errors import MrcoreError
+from mrcore.executors.coordinator.coordinator import Coordinator
+from mrcore.executors.coordinator.file_log import FileLog
+from mrcore.executors.coordinator.observer import Observer
+from mrcore.executors.coordinator.settings import Settings
 from mrcore.ids import AttemptId
-from mrcore.runtime.control.coordinator import Coordinator
-from mrcore.runtime.control.file_log import FileLog
-from mrcore.runtime.control.observer import Observer
-from mrcore.runtime.control.settings import Settings
 from mrcore.scheduler.records import AttemptCommitted, OutputShared, decode_record, encode_record
 from mrcore.testing.stories.computation import encode_spec
 from mrcore.testing.stories.context import COORDINATOR, SECRET, TOKEN
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from mrcore.errors import AuthenticationError, ProtocolError
-    from mrcore.runtime.control.session import Session
+    from mrcore.executors.coordinator.session import Session
     from mrcore.scheduler.actions import Action
     from mrcore.scheduler.events import Event
     from mrcore.scheduler.records import Record

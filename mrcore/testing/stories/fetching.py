@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 import xxhash
 
+from mrcore.executors.coordinator.wire_adapter import encode_check
 from mrcore.ids import LossReason
-from mrcore.runtime.control.wire_adapter import encode_check
 
 if TYPE_CHECKING:
     from mrcore.testing.stories.outputs import Outputs

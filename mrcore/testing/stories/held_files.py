@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import xxhash
 
-from mrcore.runtime.control.wire_adapter import encode_check
+from mrcore.executors.coordinator.wire_adapter import encode_check
 from mrcore.testing.stories.outputs import FINAL, SHARED
 from mrcore.testing.world.host import read_file
 from mrcore.wire.cluster_fields import HeldFile

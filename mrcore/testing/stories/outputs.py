@@ -10,7 +10,7 @@ import errno
 import os
 from typing import TYPE_CHECKING, Protocol
 
-from mrcore.runtime.control.wire_adapter import parse_output_name
+from mrcore.executors.coordinator.wire_adapter import parse_output_name
 from mrcore.testing.stories.ports import Ports
 from mrcore.testing.world.disk import PowerCutError
 from mrcore.testing.world.host import read_file, write_durably

@@ -8,14 +8,14 @@ from __future__ import annotations
 import dataclasses
 from typing import TYPE_CHECKING
 
-from mrcore.runtime.control.observer import Observer
+from mrcore.executors.coordinator.observer import Observer
 from mrcore.testing.stories.cluster import Cluster
 from mrcore.testing.stories.scenario import draw_scenario
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.runtime.control.coordinator import Coordinator
+    from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.testing.stories.attempt import SimulatedAttempt
     from mrcore.testing.stories.scenario import Scenario
     from mrcore.testing.stories.worker_process import WorkerProcess

@@ -4,16 +4,16 @@ import pytest
 
 import mrcore as mr
 from mrcore.cli.stamp_text import stamp_text
-from mrcore.executors.fetch_events import Input, ReportLost
-from mrcore.executors.fetcher import Fetched
+from mrcore.distributed.driver.job_runs import shown_attempt
+from mrcore.distributed.worker.attempt_times import AttemptTimes
 from mrcore.ids import AttemptId, FailureClass, LossReason
-from mrcore.runtime.agent.attempt_times import AttemptTimes
-from mrcore.runtime.cluster.job_runs import shown_attempt
 from mrcore.storage.history_reader import find_job
 from mrcore.telemetry.trace_files import trace_file
+from mrcore.transfer.fetch_events import Input, ReportLost
+from mrcore.transfer.fetcher import Fetched
 from mrcore.wire.cluster_fields import FETCHES_MAX
 from mrcore.wire.cluster_messages import FROM_WORKER, AttemptFailed
-from tests.runtime.cluster.small_cluster import SmallCluster, wait_for
+from tests.distributed.small_cluster import SmallCluster, wait_for
 from tests.runtime.trace.test_export import committed_maps, recorded, telling
 from tests.telemetry.made_records import attributes_of, check_tree, named
 

@@ -7,7 +7,7 @@ import signal
 import pytest
 
 import mrcore as mr
-from tests.runtime.cluster.small_cluster import SmallCluster
+from tests.distributed.small_cluster import SmallCluster
 from tests.service.browser.checks import check_looks, has_state, press, see
 from tests.service.browser.chromium import go, sign_in
 from tests.service.running_service import wait_for

@@ -1,0 +1,93 @@
+"""What a stream needs of a source: partitions that are found, and bytes that come.
+
+:mod:`mrcore.connectors.files.followed` finds files, and :mod:`mrcore.connectors.listen.source` has the spool of what
+programs send.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from typing_extensions import Buffer
+
+    from mrcore.connectors.files.identity import Position
+    from mrcore.connectors.files.lineage import End
+
+
+class Growing(Protocol):
+    """A partition: files that grow, one after the other, as :class:`mrcore.connectors.files.lineage.Lineage` says."""
+
+    name: str
+    header: bytes
+    """What the reader has found before the rows of the last file. It is kept in positions."""
+    packing: str
+    """The format in which the present file is compressed; empty: it is not. Offsets are those of its text."""
+
+    @property
+    def is_costly_to_leave(self) -> bool:
+        """Whether to read on here, although others are behind."""
+
+    @property
+    def fd(self) -> int:
+        """The descriptor of the present file; -1: there is none."""
+
+    @property
+    def path(self) -> bytes:
+        """Its path."""
+
+    def open(self, position: Position | None = None) -> int:
+        """Opens the file of a position, and returns the offset from which to read; None: the beginning."""
+
+    def begin(self, *, is_replay: bool = False) -> int:
+        """Returns the offset of the text of the present file; to be called before each read at 0."""
+
+    def read_into(self, buffer: Buffer, offset: int) -> int:
+        """Reads from the present file; returns how many bytes. 0: ask :meth:`end`."""
+
+    def position(self, offset: int) -> Position | None:
+        """Returns the position at an offset of the present file."""
+
+    @property
+    def beginning(self) -> Position | None:
+        """Where the partition has begun; None: at its very beginning."""
+
+    def offset_of(self, position: Position) -> int:
+        """Returns the offset of a position in the present file; -1: it is in another one."""
+
+    def end(self, offset: int, now_s: float, tail: int = 0) -> End:
+        """Says what it means that nothing stands behind an offset. It may go on to the next file."""
+
+    def end_at(self, position: Position | None) -> None:
+        """Ends where an earlier run has found that nothing comes any more."""
+
+
+class Source(Protocol):
+    """Finds partitions."""
+
+    def fileno(self) -> int:
+        """Returns a descriptor that can be read when there may be something new; -1: ask often."""
+
+    def clear(self) -> bool:
+        """Makes :meth:`fileno` wait for what happens from now on. Returns whether :meth:`look` may find something."""
+
+    def look(self, now_s: float) -> Sequence[Growing]:
+        """Returns the partitions that were found since the last call."""
+
+    def find_again(self, name: str) -> Growing:
+        """Returns a partition that an earlier run has found since the state was written down."""
+
+    def finish(self) -> None:
+        """Lets all partitions end where they end now."""
+
+    def counters(self) -> dict[str, int]:
+        """Returns what was counted since the stream was started."""
+
+    def state(self) -> bytes:
+        """Returns what the next start has to know besides positions."""
+
+    def close(self) -> None:
+        """Closes all files."""

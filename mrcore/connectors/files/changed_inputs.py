@@ -1,0 +1,184 @@
+"""Translates what a journal knows of followed files when inputs are added, removed or spelled differently.
+
+Partitions are named by their paths, and files are ordered by the number of the input that found them. Files themselves
+are known by their inodes, so nothing is read again.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fnmatch
+import glob
+import os
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+from xxhash import xxh3_64_intdigest
+
+from mrcore.connectors.files.followed import _decode, _State
+from mrcore.connectors.files.identity import Position, end_of, name_of, status_of
+from mrcore.connectors.files.listing import list_files
+from mrcore.connectors.files.renamed_logs import log_of
+from mrcore.errors import InputError
+from mrcore.formats.paths import copied_paths
+from mrcore.formats.skipping import Skipping
+from mrcore.storage.epoch_records import Snapshot
+from mrcore.windowing.times import TIME_MIN
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from mrcore.connectors.files.known_files import Place
+    from mrcore.storage.epoch_records import PartitionCut, Record
+
+
+def includes(given: bytes, path: bytes) -> bool:
+    """Whether a file, folder or pattern is the same as another one or lies in it, judged by their names."""
+    parts, names = given.rstrip(b"/").split(b"/"), path.split(b"/")
+    if names[: len(parts)] == parts:
+        return True
+    if b"**" in parts:
+        return fnmatch.fnmatchcase(path, given.replace(b"/**/", b"/*"))
+    return glob.has_magic(given) and len(names) >= len(parts) and all(map(fnmatch.fnmatchcase, names, parts))
+
+
+def shared_file(removed: bytes, others: Sequence[bytes]) -> bytes | None:
+    """Returns a file of an input that one of the others names, too; None if there is none."""
+    files = dict(_files_of(removed))
+    return next((files[key] for path in others for key, _ in _files_of(path) if key in files), None)
+
+
+def _files_of(path: bytes) -> Iterator[tuple[tuple[int, int], bytes]]:
+    with contextlib.suppress(InputError):
+        found = list_files(path, Skipping(copied_paths((), all_files=True)), is_bounded=False) if _is_set(path) else []
+        found += [(path, status)] if (status := status_of(path)) is not None and status.is_regular else []
+        yield from [(status.key, file) for file, status in found]
+
+
+def _is_set(path: bytes) -> bool:
+    """Whether an input is a folder or a pattern."""
+    return os.path.isdir(path) or (glob.has_magic(path) and not os.path.lexists(path))
+
+
+def with_inputs(records: Sequence[Record], before: Sequence[bytes], now: Mapping[int, bytes]) -> list[Record]:
+    """Returns the records of a journal for other inputs.
+
+    Args:
+        before: the inputs with which they were written.
+        now: the inputs from now on, in their order, each by its number among the old ones. Higher numbers are new
+            inputs. Missing ones are removed, with their partitions; then no epoch may follow the snapshot.
+    """
+    if not records or dict(enumerate(before)) == now:
+        return list(records)
+    change = _Change(before, now)
+    if not isinstance(records[0], Snapshot):
+        records = [Snapshot(0, (), 0, TIME_MIN, ()), *records]
+    assert isinstance(records[0], Snapshot)
+    state = change.state(_decode(records[0].found, _check_of(before)))
+    first, *epochs = [replace(record, partitions=change.cuts(record.partitions)) for record in records]
+    current = [position_of(cut) for record in (first, *epochs) for cut in record.partitions]
+    state.ended += change.read_already(state, [position for position in current if position is not None])
+    return [replace(first, found=msgspec.msgpack.encode(state, order="deterministic")), *epochs]
+
+
+class _Change:
+    """One change of the inputs; the arguments are those of :func:`with_inputs`."""
+
+    def __init__(self, before: Sequence[bytes], now: Mapping[int, bytes]) -> None:
+        self._before, self._now = before, now
+
+    def state(self, state: _State) -> _State:
+        """Returns what the source knows, for the new inputs."""
+        memory = _with_positions(state.memory, self._position)
+        mark = memory.mark
+        mark.inputs = self._number(min(mark.inputs, len(self._before)))
+        if mark.through is not None:
+            mark.through = self._place(mark.through) or (self._number(mark.through[0]), b"")
+        begun = [(place, *rest) for old, *rest in state.begun if (place := self._place(old)) is not None]
+        ended = [(path, self._position(end)) for old, end in state.ended if (path := self._path(old)) is not None]
+        renamed = [(log, self._position(end)) for old, end in state.renamed if (log := self._path(old)) is not None]
+        paths = _check_of(list(self._now.values()))
+        return replace(state, paths=paths, memory=memory, begun=begun, ended=ended, renamed=renamed)
+
+    def cuts(self, cuts: Sequence[PartitionCut]) -> tuple[PartitionCut, ...]:
+        """Returns the cuts of the partitions that stay."""
+        made = []
+        for cut in cuts:
+            if (name := self._path(cut.name.encode(), lambda path: name_of(path).encode())) is not None:
+                position = _with_positions(position_of(cut), self._position)
+                encoded = msgspec.msgpack.encode(position) if cut.position else b""
+                made.append(replace(cut, name=name.decode(), position=encoded))
+        return tuple(made)
+
+    def read_already(self, state: _State, current: Sequence[Position]) -> Iterator[tuple[bytes, Position]]:
+        """Yields where new inputs begin that name a file which was read under another name, as a rotated log is."""
+        known = {end.file.key: end for end in (*state.memory.last, *state.memory.rotated)}
+        old = [path for number, path in self._now.items() if number < len(self._before)]
+        for path in list(self._now.values())[len(old) :]:
+            if (status := status_of(path)) is None or any(includes(one, path) for one in old):
+                continue
+            if status.key in known:
+                yield path, replace(known[status.key], path=path)
+            elif any(position.file.key == status.key for position in current):  # its partition reads the rest
+                yield path, end_of(path, status)
+
+    def _number(self, number: int) -> int:
+        return sum([kept < number for kept in self._now])
+
+    def _place(self, place: Place) -> Place | None:
+        number, path = place
+        if log_of(path) is not None:
+            return (0, now) if (now := self._path(path)) is not None else None
+        if number not in self._now:
+            return None
+        return self._number(number), _moved(path, self._before[number], self._now[number])
+
+    def _path(self, path: bytes, spell: Callable[[bytes], bytes] = bytes) -> bytes | None:
+        """Returns how the first input that includes a path spells it from now on; None if that is removed."""
+        if (log := log_of(path)) is not None:
+            return (now := self._path(log, spell)) and now + path[len(log) :]
+        owners = [number for number, given in enumerate(self._before) if includes(spell(given), path)]
+        if not owners:
+            return path
+        number = owners[0]
+        return _moved(path, spell(self._before[number]), spell(self._now[number])) if number in self._now else None
+
+    def _position(self, position: Position) -> Position:
+        """Returns a position with its new path. A rotated file lies beside the input that it belonged to."""
+        path = self._path(position.path) or position.path
+        for number, old in enumerate(self._before):
+            folder = os.path.dirname(path)
+            if number in self._now and folder == os.path.dirname(old) and not os.path.isdir(folder):
+                path = _moved(path, folder, os.path.dirname(self._now[number]))
+        return replace(position, path=path)
+
+
+def _moved(path: bytes, old: bytes, new: bytes) -> bytes:
+    """Returns a path of one input as another spelling of that input has it."""
+    while old != new and os.path.basename(old) == os.path.basename(new) and path != old:  # such as a pattern
+        old, new = os.path.dirname(old), os.path.dirname(new)
+    old, new = old.rstrip(b"/"), new.rstrip(b"/")
+    return new + path[len(old) :] if (path + b"/").startswith(old + b"/") else path
+
+
+def position_of(cut: PartitionCut) -> Position | None:
+    """Returns how far a partition was read; None if it has no file yet."""
+    found: Position | None = msgspec.msgpack.decode(cut.position, type=Position | None) if cut.position else None
+    return found
+
+
+def _with_positions(value: Any, change: Callable[[Position], Position]) -> Any:
+    """Returns a copy of structs and sequences in which each position is changed."""
+    if isinstance(value, list | tuple):
+        return type(value)([_with_positions(one, change) for one in value])
+    if not isinstance(value, msgspec.Struct):
+        return value
+    made = type(value)(*[_with_positions(one, change) for one in msgspec.structs.astuple(value)])
+    return change(made) if isinstance(made, Position) else made
+
+
+def _check_of(paths: Sequence[bytes]) -> int:
+    """Returns the checksum by which the state of followed files knows its inputs."""
+    return xxh3_64_intdigest(b"\0".join(paths))

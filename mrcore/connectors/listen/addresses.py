@@ -1,0 +1,105 @@
+"""Opens the sockets at which a stream listens: for this machine or this user only, unless the user says otherwise."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import socket
+import stat
+from typing import NamedTuple
+
+from mrcore.errors import MrcoreError, UsageError, shown
+from mrcore.net.addresses import WAITING, Address, Endpoint, listen_at, resolve
+
+
+class Door(NamedTuple):
+    """A socket that listens.
+
+    Attributes:
+        address: as the user would write it, with the port that the system chose for 0.
+        is_open: whether other machines or users can reach it.
+        made: device and inode of the socket's file; None: it has none.
+    """
+
+    socket: socket.socket
+    address: str
+    is_open: bool
+    made: tuple[int, int] | None = None
+
+    def close(self) -> None:
+        """Closes the socket, and removes its file unless that is another's now."""
+        self.socket.close()
+        path = self.address.removeprefix("unix:")
+        if self.made is not None:
+            with contextlib.suppress(OSError):
+                status = os.lstat(path)
+                if (status.st_dev, status.st_ino) == self.made:
+                    os.unlink(path)
+
+
+def open_door(address: str, *, anyone: bool) -> Door:
+    """Listens at an address.
+
+    Args:
+        anyone: other machines or users may reach it.
+
+    Raises:
+        UsageError: it is no address, or others could reach it although nobody said that they may.
+        MrcoreError: another program has it, or the system refuses.
+    """
+    kind, _, place = address.partition(":")
+    try:
+        if kind == "unix" and place:
+            return _open_unix(place, anyone=anyone)
+        host, _, port = place.rpartition(":")
+        if kind == "tcp" and host and port.isdecimal() and int(port) < 1 << 16:
+            return _open_tcp(host.strip("[]"), int(port), anyone=anyone)
+    except OSError as error:
+        if error.errno == errno.EADDRINUSE:
+            raise MrcoreError(f"another program has {address}: end it, or name another address") from error
+        raise MrcoreError(f"cannot listen: {address}: {error.strerror or error}: name another address") from error
+    raise UsageError(f"not an address: {address!r}: write 'tcp:127.0.0.1:7000', 'unix:events.sock' or '-'")
+
+
+def _open_tcp(host: str, port: int, *, anyone: bool) -> Door:
+    endpoint = resolve(Address(host, port))[0]
+    is_open = not endpoint.is_loopback
+    if is_open and not anyone:
+        raise UsageError(
+            f"other machines can reach tcp:{host}:{port}: name 127.0.0.1, or say that anyone may send: anyone=True"
+        )
+    listening = listen_at(endpoint)
+    return Door(listening, f"tcp:{Endpoint(endpoint.family, listening.getsockname())}", is_open)
+
+
+def _open_unix(path: str, *, anyone: bool) -> Door:
+    _remove_dead(path)
+    listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    try:
+        os.fchmod(listening.fileno(), 0o600)  # Linux gives the file these rights, so it never has others
+        listening.bind(path)
+        if anyone:
+            os.chmod(path, 0o666)
+        listening.listen(WAITING)
+        status = os.lstat(path)
+    except BaseException:
+        listening.close()
+        raise
+    return Door(listening, f"unix:{path}", anyone, (status.st_dev, status.st_ino))
+
+
+def _remove_dead(path: str) -> None:
+    """Removes the socket file that a process left when it died."""
+    try:
+        if not stat.S_ISSOCK(os.lstat(path).st_mode):
+            raise UsageError(f"not a socket: {shown(path)}: name a path that is not there yet")
+    except FileNotFoundError:
+        return
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
+        probe.setblocking(False)  # one that lives and is busy does not answer at once
+        with contextlib.suppress(ConnectionRefusedError):
+            with contextlib.suppress(BlockingIOError):
+                probe.connect(path)
+            raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
+    os.unlink(path)

@@ -1,0 +1,267 @@
+"""Reads what senders send, in a thread of its own, and appends it to the spool.
+
+A line counts when it is in the spool. While the stream is far behind, or the disk is full, nothing is read, so that
+senders have to wait.
+"""
+
+from __future__ import annotations
+
+import collections
+import math
+import os
+import selectors
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from mrcore.connectors.listen.addresses import open_door
+from mrcore.connectors.listen.connections import Connection, Refused
+from mrcore.connectors.listen.spool_senders import SENDERS_MAX, Senders
+from mrcore.errors import DiskFullError, shown
+from mrcore.net.addresses import WAITING
+from mrcore.storage import standard_input
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from concurrent.futures import Future
+
+    from mrcore.connectors.listen.listener import Listener
+    from mrcore.connectors.listen.spool import Spool
+
+PIECE_BYTES = 256 << 10
+TICK_S, REST_S, FULL_S = 0.1, 0.005, 1.0
+"""How long to wait for senders, while one of them or the stream has to rest, and for room on the disk."""
+LAST_BYTES = 8 << 20
+"""At the end, so much more is read of a connection: the system holds less than that of what was sent already."""
+
+
+class Server:
+    """Listens from the beginning, and reads from :meth:`start` on.
+
+    Args:
+        spool: takes the lines. Nobody else appends to it.
+        is_durable: a sender is told of lines when a power failure does not take them any more.
+
+    Attributes:
+        counters: what was left out: ``lines_refused``, ``lines_cut_off`` and ``connections_refused``.
+
+    Raises:
+        UsageError, MrcoreError: see :func:`mrcore.connectors.listen.addresses.open_door`.
+    """
+
+    def __init__(self, listener: Listener, spool: Spool, *, is_durable: bool) -> None:
+        self._listener, self._spool, self._is_durable = listener, spool, is_durable
+        self.counters: collections.Counter[str] = collections.Counter()
+        self._stopping, self._is_full, self._is_over = threading.Event(), False, False
+        self._connections: dict[int, Connection] = {}
+        self._last_accepts = 0  # since the end has begun
+        self._resting: dict[int, float] = {}  # until when
+        self._selector = selectors.PollSelector()  # which takes files, too
+        self._door = None if listener.address == "-" else open_door(listener.address, anyone=listener.anyone)
+        try:
+            self._senders = Senders(spool)
+        except BaseException:
+            if self._door is not None:
+                self._door.close()
+            raise
+        if self._door is not None:
+            self._door.socket.setblocking(False)
+            self._selector.register(self._door.socket, selectors.EVENT_READ)
+            if self._door.is_open or self._door.address != listener.address:
+                warning = ": whoever reaches this address can send to the stream" if self._door.is_open else ""
+                _log(f"listening at {self._door.address}{warning}")
+        self._thread = ThreadPoolExecutor(1, "mrcore-listening")
+        self._run: Future[None] | None = None
+
+    def start(self, unread: Callable[[], int], has_come: Callable[[], None], has_ended: Callable[[], None]) -> None:
+        """Begins to read.
+
+        Args:
+            unread: tells how many bytes of the spool the stream has not read.
+            has_come: is called when there are new lines, and when this has failed.
+            has_ended: is called at the end of standard input.
+        """
+        self._unread, self._has_come, self._has_ended = unread, has_come, has_ended
+        if self._door is None:
+            self._add(Connection(standard_input.descriptor(), self._listener))
+        self._run = self._thread.submit(self._serve)
+        self._run.add_done_callback(lambda _: has_come())
+
+    def check(self) -> None:
+        """Raises the error with which the thread has ended."""
+        if self._run is not None and self._run.done():
+            self._run.result()
+
+    def stop(self) -> None:
+        """Reads what was sent already, and ends all connections. A second call does nothing."""
+        if self._is_over:
+            return
+        self._is_over = True
+        self._stopping.set()
+        self._thread.shutdown()
+        for connection in tuple(self._connections.values()):
+            self._end(connection)
+        if self._door is not None:
+            self._door.close()
+        self._senders.close()
+        self._selector.close()
+
+    # ---- the thread ---------------------------------------------------------------------------------
+
+    def _serve(self) -> None:
+        while not self._stopping.is_set():
+            if self._unread() < self._listener.unread_bytes:
+                self._look(REST_S if self._resting else TICK_S)
+            else:
+                self._stopping.wait(REST_S)
+                for connection in self._connections.values():  # nobody can tell whether they are silent
+                    connection.heard_s = time.monotonic()
+            self._look_after()
+        self._rouse(math.inf)
+        while not self._is_full and self._look(0):
+            pass
+
+    def _look(self, timeout_s: float) -> bool:
+        """Takes what has come. Returns whether there was anything."""
+        ready = self._selector.select(timeout_s)
+        for key, _ in ready:
+            connection = self._connections.get(key.fd)
+            if key.data is None:
+                self._accept()
+            elif connection is not None and connection is key.data:  # else it has been ended just now
+                self._read(connection)
+        return bool(ready)
+
+    def _look_after(self) -> None:
+        now_s = time.monotonic()
+        self._rouse(now_s)
+        for connection in tuple(self._connections.values()):
+            connection.flush()
+            if now_s - connection.heard_s > self._listener.silence_s and not connection.is_standard_input:
+                self._end(connection, "nothing has come for a long time")
+
+    def _rouse(self, now_s: float) -> None:
+        """Reads again from connections that have rested as long as their rate wants."""
+        for fd in [fd for fd, until_s in self._resting.items() if until_s <= now_s]:
+            del self._resting[fd]
+            self._selector.register(fd, selectors.EVENT_READ, self._connections[fd])
+
+    def _accept(self) -> None:
+        assert self._door is not None
+        if self._stopping.is_set():
+            self._last_accepts += 1
+            if self._last_accepts > 2 * WAITING:  # the system holds a few more than it was told
+                self._selector.unregister(self._door.socket)
+                return
+        try:
+            link, _ = self._door.socket.accept()
+        except OSError:  # it has gone again, or no descriptor is left
+            self._stopping.wait(REST_S)
+            return
+        link.setblocking(False)
+        connection = Connection(link.fileno(), self._listener, link)
+        if len(self._connections) >= self._listener.connections:
+            self.counters["connections_refused"] += 1
+            connection.close("too many connections")
+            return
+        self._add(connection)
+
+    def _add(self, connection: Connection) -> None:
+        self._connections[connection.fd] = connection
+        self._selector.register(connection.fd, selectors.EVENT_READ, connection)
+
+    def _end(self, connection: Connection, why: str = "") -> None:
+        if self._resting.pop(connection.fd, None) is None:
+            self._selector.unregister(connection.fd)
+        del self._connections[connection.fd]
+        self.counters["lines_cut_off"] += connection.lines.has_part
+        connection.close(why)
+
+    def _read(self, connection: Connection) -> None:
+        try:
+            data = os.read(connection.fd, min(PIECE_BYTES, self._listener.line_bytes))
+        except BlockingIOError:
+            return
+        except OSError:  # it broke off
+            data = b""
+        if not data:
+            self._end(connection)
+            if connection.is_standard_input:
+                self._has_ended()
+            return
+        until_s, pieces = connection.note(len(data)), connection.lines.take(data)
+        try:
+            if connection.greet(pieces):
+                self._resume(connection)
+            elif pieces:
+                self._take(connection, pieces)
+        except Refused as refusal:
+            self.counters["connections_refused"] += 1
+            self._end(connection, str(refusal))
+            return
+        if self._stopping.is_set():
+            connection.last_bytes += len(data)
+            if connection.last_bytes >= LAST_BYTES:
+                self._end(connection)
+        elif until_s > time.monotonic():
+            self._selector.unregister(connection.fd)
+            self._resting[connection.fd] = until_s
+
+    # ---- lines --------------------------------------------------------------------------------------
+
+    def _resume(self, connection: Connection) -> None:
+        """Tells a sender where to go on. An older connection of the same sender has broken off."""
+        known = self._senders.lines
+        if connection.sender not in known and len(known) >= SENDERS_MAX:
+            raise Refused(f"more than {SENDERS_MAX:,} senders: use the name of one that has ended")
+        for other in tuple(self._connections.values()):
+            if other.sender == connection.sender and other is not connection:
+                self._end(other, "another connection has the same name")
+        connection.answer(known.get(connection.sender, 0))
+
+    def _take(self, connection: Connection, pieces: list[bytes | None]) -> None:
+        for piece in pieces:
+            self.counters["lines_refused"] += piece is None
+            if (piece or connection.sender) and not self._append(connection.sender, piece or b""):
+                return
+        if connection.sender:
+            if self._is_durable:
+                self._spool.sync()
+            connection.answer(self._senders.lines[connection.sender])
+        self._has_come()
+
+    def _append(self, sender: str, lines: bytes) -> bool:
+        """Appends lines, or notes that one was refused. Returns False if the disk is full and the stream ends."""
+        rest, is_noted, is_told = memoryview(lines), False, False
+        while not self._is_full:
+            count = 0
+            try:
+                if not is_noted:
+                    self._spool.look_after()
+                    self._note(sender, lines)
+                    is_noted = True
+                if not rest or (count := self._spool.append(rest)) == len(rest):
+                    return True
+            except DiskFullError:
+                pass
+            rest = rest[count:]
+            if not count:
+                if not is_told:
+                    _log(f"no room for what is sent: {shown(self._spool.path)}: senders wait until there is some")
+                is_told = True
+                if self._stopping.wait(FULL_S):
+                    self._is_full = True
+                    self._spool.cut()
+        return False
+
+    def _note(self, sender: str, lines: bytes) -> None:
+        if sender:
+            self._senders.note(sender, lines.count(b"\n") or 1, len(lines))
+            if self._is_durable:
+                self._senders.sync()
+
+
+def _log(text: str) -> None:
+    print(f"mrcore: log: {shown(text)}", file=sys.stderr, flush=True)

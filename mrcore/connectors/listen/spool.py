@@ -1,0 +1,225 @@
+"""Lines that other programs have sent, in numbered files that only grow, so that a stream can read them again.
+
+::
+
+    DIR/part-000000000001.jsonl         a complete part
+    DIR/_work/part-000000000002.jsonl   the part to which lines are appended; complete when the spool is closed
+    DIR/_work/senders                   see mrcore/connectors/listen/spool_senders.py
+    DIR/_work/lock                      one process has the spool at a time
+    DIR/_stream                         says that mrcore made the folder, so that jobs which read it leave out _work
+
+A part has whole lines, behind a head such as the names of columns. Only the last line of the last part may be cut off,
+by the end of a process. Nobody has read that line, so the next process removes it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import re
+import threading
+import time
+
+from mrcore.errors import InputError, OutputExistsError, shown
+from mrcore.storage.files import open_apart, reading, sync_file, writing
+from mrcore.storage.locks import try_lock
+from mrcore.storage.ownership import others_may_write, why_not_own
+from mrcore.storage.removal import list_names
+
+PART_BYTES = 64 << 20
+"""A part with so many bytes is complete."""
+PART_S = 3600.0
+"""In a spool that is kept, so is one that is so old: jobs read complete parts only."""
+_SIGN, _WORK = b"_stream", b"_work"
+_PIECE = 64 << 10
+_NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
+
+
+class Spool:
+    """The folder. One thread appends; others may read parts, :meth:`sync` and :meth:`release`.
+
+    Args:
+        ending: of the names of parts, such as ``jsonl``.
+        head: bytes at the beginning of each part.
+        keeps: nothing is ever removed.
+
+    Attributes:
+        work: the folder for what is no part.
+        sizes: bytes of each part, by its number.
+        live: number of the part to which lines are appended.
+        appended: bytes of all parts, also of those that are gone since the spool was opened.
+
+    Raises:
+        OutputExistsError: another process has the spool, or the folder is something else or somebody else's.
+    """
+
+    def __init__(self, path: bytes, ending: str, head: bytes = b"", *, keeps: bool = False) -> None:
+        self.path, self.work = path, os.path.join(path, _WORK)
+        self._ending, self._head, self._keeps = ending.encode(), head, keeps
+        self._fd, self._closing = -1, threading.Lock()
+        with writing(path):
+            os.makedirs(path, 0o700, exist_ok=True)
+            self._check()
+            os.makedirs(self.work, 0o700, exist_ok=True)
+            os.close(open_apart(os.path.join(path, _SIGN), os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW))
+        self._lock = self._take_lock()
+        try:
+            with writing(path):
+                self.sizes = self._find()
+                self._continue(max([*self._numbers(self.work), 0]) or max([*self.sizes, 0]) + 1)
+        except BaseException:
+            os.close(self._lock)
+            raise
+        self.appended = sum(self.sizes.values())
+
+    def append(self, lines: memoryview) -> int:
+        """Appends lines, and returns how many bytes of them; fewer than all, perhaps none: the disk is full.
+
+        Then go on with the rest when there is room again, or call :meth:`cut`.
+        """
+        try:
+            count = os.write(self._fd, lines)
+        except OSError as error:
+            if error.errno not in _NO_ROOM:
+                with writing(self.path):
+                    raise
+            return 0
+        self.sizes[self.live] += count
+        self.appended += count
+        return count
+
+    def cut(self) -> None:
+        """Removes the part of a line behind the last whole one."""
+        with writing(self.path):
+            self.sizes[self.live] = _make_whole(self._fd, self._head)
+
+    def look_after(self) -> None:
+        """Begins a new part if it is time for one; to be called between lines."""
+        size = self.sizes[self.live]
+        is_old = self._keeps and size > len(self._head) and time.monotonic() - self._begun_s >= PART_S
+        if size >= PART_BYTES or is_old:
+            with writing(self.path):
+                self.sync()
+                number = self.live
+                self._continue(number + 1)
+                self._publish(number)
+
+    def open(self, number: int) -> tuple[int, bytes]:
+        """Opens a part for reading. Returns the descriptor and the path.
+
+        Raises:
+            InputError: it is gone, or cannot be read.
+        """
+        for folder in (self.work, self.path):  # a part moves in this direction only
+            path = self._path_of(folder, number)
+            with reading(path), contextlib.suppress(FileNotFoundError):
+                return open_apart(path, os.O_RDONLY | os.O_NOFOLLOW), path
+        raise InputError(f"a part of a spool is gone: {shown(path)}: put it back, or begin with a new state and output")
+
+    def release(self, number: int) -> None:
+        """Removes the parts before one, unless the spool keeps them: nobody will read them again."""
+        if not self._keeps:
+            for one in [one for one in tuple(self.sizes) if one < min(number, self.live)]:
+                with writing(self.path), contextlib.suppress(FileNotFoundError):
+                    os.unlink(self._path_of(self.path, one))
+                self.sizes.pop(one, None)  # another thread may have been faster
+
+    def clear(self) -> None:
+        """Removes all lines, unless the spool keeps them."""
+        if not self._keeps:
+            self.release(self.live)
+            with writing(self.path):
+                os.ftruncate(self._fd, 0)
+            self.cut()
+
+    def sync(self) -> None:
+        """Makes durable what was appended."""
+        with self._closing:
+            if self._fd >= 0:
+                os.fdatasync(self._fd)
+
+    def close(self) -> None:
+        """Completes the last part and lets others have the spool."""
+        if self._fd < 0:
+            return
+        with self._closing:
+            os.close(self._fd)
+            self._fd = -1
+        if self.sizes[self.live] > len(self._head):
+            with writing(self.path):
+                self._publish(self.live)
+        os.close(self._lock)
+
+    def _continue(self, number: int) -> None:
+        """Makes a part the one to which lines are appended; it may be there already."""
+        fd = open_apart(self._path_of(self.work, number), os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW)
+        try:
+            size = _make_whole(fd, self._head)
+            sync_file(self.work)
+        except BaseException:
+            os.close(fd)
+            raise
+        with self._closing:
+            if self._fd >= 0:
+                os.close(self._fd)
+            self._fd = fd
+        self.sizes[number] = size
+        self._begun_s, self.live = time.monotonic(), number
+
+    def _publish(self, number: int) -> None:
+        os.rename(self._path_of(self.work, number), self._path_of(self.path, number))
+        sync_file(self.path)
+
+    def _find(self) -> dict[int, int]:
+        """Returns the sizes of the complete parts, among them those that a process left that died meanwhile."""
+        for number in self._numbers(self.work)[:-1]:
+            self._publish(number)
+        return {number: os.path.getsize(self._path_of(self.path, number)) for number in self._numbers(self.path)}
+
+    def _numbers(self, folder: bytes) -> list[int]:
+        found = [re.fullmatch(rb"part-(\d{12})\." + self._ending, name) for name in os.listdir(folder)]
+        return sorted([int(match[1]) for match in found if match])
+
+    def _path_of(self, folder: bytes, number: int) -> bytes:
+        return os.path.join(folder, b"part-%012d.%s" % (number, self._ending))
+
+    def _check(self) -> None:
+        names = list_names(self.path)
+        if set(names) - {_WORK} and not {_SIGN, _WORK} <= set(names):
+            raise OutputExistsError(f"not a spool: {shown(self.path)}: name a directory that is empty or not there yet")
+        fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            status = os.fstat(fd)
+            if why_not_own(status, b".", fd) or others_may_write(status, fd):
+                raise OutputExistsError(f"others may write there: {shown(self.path)}: chmod 700 it, or name another")
+        finally:
+            os.close(fd)
+
+    def _take_lock(self) -> int:
+        with writing(self.path):
+            fd = open_apart(os.path.join(self.work, b"lock"), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW)
+            with contextlib.ExitStack() as undo:
+                undo.callback(os.close, fd)
+                if not try_lock(fd):
+                    message = f"another stream has the spool: {shown(self.path)}: stop it, or name another"
+                    raise OutputExistsError(message)
+                undo.pop_all()
+        return fd
+
+
+def _make_whole(fd: int, head: bytes) -> int:
+    """Cuts off what stands behind the last whole line, and sees to the head. Returns the size of the part."""
+    size, end = os.fstat(fd).st_size, 0
+    for start in range(max(0, size - 1) // _PIECE * _PIECE, -1, -_PIECE):
+        end = os.pread(fd, min(_PIECE, size - start), start).rfind(b"\n") + 1
+        if end:
+            end += start
+            break
+    if end >= len(head):
+        os.ftruncate(fd, end)
+        return end
+    os.ftruncate(fd, 0)
+    if os.write(fd, head) < len(head):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+    return len(head)

@@ -1,0 +1,123 @@
+"""Reads the parts of a spool one after the other, as one partition of a stream."""
+
+from __future__ import annotations
+
+import os
+
+from xxhash import xxh3_64_intdigest
+
+from mrcore.connectors.files.identity import HEAD_BYTES, FileId, Position
+from mrcore.connectors.files.lineage import End
+from mrcore.errors import InputError, shown
+from mrcore.storage.files import reading
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing_extensions import Buffer
+
+    from mrcore.connectors.listen.spool import Spool
+
+
+class SpooledLines:
+    """The partition; see :class:`mrcore.connectors.base.Growing`.
+
+    A position names a part by its number, so that a spool may be copied to another disk.
+
+    Attributes:
+        name: the path of the spool as text.
+        fd, path: of the present part.
+        ended: where an earlier run has found the end; None: it has not. What was appended since begins there.
+    """
+
+    def __init__(self, spool: Spool, ended: Position | None) -> None:
+        self.packing, self.header, self.is_costly_to_leave, self.beginning = "", b"", False, None
+        self.name, self.fd, self.path = os.fsdecode(spool.path), -1, spool.path
+        self._spool, self._number, self._is_last = spool, 0, False
+        self.ended = ended
+        self._before = self._offset = 0  # bytes of earlier parts, and the offset of the last read
+
+    @property
+    def unread(self) -> int:
+        """How many bytes of the spool are still to be read."""
+        return self._spool.appended - self._before - self._offset
+
+    def open(self, position: Position | None = None) -> int:
+        """Opens the part of a position, and returns its offset.
+
+        Raises:
+            InputError: what comes behind the position is gone.
+        """
+        position, self.ended = position or self.ended, None
+        number = min(self._spool.sizes) if position is None else position.file.inode
+        self._take(number)
+        self._before = sum([size for one, size in self._spool.sizes.items() if one < number])
+        if position is None:
+            return 0
+        if self._check(position.offset) != (position.check, position.checked):
+            raise InputError(
+                f"not what was read: {shown(self.path)}, before byte {position.offset:,}: put the spool back as it "
+                "was, or begin with another state and another output"
+            )
+        self._offset = position.offset
+        return position.offset
+
+    def begin(self, *, is_replay: bool = False) -> int:
+        """Returns the offset of the first line of a part."""
+        return 0
+
+    def read_into(self, buffer: Buffer, offset: int) -> int:
+        """Reads from the present part; returns how many bytes."""
+        self._offset = offset
+        with reading(self.path):
+            return os.preadv(self.fd, [buffer], offset)
+
+    def position(self, offset: int) -> Position:
+        """Returns the position at an offset of the present part; after the end of all, that of the end."""
+        if self.ended is not None:
+            return self.ended
+        return Position(FileId(0, self._number, 0, 0, 0), b"", offset, *self._check(offset), 0)
+
+    def offset_of(self, position: Position) -> int:
+        """Returns the offset of a position in the present part; -1: it is in another one."""
+        return position.offset if position.file.inode == self._number else -1
+
+    def end_at(self, position: Position | None) -> None:
+        """Ends where an earlier run has found the end, which is when senders were told to stop."""
+        self.ended = position
+        self.close()
+
+    def end(self, offset: int, now_s: float, tail: int = 0) -> End:
+        """Says whether more may come behind an offset, and goes on to the next part if there is one."""
+        is_complete = self._number < self._spool.live  # asked first, because then nothing is appended any more
+        if offset != self._spool.sizes[self._number]:
+            return End.WAIT
+        if is_complete:
+            self._before += offset
+            self._take(min([one for one in tuple(self._spool.sizes) if one > self._number]))
+            return End.NEXT
+        if not self._is_last:
+            return End.WAIT
+        self.ended = self.position(offset)
+        return End.FINISHED
+
+    def finish(self) -> None:
+        """Says that nothing will be appended any more."""
+        self._is_last = True
+
+    def close(self) -> None:
+        """Closes the present part."""
+        if self.fd >= 0:
+            os.close(self.fd)
+            self.fd = -1
+
+    def _take(self, number: int) -> None:
+        self.close()
+        self.fd, self.path = self._spool.open(number)
+        self._number, self._offset = number, 0
+
+    def _check(self, offset: int) -> tuple[int, int]:
+        """Returns a checksum of the bytes before an offset, and how many they are."""
+        size = min(offset, HEAD_BYTES)
+        with reading(self.path):
+            before = os.pread(self.fd, size, offset - size)
+        return xxh3_64_intdigest(before), len(before)

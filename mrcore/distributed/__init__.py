@@ -1,0 +1,1 @@
+"""Jobs on several machines: the driver, coordinator and worker of a cluster, and its Raft, PBFT, Dask and Ray hosts."""

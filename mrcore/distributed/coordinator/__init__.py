@@ -1,0 +1,1 @@
+"""The coordinator process of a cluster: its connections, state directory and metrics."""

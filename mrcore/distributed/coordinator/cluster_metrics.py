@@ -1,0 +1,194 @@
+"""The metrics of a cluster: what its coordinator decides, and what workers count (``docs/operations/observability.md``
+lists them).
+
+All of them follow from the events and the time that the scheduler gets, and asking for them changes nothing. So
+coordinators that check each other say the same. Counters begin at 0 with each life of the coordinator. No label has a
+value that a worker or a driver has chosen.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from mrcore.distributed.coordinator.cluster_view import view_of
+from mrcore.distributed.coordinator.process_times import ProcessTimes
+from mrcore.ids import AttemptId, FailureClass, LossReason, job_of_step
+from mrcore.scheduler import actions, events
+from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, JobEnded, OutputLost
+from mrcore.telemetry.metrics import Histogram, Metric, metrics_text
+from mrcore.version import __version__
+from mrcore.wire.cluster_fields import FIRST_BYTE_NS
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from mrcore.distributed.coordinator.cluster_view import Seen
+    from mrcore.scheduler.records import Record
+    from mrcore.wire.cluster_messages import Heartbeat
+
+LOOK_NS = 1_000_000_000  # between two looks for attempts and jobs that have ended without a word
+PHASES = ("map", "reduce")
+OUTCOMES = ("committed", "failed", "lost", "cancelled", "discarded")
+JOB_OUTCOMES = ("completed", "failed", "cancelled")
+LOSSES = (*[reason.value for reason in LossReason], "worker_lost")
+FETCHES = ("stored", *[reason.value for reason in LossReason])
+STATES = ("live", "avoided", "draining", "suspended", "absent", "lost", "evicted")
+_BUCKETS = tuple([f"first_byte_{number}" for number in range(len(FIRST_BYTE_NS) + 1)])
+_COUNTS = ("bytes_in", "bytes_out", "hedged", "hedge_won", "first_byte_ns", *FETCHES, *_BUCKETS)
+_FAILURES = {FailureClass.CANCELLED: "cancelled", FailureClass.LOST_WORKER: "lost"}
+
+
+class ClusterMetrics:
+    """See the module. The methods ``on_...`` are those of :class:`mrcore.executors.coordinator.observer.Observer`.
+
+    Attributes:
+        times: of this process, if the coordinator has one of its own.
+    """
+
+    def __init__(self, server: Seen) -> None:
+        self._server, self.times = server, ProcessTimes()
+        self._attempts: dict[tuple[str, AttemptId], int] = {}  # by worker and name, when those that run have begun
+        self._jobs: dict[str, tuple[int, str]] = {}  # when they have begun, and how their last step has ended
+        self._beats: dict[str, Heartbeat] = {}  # the last one of each worker
+        self._counts, self._ended = Counter[str](), Counter[tuple[str, ...]]()
+        self._finished, self._losses = Counter[str](), Counter[str]()
+        self._input_bytes = self._next_look_ns = 0
+        self._was_complete = False  # whether the step is that is being ended
+        self._attempt_seconds = Histogram("mrcore_cluster_attempt_seconds", "Time of attempts.", "phase")
+        self._job_seconds = Histogram("mrcore_cluster_job_seconds", "Time of jobs, from their first step on.")
+
+    # ---- what happens -----------------------------------------------------------------------------
+
+    def on_heartbeat(self, worker: str, beat: Heartbeat) -> None:
+        """Adds what a worker has counted since its last heartbeat."""
+        last = self._beats.get(worker)
+        if last is not None and (beat.generation, beat.sequence) <= (last.generation, last.sequence):
+            return
+        before = last.counts if last is not None and last.generation == beat.generation else {}
+        self._beats[worker] = type(beat)(beat.generation, beat.sequence, (), 0, counts=beat.counts, disk=beat.disk)
+        for name in _COUNTS if beat.counts != before else ():
+            self._counts[name] += max(0, beat.counts.get(name, 0) - before.get(name, 0))
+
+    def disk_of(self, worker: str) -> tuple[int, int] | None:
+        """Returns the bytes of a worker's files, and its room for more; None: it has not said that."""
+        beat = self._beats.get(worker)
+        return beat.disk if beat is not None and any(beat.disk) else None
+
+    def on_event(self, event: events.Event) -> None:
+        """Notes whether a step is done that a driver ends, because the scheduler calls each such step cancelled."""
+        if isinstance(event, events.JobCancelled):
+            step = self._server.coordinator.scheduler.ledger.jobs.get(event.job)
+            self._was_complete = step is not None and not step.outcome and min(step.stages[-1].attempts, default=0) >= 0
+
+    def on_answered(self, event: events.Event, made: Sequence[actions.Action], now_ns: int) -> None:
+        """Counts what the scheduler has decided."""
+        is_committed = False
+        for action in made:
+            if isinstance(action, actions.StartAttempt):
+                self._attempts[action.worker, action.attempt] = now_ns
+            elif isinstance(action, actions.AppendJournal):
+                is_committed |= isinstance(action.record, AttemptCommitted)
+                self._count_record(action.record, event, now_ns)
+        if isinstance(event, events.AttemptFinished):
+            self._end_attempt(event.worker, event.attempt, "committed" if is_committed else "discarded", now_ns)
+        elif isinstance(event, events.AttemptFailed):
+            self._end_attempt(event.worker, event.attempt, _FAILURES.get(event.failure, "failed"), now_ns)
+        elif isinstance(event, events.TimePassed) and now_ns >= self._next_look_ns:
+            self._next_look_ns = now_ns + LOOK_NS
+            self._look(now_ns)
+
+    def _count_record(self, record: Record, event: events.Event, now_ns: int) -> None:
+        match record:
+            case AttemptCommitted():
+                step = self._server.coordinator.scheduler.ledger.jobs.get(record.job)
+                sizes = step.specs[record.stage].task_bytes if step is not None and step.specs else 0
+                self._input_bytes += sizes if isinstance(sizes, int) else sizes[record.task]
+            case OutputLost():
+                self._losses[event.reason.value if isinstance(event, events.FetchFailed) else "worker_lost"] += 1
+            case JobAdmitted():
+                self._jobs.setdefault(job_of_step(record.job), (now_ns, "cancelled"))
+            case JobEnded() if (known := self._jobs.get(job_of_step(record.job))) and known[1] != "failed":
+                is_done = record.outcome == "succeeded" or self._was_complete
+                outcome = "failed" if record.outcome == "failed" else "completed" if is_done else "cancelled"
+                self._jobs[job_of_step(record.job)] = known[0], outcome
+
+    def _end_attempt(self, worker: str, attempt: AttemptId, outcome: str, now_ns: int) -> None:
+        """Counts an attempt, unless it has ended before, or goes on."""
+        if (worker, attempt) in self._attempts and not self._server.coordinator.scheduler.has(worker, attempt):
+            self._ended[_phase_of(attempt), outcome] += 1
+            self._attempt_seconds.observe((now_ns - self._attempts.pop((worker, attempt))) / 1e9, _phase_of(attempt))
+
+    def _look(self, now_ns: int) -> None:
+        for worker, attempt in list(self._attempts):
+            self._end_attempt(worker, attempt, "lost", now_ns)
+        for name in [name for name in self._jobs if name not in self._server.desks]:
+            began_ns, outcome = self._jobs.pop(name)
+            self._finished[outcome] += 1
+            self._job_seconds.observe((now_ns - began_ns) / 1e9)
+        self._beats = {name: beat for name, beat in self._beats.items() if name in self._server.ends}
+
+    # ---- what is told -------------------------------------------------------------------------------
+
+    def text(self) -> str:
+        """Returns all metrics for Prometheus. Cost: that of
+        :func:`mrcore.distributed.coordinator.cluster_view.view_of`.
+        """
+        return metrics_text([*self._gauges(), *self._counters(), *self._transfers()]) + self.times.text()
+
+    def _gauges(self) -> Iterator[Metric]:
+        view, workers = view_of(self._server, None), self._server.coordinator.scheduler.workers()
+        yield Metric("mrcore_cluster_info", "Always 1; the label says what runs.", "version").set(1, __version__)
+        drivers, states = Counter(job.driver for job in view.jobs), Counter(one.state for one in view.workers)
+        yield _each("mrcore_cluster_jobs", "Jobs, by their driver.", "state", ("here", "away", "detached"), drivers)
+        running = Counter(_phase_of(attempt) for worker in workers for attempt in worker.attempts)
+        yield _each("mrcore_cluster_tasks_running", "Attempts that run.", "phase", PHASES, running)
+        waiting = sum(max(0, job.tasks - job.done - job.running) for job in view.jobs)
+        yield Metric("mrcore_cluster_tasks_waiting", "Tasks of submitted steps that are still to run.").set(waiting)
+        yield _each("mrcore_workers", "Workers that the coordinator remembers.", "state", STATES, states)
+        free = sum(max(0, one.slots - one.busy) for one in view.workers if one.state == "live")
+        slots = Counter(busy=running.total(), free=free)
+        yield _each("mrcore_slots", "Slots; only live workers have free ones.", "state", slots, slots)
+        here = [one.name for one in view.workers if one.state in ("live", "avoided", "draining")]
+        disks = [self._beats[name].disk for name in here if name in self._beats]
+        disk = Counter(used=sum(used for used, _ in disks), free=sum(room for _, room in disks))
+        yield _each("mrcore_disk_bytes", "Files of workers, and room for more.", "kind", disk, disk)
+        least = min([room for _, room in disks], default=0)
+        yield Metric("mrcore_disk_least_free_bytes", "Room on the worker that has the least.").set(least)
+
+    def _counters(self) -> Iterator[Metric]:
+        yield _each("mrcore_cluster_jobs_finished_total", "Jobs that ended.", "outcome", JOB_OUTCOMES, self._finished)
+        yield self._job_seconds
+        attempts = Metric("mrcore_cluster_attempts_total", "Attempts that ended.", "phase", "outcome")
+        for labels in [(phase, outcome) for phase in PHASES for outcome in OUTCOMES]:
+            attempts.set(self._ended[labels], *labels)
+        yield from (attempts, self._attempt_seconds)
+        yield Metric("mrcore_cluster_input_bytes_total", "Input of committed tasks.").set(self._input_bytes)
+        yield _each("mrcore_outputs_lost_total", "Committed outputs that were lost.", "reason", LOSSES, self._losses)
+        expired = self._server.coordinator.scheduler.lost_count
+        yield Metric("mrcore_lease_expired_total", "Leases of workers that ran out.").set(expired)
+
+    def _transfers(self) -> Iterator[Metric]:
+        counts = self._counts
+        moved = Metric("mrcore_shuffle_bytes_total", "Bytes of outputs that workers fetched and served.", "direction")
+        yield moved.set(counts["bytes_in"], "in").set(counts["bytes_out"], "out")
+        yield _each("mrcore_fetches_total", "Outputs and slices that workers asked for.", "outcome", FETCHES, counts)
+        bounds = [bound_ns / 1e9 for bound_ns in FIRST_BYTE_NS]
+        waits = Histogram("mrcore_fetch_first_byte_seconds", "Time from a request to its answer.", bounds=bounds)
+        waits.merge([counts[name] for name in _BUCKETS], counts["first_byte_ns"] / 1e9)
+        yield waits
+        yield Metric("mrcore_fetch_hedged_total", "Requests that went to a second holder.").set(counts["hedged"])
+        yield Metric("mrcore_fetch_hedge_won_total", "Of these, those answered first.").set(counts["hedge_won"])
+
+
+def _each(name: str, about: str, label: str, values: Iterable[str], numbers: Counter[str]) -> Metric:
+    """Returns a metric with a series for each value of its label, so that none appears only with its first event."""
+    metric = Metric(name, about, label)
+    for value in values:
+        metric.set(numbers[value], value)
+    return metric
+
+
+def _phase_of(attempt: AttemptId) -> str:
+    """Returns ``reduce`` for the second half of a step. A coordinator does not know what its driver calls it."""
+    return PHASES[attempt.job.endswith("m")]

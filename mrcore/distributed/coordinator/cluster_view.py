@@ -1,0 +1,101 @@
+"""What a coordinator says of its cluster: who is there, and which jobs there are."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Protocol
+
+from mrcore.distributed.driver.checked_jobs import told_eviction
+from mrcore.ids import job_of_step
+from mrcore.scheduler.worker import TABLE
+from mrcore.wire.cluster_fields import TEXT_MAX, clipped
+from mrcore.wire.view_messages import SeenEviction, SeenJob, SeenWorker, View
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from mrcore.distributed.coordinator.driver_desk import DriverDesk
+    from mrcore.distributed.coordinator.server_ends import WorkerEnd
+    from mrcore.executors.coordinator.coordinator import Coordinator
+    from mrcore.scheduler.ledger import JobLedger
+    from mrcore.wire.view_messages import SeenLog
+
+
+class Disks(Protocol):
+    """Knows what workers have said of their disks."""
+
+    def disk_of(self, worker: str) -> tuple[int, int] | None:
+        """Returns the bytes of a worker's files, and its room for more; None: it has not said that."""
+
+
+class Seen(Protocol):
+    """The coordinator's process."""
+
+    coordinator: Coordinator
+    desks: dict[str, DriverDesk]
+    ends: dict[str, WorkerEnd]
+
+    @property
+    def metrics(self) -> Disks:
+        """What it has counted."""
+
+
+def view_of(server: Seen, log: SeenLog | None) -> View:
+    """Returns what there is now, in the order of the names.
+
+    Args:
+        server: see there.
+        log: what is known of the log.
+
+    Cost: a look at each task of each job, some ns.
+    """
+    scheduler, ends = server.coordinator.scheduler, server.ends
+    evicted = scheduler.ledger.evicted
+    workers = [
+        SeenWorker(
+            one.name, one.host, "evicted" if one.name in evicted else TABLE.states[one.state], one.slots,
+            len(one.attempts), one.memory_bytes, clipped(one.build, TEXT_MAX), *_known_of(ends.get(one.name)),
+            server.metrics.disk_of(one.name),
+        )
+        for one in scheduler.workers()
+    ]  # fmt: skip
+    steps: dict[str, list[JobLedger]] = {name: [] for name, desk in server.desks.items() if desk.is_kept}
+    for job in scheduler.ledger.jobs.values():
+        if not job.outcome:
+            steps.setdefault(job_of_step(job.name), []).append(job)
+    running = Counter(job_of_step(attempt.job) for worker in scheduler.workers() for attempt in worker.attempts)
+    jobs = [
+        SeenJob(
+            name, _driver_of(server.desks, name), *_count(found), running[name], _clock_of(server.desks, name),
+            clipped(next(filter(None, [scheduler.why_waiting(step.name) for step in found]), ""), TEXT_MAX),
+        )
+        for name, found in sorted(steps.items())
+    ]  # fmt: skip
+    evictions = tuple([SeenEviction(name, clipped(told_eviction(one), TEXT_MAX)) for name, one in evicted.items()])
+    return View(tuple(workers), tuple(jobs), log, evictions)
+
+
+def clocks_of(server: Seen) -> list[tuple[str, int | None]]:
+    """Returns whose clocks are known, and by how many milliseconds each is too wrong for stamps; 0: it is right."""
+    workers = [(f"worker {name}", end.offset.wrong_ms) for name, end in server.ends.items()]
+    return workers + [(f"the driver of {name}", desk.offset.wrong_ms) for name, desk in server.desks.items()]
+
+
+def _known_of(end: WorkerEnd | None) -> tuple[tuple[str, ...], int | None]:
+    return ((), None) if end is None else (end.addresses, end.offset.ahead_ms)
+
+
+def _clock_of(desks: Mapping[str, DriverDesk], job: str) -> int | None:
+    return desks[job].offset.ahead_ms if job in desks else None
+
+
+def _driver_of(desks: Mapping[str, DriverDesk], job: str) -> str:
+    desk = desks.get(job)
+    return "away" if desk is None else "detached" if desk.is_kept else "here" if desk.is_connected else "away"
+
+
+def _count(steps: list[JobLedger]) -> tuple[int, int]:
+    """Returns how many tasks steps have, and how many are done."""
+    attempts = [stage.attempts for step in steps for stage in step.stages]
+    return sum(map(len, attempts)), sum(number >= 0 for numbers in attempts for number in numbers)

@@ -1,0 +1,195 @@
+"""Where a coordinator lives: its log, what the next coordinator needs besides, and the door through which others come.
+
+:class:`FileHome` is a directory on one machine. :class:`mrcore.distributed.raft.raft_home.RaftHome` is for several
+coordinators, of which one leads.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import shutil
+from typing import Protocol
+
+from mrcore.distributed.coordinator.machine import OwnMachine
+from mrcore.distributed.coordinator.state_folder import FILE, claim_state, own_folder, own_secret
+from mrcore.executors.coordinator.file_log import FileLog
+from mrcore.net.certificates import own_certificate
+from mrcore.net.listener import Listener, Security, coordinator_greeting
+from mrcore.net.process_clock import process_clock
+from mrcore.scheduler.records import DriverLeft, encode_record
+from mrcore.storage.blobs import BlobStore
+from mrcore.storage.clock_file import ClockFile
+from mrcore.storage.disk import RealDisk
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.distributed.coordinator.machine import Machine
+    from mrcore.distributed.driver.submissions import TaskBlob
+    from mrcore.executors.coordinator.replicated_log import ReplicatedLog
+    from mrcore.net.addresses import Address
+    from mrcore.net.event_loop import EventLoop
+    from mrcore.net.greeting import Known
+    from mrcore.net.tokens import TokenSource
+    from mrcore.wire.view_messages import SeenLog
+
+BLOB_BYTES_MAX = 10 << 30
+
+
+class Home(Protocol):
+    """See the module. All calls are made on the thread of the coordinator's loop, but the constructor's.
+
+    Attributes:
+        blobs: what drivers have sent for their tasks.
+        secret: the same for all coordinators of a cluster; the keys of jobs are made from it.
+        addresses: where others connect.
+        safe: for people, what must hold so that nothing is lost that is done.
+        machine: see there.
+    """
+
+    machine: Machine
+    blobs: BlobStore
+    secret: bytes
+    addresses: tuple[str, ...]
+    safe: str
+
+    def open_log(self) -> ReplicatedLog:
+        """Returns the coordinator's log.
+
+        Raises:
+            MrcoreError: it cannot be opened.
+        """
+        ...
+
+    def open_door(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+        """Has ``admit`` take the connections of all who prove that they may come, on the thread of ``loop``.
+
+        Raises:
+            MrcoreError: the system does not let it listen.
+        """
+        ...
+
+    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+        """Calls ``told`` when the next coordinator will have these blobs, which are here."""
+        ...
+
+    def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
+        """Calls ``told`` when it is sure that no later coordinator had begun before this call.
+
+        It gets what there is to say of the coordinators that have the log; None: this one is alone.
+        """
+        ...
+
+    def close_door(self) -> None:
+        """Lets nobody in any more."""
+        ...
+
+    def leave(self) -> None:
+        """Ends the use of this place, when the coordinator's log is closed and its thread has ended."""
+        ...
+
+
+class Door:
+    """A listener that belongs to a loop: :class:`mrcore.net.event_loop.LoopClient`."""
+
+    def __init__(
+        self, folder: bytes, addresses: Sequence[Address], tokens: TokenSource, loop: EventLoop,
+        admit: Callable[[Known], None], note: Callable[[str], None],
+    ) -> None:  # fmt: skip
+        greeting = coordinator_greeting("coordinator", tokens)
+        self._loop = loop
+        self._listener = Listener(addresses, Security(own_certificate(folder)), greeting, loop.watch, admit, note)
+        self.addresses = self._listener.addresses
+        for line in self._listener.notes:
+            note(line)
+        loop.soon(lambda: loop.add(self))
+
+    @property
+    def patience_s(self) -> float | None:
+        """Seconds until a stranger has had his time."""
+        return self._listener.patience_s
+
+    def work(self, now_ns: int) -> None:
+        """Looks after strangers."""
+        self._listener.look_after(now_ns)
+
+    def leave(self, error: BaseException | None) -> None:
+        """Closes the door when the thread ends, so that nobody waits for an answer."""
+        self._listener.close()
+
+    def close(self) -> None:
+        """Listens no more. All who are in stay."""
+        self._loop.remove(self)
+        self._listener.close()
+
+
+class FileHome:
+    """The directory of a coordinator that is alone.
+
+    Args:
+        folder: the directory.
+        addresses: where to listen.
+        tokens: has those of workers and of drivers.
+        note: takes lines for the log.
+
+    Raises:
+        UsageError: another coordinator has the directory, or it has another log.
+    """
+
+    safe = "while the disk of the coordinator lasts"
+    machine: Machine = OwnMachine()
+
+    def __init__(
+        self, folder: bytes, addresses: Sequence[Address], tokens: TokenSource, note: Callable[[str], None]
+    ) -> None:
+        self._folder, self._wanted, self._tokens, self._note = folder, addresses, tokens, note
+        self._lock, clock = claim_state(folder, FILE), process_clock()
+        clock.keep(clock_file := ClockFile(os.path.join(folder, b"clock")), note)
+        self._end_stamps = functools.partial(clock.release, clock_file)
+        self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
+        self.secret = own_secret(folder)
+        self._door: Door | None = None
+        self.addresses: tuple[str, ...] = ()
+
+    def open_log(self) -> FileLog:
+        """Returns the journal."""
+        disk = RealDisk(own_folder(self._folder, FILE))
+        log = FileLog(disk, int.from_bytes(os.urandom(8)))
+        self._take_marks(log)
+        return log
+
+    def _take_marks(self, log: FileLog) -> None:
+        """Writes into the log what mrcore 0.7 had in folders: which jobs wait for a driver."""
+        folder = os.path.join(self._folder, b"detached")
+        if not os.path.isdir(folder):
+            return
+        left = [DriverLeft(os.fsdecode(name), waits=True) for name in sorted(os.listdir(folder))]
+        log.append(map(encode_record, left))
+        for record in left:
+            log.ledger.apply(record)
+        shutil.rmtree(folder)
+
+    def open_door(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+        """Listens."""
+        self._door = Door(self._folder, self._wanted, self._tokens, loop, admit, self._note)
+        self.addresses = self._door.addresses
+
+    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+        """The next coordinator has this disk."""
+        told()
+
+    def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
+        """There is no other coordinator, because this one has the lock."""
+        told(None)
+
+    def close_door(self) -> None:
+        """Listens no more."""
+        if self._door is not None:
+            self._door.close()
+
+    def leave(self) -> None:
+        """Lets another coordinator have the directory."""
+        self._end_stamps()
+        os.close(self._lock)

@@ -1,0 +1,101 @@
+"""What the process of a coordinator takes from its machine: the time, a thread, and the way to its log.
+
+Coordinators that check each other must all do the same. They take these things from what they have agreed on
+(:mod:`mrcore.distributed.pbft.cluster_machine`).
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Protocol
+
+from mrcore.distributed.coordinator.port_checks import PortChecks
+from mrcore.distributed.coordinator.task_books import TaskBooks
+from mrcore.executors.local.journal_thread import JournalThread
+from mrcore.net.event_loop import EventLoop
+from mrcore.net.process_clock import process_clock
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.executors.coordinator.coordinator import Batch, Coordinator
+    from mrcore.ids import AttemptId, LossReason
+    from mrcore.storage.blobs import BlobStore
+    from mrcore.wire.stamped_frames import Clock
+
+
+class Time(Protocol):
+    """The functions of these names in Python's module ``time``."""
+
+    def monotonic(self) -> float: ...
+    def monotonic_ns(self) -> int: ...
+    def time_ns(self) -> int: ...
+
+
+class Journal(Protocol):
+    """See :class:`mrcore.executors.local.journal_thread.JournalThread`."""
+
+    is_writing: bool
+    took_ns: int
+
+    def write(self, batch: Batch) -> None: ...
+    def close(self) -> None: ...
+
+
+class Ports(Protocol):
+    """See :class:`mrcore.distributed.coordinator.port_checks.PortChecks`."""
+
+    def check(self, worker: str, addresses: tuple[str, ...], then: Callable[[str], None]) -> None: ...
+    def doubt(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None: ...
+
+
+class Books(Protocol):
+    """See :class:`mrcore.distributed.coordinator.task_books.TaskBooks`."""
+
+    def task(self, step: str, payload: bytes, stage: int, number: int) -> bytes: ...
+    def forget(self, step: str) -> None: ...
+
+
+class Machine(Protocol):
+    """See the module."""
+
+    time: Time
+
+    @property
+    def clock(self) -> Clock: ...
+    def loop(self) -> EventLoop: ...
+    def ports(self, loop: EventLoop) -> Ports: ...
+    def books(self, blobs: BlobStore) -> Books: ...
+    def journal(
+        self, loop: EventLoop, coordinator: Coordinator, done: Callable[[Batch, Exception | None], None]
+    ) -> Journal: ...
+
+
+class OwnMachine:
+    """The one on which this process runs."""
+
+    time: Time = time
+
+    @property
+    def clock(self) -> Clock:
+        """That of this process."""
+        return process_clock()
+
+    def loop(self) -> EventLoop:
+        """Starts a thread."""
+        return EventLoop()
+
+    def ports(self, loop: EventLoop) -> PortChecks:
+        """Returns what connects to workers."""
+        return PortChecks(loop)
+
+    def books(self, blobs: BlobStore) -> TaskBooks:
+        """Returns what reads tasks from the disk."""
+        return TaskBooks(blobs)
+
+    def journal(
+        self, loop: EventLoop, coordinator: Coordinator, done: Callable[[Batch, Exception | None], None]
+    ) -> JournalThread:
+        """Starts a thread that writes."""
+        return JournalThread(loop, coordinator, done)

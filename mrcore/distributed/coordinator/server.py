@@ -1,0 +1,397 @@
+"""The coordinator of a cluster: one process with a state directory, which workers and drivers of many jobs connect to.
+
+It drives :class:`mrcore.executors.coordinator.coordinator.Coordinator`, as the driver of a job on one machine does for
+its own processes. Users' code never runs here, and nothing is unpickled. The state directory belongs to one coordinator
+at a time, and is all that another one needs to go on::
+
+    lock            locked as long as the coordinator runs
+    journal/        what it has decided
+    blobs/          what drivers have sent for their tasks
+    secret          from which the keys of jobs are made
+    clock           a number that none of its stamps has reached
+    certificate...  for TLS
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import select
+from typing import NamedTuple
+
+from mrcore.distributed.contained import contained
+from mrcore.distributed.coordinator.cluster_members import ClusterMembers
+from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
+from mrcore.distributed.coordinator.cluster_news import ClusterNews
+from mrcore.distributed.coordinator.cluster_view import clocks_of
+from mrcore.distributed.coordinator.driver_desk import DriverDesk
+from mrcore.distributed.coordinator.home import FileHome
+from mrcore.distributed.coordinator.input_questions import InputQuestions
+from mrcore.distributed.coordinator.server_ends import DriverEnd, WorkerEnd
+from mrcore.distributed.coordinator.step_images import StepImages
+from mrcore.distributed.coordinator.step_waits import StepWaits
+from mrcore.distributed.datasets.dataset_desk import DatasetDesk
+from mrcore.distributed.driver.submissions import check_tasks, names_of
+from mrcore.distributed.limited_log import LimitedLog
+from mrcore.errors import MrcoreError
+from mrcore.executors.coordinator.clock_watch import ClockWatch
+from mrcore.executors.coordinator.coordinator import Coordinator
+from mrcore.executors.coordinator.replicated_log import DeposedError
+from mrcore.executors.coordinator.settings import Settings
+from mrcore.ids import job_of_step
+from mrcore.scheduler.config import SchedulerConfig
+from mrcore.scheduler.records import DriverLeft
+from mrcore.wire import driver_messages as told
+from mrcore.wire.cluster_fields import TEXT_MAX, clipped
+from mrcore.wire.greetings import Role
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.distributed.coordinator.home import Home
+    from mrcore.distributed.driver.submissions import Submission, TaskBlob
+    from mrcore.executors.coordinator.coordinator import Batch
+    from mrcore.ids import AttemptId, LossReason
+    from mrcore.net.addresses import Address
+    from mrcore.net.event_loop import EventLoop
+    from mrcore.net.greeting import Known
+    from mrcore.net.tokens import TokenSource
+    from mrcore.wire.cluster_fields import InputFile, JobKey
+    from mrcore.wire.view_messages import SeenLog
+
+TICK_S = 0.25
+DRIVER_TIMEOUT_S = 600.0
+"""How long the job of a driver that is gone goes on."""
+
+
+class ServerOptions(NamedTuple):
+    """How a coordinator is started.
+
+    Attributes:
+        folder: its state directory.
+        addresses: where it listens.
+        tokens: has those of workers and of drivers.
+        note: takes lines for the log.
+        scheduler: settings.
+        has_members: whether its workers gossip, and so it does, too.
+        advertised: where workers reach its data port, if not beside the addresses.
+    """
+
+    folder: bytes
+    addresses: tuple[Address, ...]
+    tokens: TokenSource
+    note: Callable[[str], None]
+    scheduler: SchedulerConfig = SchedulerConfig()
+    has_members: bool = False
+    advertised: tuple[Address, ...] = ()
+
+
+class ClusterServer:
+    """See the module. The constructor listens; after that, all happens on the thread of ``loop``.
+
+    Args:
+        options: see there.
+        home: where it lives; None: in the directory that the options name.
+
+    Attributes:
+        addresses: where it listens.
+        blobs: of all jobs.
+
+    Raises:
+        UsageError: another coordinator has the state directory.
+        MrcoreError: the journal cannot be opened, or the system does not let it listen.
+    """
+
+    def __init__(self, options: ServerOptions, home: Home | None = None) -> None:
+        self._note = LimitedLog(options.note)
+        home = home or FileHome(options.folder, options.addresses, options.tokens, options.note)
+        self._home, self.blobs, secret = home, home.blobs, home.secret
+        machine = home.machine
+        self.time, self.clock, self._books = machine.time, machine.clock, machine.books(self.blobs)
+        self.desks: dict[str, DriverDesk] = {}
+        self.images, self.metrics = StepImages(self.tell), ClusterMetrics(self)
+        self._leaving: dict[str, None] = {}  # jobs of which it is not written yet whether they wait for a driver
+        self._next_tick, self._note_end = 0.0, options.note
+        self._has_members = options.has_members
+        self._is_over = False
+        self.loop: EventLoop = machine.loop()
+        self.loop.on_round = self.metrics.times.on_round
+        self.ports, self.ends = machine.ports(self.loop), dict[str, WorkerEnd]()
+        self._clocks = ClockWatch(self.note)
+        settings = Settings(os.urandom(32), lambda: os.urandom(32), self.clock, options.scheduler, secret=secret)
+        try:
+            log = home.open_log()
+            self._linger_ns, self._written_ns = int(log.linger_s * 1e9), 0
+            self.coordinator = Coordinator(log, settings, self, self.time.monotonic_ns(), ClusterNews(self))
+        except BaseException:
+            self.loop.close()
+            home.leave()
+            raise
+        self._ledger, self.questions = self.coordinator.scheduler.ledger, InputQuestions(self.coordinator)
+        self.datasets = DatasetDesk(self.coordinator, self.ends, secret, self._note, self.time)
+        self._waits = StepWaits(
+            self.coordinator.scheduler.why_waiting,
+            lambda step, reason: self.tell(step, told.JobWaits(step, clipped(reason, TEXT_MAX))),
+        )
+        for job in self._ledger.jobs.values():
+            if not job.outcome:
+                self._keep_blobs(job.name, job.payload)
+                desk = self.desk(job_of_step(job.name))  # its driver may have died with the last coordinator
+                desk.is_kept = desk.job in self._ledger.waiting
+        self._journal = machine.journal(self.loop, self.coordinator, self._go_on)
+        self.addresses: tuple[str, ...] = ()
+        with self.loop.holding():  # somebody may come at once
+            self.members = ClusterMembers(self, options.folder, options.tokens, secret, options.advertised)
+            home.open_door(self.loop, self.admit)
+            self.addresses = home.addresses
+        self.loop.soon(lambda: self.loop.add(self))
+
+    def _keep_blobs(self, step: str, payload: bytes) -> None:
+        self.blobs.pin(step, names_of(payload))
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether the coordinator works."""
+        return self.loop.is_alive and not self._is_over
+
+    def tell_metrics(self, told: Callable[[str], None]) -> None:
+        """Calls ``told`` with the metrics for Prometheus. Any thread may call this."""
+        self.loop.soon(lambda: told(self.metrics.text()))
+
+    # ---- connections ----------------------------------------------------------------------------
+
+    def admit(self, known: Known) -> None:
+        """Takes a connection of a worker or driver that has proved who it is."""
+        handler = WorkerEnd(self, known) if known.peer.role is Role.WORKER else DriverEnd(self, known)
+        self.loop.watch(known.connection.fd, select.POLLIN, handler.stir)
+        if known.rest:
+            handler.take(known.rest)
+
+    def desk(self, job: str) -> DriverDesk:
+        """Returns the desk of a job; makes it if there is none."""
+        if job not in self.desks:
+            self.desks[job] = DriverDesk(job, self)
+        return self.desks[job]
+
+    def detach(self, job: str, *, is_detached: bool) -> None:
+        """Notes, also for later coordinators, whether a job waits for a driver as long as it takes."""
+        if is_detached != (job in self._ledger.waiting):
+            self.coordinator.keep(DriverLeft(job, is_detached))
+            self._leaving[job] = None
+
+    def driver_left(self, job: str) -> None:
+        """Hears that later coordinators will know whether a job waits for a driver."""
+        self._leaving.pop(job, None)
+
+    def note(self, text: str) -> None:
+        """Writes a line into the log."""
+        self._note(text)
+
+    # ---- what desks ask: see mrcore.distributed.coordinator.driver_desk.DeskControl -----------------------------
+
+    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+        """Calls ``told`` when later coordinators will have the blobs of a step."""
+        self._home.spread(step, blobs, told)
+
+    @property
+    def safe(self) -> str:
+        """See :class:`mrcore.distributed.coordinator.home.Home`."""
+        return self._home.safe
+
+    def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
+        """Calls ``told`` when it is sure that no other coordinator knows more than this one."""
+        self._home.confirm(told)
+
+    def submit(self, step: str, submission: Submission, payload: bytes) -> None:
+        """Submits a step. A known one begins no second time, but its driver is told what is known of it."""
+        is_known = step in self._ledger.jobs
+        if not is_known:
+            check_tasks(submission, self.blobs.size)
+        self.coordinator.submit(step, submission.stages, submission.options, payload, self.time.monotonic_ns())
+        if is_known:
+            self.images.want(step)
+            self._waits.forget(step)
+
+    def steps_of(self, job: str) -> dict[str, bool]:
+        """Returns the steps of a job that have not ended, and whether all their tasks are done."""
+        return {
+            name: all(attempt >= 0 for attempt in one.stages[-1].attempts)
+            for name, one in self._ledger.jobs.items()
+            if job_of_step(name) == job and not one.outcome
+        }
+
+    def slots_for(self, build: str) -> int:
+        """Returns how many attempts can run at a time in workers of a build."""
+        return self.coordinator.scheduler.slots(build)
+
+    def workers_for(self, build: str) -> int:
+        """Returns how many workers have a build."""
+        return self.coordinator.scheduler.count_workers(build)
+
+    def find_output(self, output: AttemptId) -> tuple[InputFile, JobKey | None] | None:
+        """Returns where a committed output is, and the key with which it can be fetched; None: nobody knows now."""
+        file = self.coordinator.output(output)
+        return None if file is None else (file, self.coordinator.key_of(output.job))
+
+    def is_there(self, output: AttemptId) -> bool:
+        """Whether this is the committed output of a task, even if its holder has not come back yet."""
+        return self.coordinator.scheduler.output(output) is not None
+
+    def published(self, output: AttemptId) -> None:
+        """Notes that a driver has an output."""
+        self.coordinator.published(output, self.time.monotonic_ns())
+
+    def missed(self, output: AttemptId, reason: LossReason) -> None:
+        """Notes that a driver cannot have an output."""
+        self.coordinator.report_lost(output, reason, self.time.monotonic_ns())
+        self.ports.doubt(self.coordinator, output, reason)
+
+    def end_step(self, step: str) -> None:
+        """Ends a step. Its workers forget its outputs."""
+        self.coordinator.cancel(step, self.time.monotonic_ns())
+
+    def end_steps(self, job: str) -> None:
+        """Ends all steps of a job."""
+        for step in self.steps_of(job):
+            self.end_step(step)
+
+    def is_quiet(self, job: str) -> bool:
+        """Whether a driver can leave a job: it is written what becomes of that, and no worker runs an attempt of it."""
+        if job in self._leaving:
+            return False
+        return job in self._ledger.waiting or not self.coordinator.scheduler.runs(lambda step: job_of_step(step) == job)
+
+    # ---- what the coordinator asks: see mrcore.executors.coordinator.dispatch.Jobs ----------------------------
+
+    def spec(self, job: str, stage: int, task: int) -> bytes:
+        """Returns a task for a worker, as its driver has sent it.
+
+        Raises:
+            ProtocolError: what the driver has sent is not that, or the disk has lost it.
+        """
+        return self._books.task(job, self._ledger.jobs[job].payload, stage, task)
+
+    def publish_output(self, attempt: AttemptId) -> None:
+        """Does nothing: a driver that wants the output asks where it is."""
+
+    def discard_output(self, attempt: AttemptId) -> None:
+        """Does nothing: each output is on the disk of a worker."""
+
+    def end_job(self, job: str, outcome: str, error: str, attempt: AttemptId | None) -> None:
+        """Tells the driver of a step how that has ended, and forgets its blobs."""
+        self.blobs.unpin(job)
+        self._books.forget(job)
+        self.tell(job, told.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
+
+    def tell(self, step: str, message: told.ToDriver) -> None:
+        """Tells the driver of a step something, if the job is known."""
+        if (desk := self.desks.get(job_of_step(step))) is not None:
+            desk.say(message)
+
+    # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
+
+    @property
+    def patience_s(self) -> float:
+        """Seconds until somebody needs a look."""
+        now_ns = self.time.monotonic_ns()
+        quiet_s = self.coordinator.scheduler.quiet_s(now_ns, TICK_S)
+        if self.coordinator.has_work and not self._journal.is_writing:  # results linger
+            return max(0.0, min(quiet_s, (self._written_ns + self._linger_ns - now_ns) / 1e9))
+        return quiet_s
+
+    def work(self, now_ns: int) -> None:
+        """Lets time pass, and writes what has been decided."""
+        if self._is_over:
+            return
+        if (now := self.time.monotonic()) >= self._next_tick:
+            self._next_tick = now + TICK_S
+            self.coordinator.tick(now_ns)
+            if self._has_members:
+                with contained(self, "this look at members", lambda: None):
+                    self.members.look()
+            with contained(self, "this look at datasets", lambda: None):
+                self.datasets.look()
+            self._clocks.look(clocks_of(self), now_ns)
+            for desk in list(self.desks.values()):
+                with contained(self, f"job {desk.job}", functools.partial(self._give_up, desk)):
+                    self._look_after(desk, now)
+            self._waits.look([name for name, one in self._ledger.jobs.items() if not one.outcome], now)
+        elif not self.coordinator.scheduler.quiet_s(now_ns, TICK_S):
+            self.coordinator.tick(now_ns)
+        self._flush(now_ns)
+        for desk in list(self.desks.values()):
+            if desk.is_leaving:
+                with contained(self, f"job {desk.job}", functools.partial(self._give_up, desk)):
+                    desk.look_for_news()
+            desk.flush()
+
+    def _look_after(self, desk: DriverDesk, now: float) -> None:
+        desk.look_for_news()
+        if desk.is_connected or desk.is_kept:
+            return
+        if desk.is_over or now - desk.seen > DRIVER_TIMEOUT_S:
+            if not desk.is_over:
+                self._note(f"job {desk.job} ends: its driver has been gone for {DRIVER_TIMEOUT_S:g} s")
+            self._give_up(desk)
+
+    def _give_up(self, desk: DriverDesk) -> None:
+        """Ends the steps of a job, and forgets it. If its driver is there, it connects again, and hears of that."""
+        self.end_steps(desk.job)
+        self.desks.pop(desk.job, None)
+        with contextlib.suppress(OSError, MrcoreError):
+            desk.close()
+
+    def _flush(self, now_ns: int) -> None:
+        self.coordinator.hasten(now_ns)
+        while not self._journal.is_writing and (batch := self._take_batch(now_ns)) is not None:
+            self.images.take(self._ledger)
+            if batch.records:
+                self._written_ns = now_ns
+                self._journal.write(batch)
+            else:
+                self._carry_out(batch)
+        if not (self._journal.is_writing or self.coordinator.has_work):
+            self.images.take(self._ledger)
+            self.images.show()
+
+    def _carry_out(self, batch: Batch) -> None:
+        self.coordinator.carry_out(batch, self.time.monotonic_ns())
+        self.images.show()
+
+    def _take_batch(self, now_ns: int) -> Batch | None:
+        may_linger = now_ns < self._written_ns + self._linger_ns and not self.images.are_wanted
+        return None if may_linger and self.coordinator.can_linger else self.coordinator.take()
+
+    def _go_on(self, batch: Batch, error: Exception | None) -> None:
+        if isinstance(error, DeposedError) or self._is_over:
+            self._is_over = True  # another one leads, and whoever knows that closes this one
+            return
+        if error is not None:
+            raise error
+        self.metrics.times.on_sync(self._journal.took_ns)
+        self._carry_out(batch)
+
+    def leave(self, error: BaseException | None) -> None:
+        """Notes the error that ended the thread, if there was one."""
+        self._is_over = True
+        if error is not None:
+            self._note_end(f"the coordinator ends: {type(error).__name__}: {error}")
+
+    def close(self) -> None:
+        """Ends the coordinator in order. Another one can go on with its state directory."""
+
+        def stop() -> None:
+            self._is_over = True
+            self._home.close_door()
+            self.members.close()
+            for desk in self.desks.values():
+                desk.close()
+            self._journal.close()
+            with contextlib.suppress(MrcoreError):
+                self.coordinator.stop(self.time.monotonic_ns())
+
+        self.loop.soon(stop)
+        self.loop.close()
+        self._home.leave()

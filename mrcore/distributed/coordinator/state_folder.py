@@ -1,0 +1,61 @@
+"""What is in the state directory of a coordinator, and to whom it belongs; :mod:`mrcore.distributed.coordinator.server`
+says what the files are.
+"""
+
+from __future__ import annotations
+
+import os
+
+from mrcore.errors import UsageError, shown
+from mrcore.storage.files import writing
+from mrcore.storage.folder_lock import lock_folder
+from mrcore.storage.secret_files import read_secret, write_secret
+
+FILE, RAFT, PBFT = b"journal", b"raft", b"pbft"
+"""The folders of the three logs."""
+
+_MARKS = {PBFT: (PBFT, b"seat"), RAFT: (RAFT, b"coordinators"), FILE: (FILE,)}
+"""The names in a state directory that tell which log it has."""
+
+
+def claim_state(folder: bytes, log: bytes) -> int:
+    """Returns the descriptor that holds the lock of a state directory, which is made if it is not there.
+
+    Args:
+        log: the folder of this coordinator's log.
+
+    Raises:
+        UsageError: another coordinator has it, or it has another log.
+    """
+    found = _log_in(folder) or log
+    if found != log and (found, log) != (FILE, RAFT):  # a coordinator that was alone can found a group
+        option = f"--log {'file' if found == FILE else found.decode()}"
+        how = f"start it with {option}, or name another directory with --state"
+        raise UsageError(f"the state directory has another log: {shown(folder)}: {how}")
+    lock = lock_folder(folder)
+    if lock is None:
+        how = "stop it first, or name another directory with --state"
+        raise UsageError(f"another coordinator has the state directory {shown(folder)}: {how}")
+    return lock
+
+
+def _log_in(folder: bytes) -> bytes:
+    """Returns which log a state directory has, or has had; empty: none."""
+    found = (log for log, names in _MARKS.items() for name in names if os.path.lexists(os.path.join(folder, name)))
+    return next(found, b"")
+
+
+def own_folder(state: bytes, name: bytes) -> bytes:
+    """Returns the path of a folder in a state directory; makes it if there is none."""
+    path = os.path.join(state, name)
+    with writing(path):
+        os.makedirs(path, 0o700, exist_ok=True)
+    return path
+
+
+def own_secret(folder: bytes) -> bytes:
+    """Returns the secret of a state directory; makes it if there is none."""
+    path = os.path.join(folder, b"secret")
+    if not os.path.exists(path):
+        write_secret(path, os.urandom(32))
+    return read_secret(path)

@@ -1,0 +1,48 @@
+"""Gives a coordinator the tasks of the steps that run, one after the other, as their drivers have sent them."""
+
+from __future__ import annotations
+
+from mrcore.distributed.driver.submissions import decode_payload
+from mrcore.errors import MrcoreError, ProtocolError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import mmap
+
+    from mrcore.storage.blobs import BlobStore
+
+
+class TaskBooks:
+    """See the module. A step's blobs are mapped when its first task is asked for.
+
+    Args:
+        blobs: has them.
+    """
+
+    def __init__(self, blobs: BlobStore) -> None:
+        self._blobs = blobs
+        self._books: dict[str, list[mmap.mmap | bytes]] = {}  # by step, for each stage
+
+    def task(self, step: str, payload: bytes, stage: int, number: int) -> bytes:
+        """Returns a task for a worker.
+
+        Args:
+            payload: of the step, as the journal has it.
+
+        Raises:
+            ProtocolError: what the driver has sent is not that, or the disk has lost it.
+        """
+        from mrcore.distributed.sent_tasks import read_task
+
+        try:
+            if step not in self._books:
+                self._books[step] = [self._blobs.map(blob.name) for blob in decode_payload(payload).tasks]
+            return read_task(self._books[step][stage], number)
+        except KeyError:
+            raise ProtocolError(f"the tasks of step {step} are gone: run the job again") from None
+        except (MrcoreError, IndexError, ValueError) as error:  # the latter: the disk has lost all bytes of a blob
+            raise ProtocolError(str(error)) from error
+
+    def forget(self, step: str) -> None:
+        """Closes the blobs of a step that has ended."""
+        self._books.pop(step, None)

@@ -1,0 +1,129 @@
+"""A cluster for one job, made of the workers of another engine: its coordinator is in this process.
+
+One thread has the connection to the engine, and a relay for each node. The coordinator is the same as that of
+``mrcore coordinator``, with a state directory that goes when the job ends. It listens only to this machine, and
+connects to the workers itself. The tokens are new for each job.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import queue
+import threading
+
+from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
+from mrcore.distributed.dask_ray.nodes import Nodes
+from mrcore.distributed.dask_ray.pool import Secret
+from mrcore.distributed.dask_ray.relay import Driver
+from mrcore.distributed.driver.driver_job import Cluster
+from mrcore.distributed.driver.driver_link import link_to_leader
+from mrcore.errors import MrcoreError
+from mrcore.net.addresses import Address, parse_addresses
+from mrcore.net.port_tls import dialler_context
+from mrcore.net.tokens import TokenSource, make_file
+from mrcore.storage.secret_files import read_secret
+from mrcore.storage.workdir import temporary
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.distributed.dask_ray.pool import ForeignPool
+
+BEGIN_S = 60.0
+"""How long the engine and its nodes may take until the first one is ready."""
+_CLOSE_S = 15.0
+
+
+class ForeignCluster:
+    """See the module; a context manager.
+
+    Args:
+        pool: the engine's workers; it belongs to this object from now on.
+        tmp: a folder for the state directory.
+
+    Attributes:
+        cluster: how a driver reaches the coordinator.
+        notes: what the user should be told, once each.
+    """
+
+    def __init__(self, pool: ForeignPool, tmp: bytes) -> None:
+        self._pool, self._tmp = pool, tmp
+        self._stack = contextlib.ExitStack()
+        self._ready: queue.SimpleQueue[MrcoreError | None] = queue.SimpleQueue()
+        self._error: MrcoreError | None = None
+        self.notes: list[str] = []
+        self._driver: Driver
+        self._is_over = False
+        self._cancel: Callable[[], object] = lambda: None
+        self.cluster: Cluster
+
+    def __enter__(self) -> ForeignCluster:
+        with contextlib.ExitStack() as stack:
+            state = stack.enter_context(temporary(self._tmp)).file("state")
+            os.mkdir(state, 0o700)
+            make_file(tokens := os.path.join(state, b"token"), replace=False)
+            source, listening = TokenSource(tokens), (Address("127.0.0.1", 0),)
+            server = ClusterServer(ServerOptions(state, listening, source, lambda text: None))
+            stack.callback(server.close)
+            detours = dict[str, str]()
+            addresses = parse_addresses(server.addresses[0], 0)
+            self.cluster = Cluster(link_to_leader(addresses, source), dialler_context(), detours=detours)
+            text = Secret(read_secret(tokens).decode())
+            self._driver = Driver(self._pool, server, source, text, detours, self._note)
+            thread = threading.Thread(target=self._run, name="mrcore-engine", daemon=True)
+            thread.start()
+            stack.callback(thread.join, _CLOSE_S)
+            stack.callback(self._stop)
+            try:
+                error = self._ready.get(timeout=BEGIN_S)
+            except queue.Empty:
+                raise MrcoreError(f"no answer: {self._pool.title}: look whether it works") from None
+            if error is not None:
+                raise error
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._stack.close()
+
+    def _note(self, text: str) -> None:
+        if text not in self.notes:
+            self.notes.append(text)
+
+    def check(self) -> None:
+        """Raises the error that keeps the job from going on, if there is one."""
+        if self._error is not None:
+            raise self._error
+
+    # ---- the thread of the pool -------------------------------------------------------------------
+
+    def _run(self) -> None:
+        try:
+            asyncio.run(self._serve())
+        except asyncio.CancelledError:
+            pass  # the job has ended
+        except BaseException as error:
+            self._error = error if isinstance(error, MrcoreError) else MrcoreError(f"{self._pool.title}: {error}")
+            self._ready.put(self._error)
+
+    async def _serve(self) -> None:
+        loop, task, nodes = asyncio.get_running_loop(), asyncio.current_task(), Nodes(self._driver)
+        assert task is not None
+        self._cancel = lambda: loop.call_soon_threadsafe(task.cancel)
+        if self._is_over:
+            return
+        try:
+            await nodes.begin()
+            self._ready.put(None)
+            await nodes.look_after()
+        finally:
+            await nodes.close()
+
+    def _stop(self) -> None:
+        """Ends the thread from another one, whatever it does."""
+        self._is_over = True
+        with contextlib.suppress(RuntimeError):  # it has ended already
+            self._cancel()

@@ -1,0 +1,29 @@
+"""The other engines that can run jobs. Each needs an extra of its own, which is imported only here."""
+
+from __future__ import annotations
+
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.distributed.dask_ray.pool import ForeignPool
+    from mrcore.plan.options import EnginePlace
+
+
+def pool_of(place: EnginePlace) -> ForeignPool:
+    """Returns the workers of an engine. Nobody has connected to it yet.
+
+    Raises:
+        UsageError: the engine is not installed on this machine.
+    """
+    try:
+        if place.engine == "dask":
+            from mrcore.distributed.dask_ray.dask_pool import DaskPool
+
+            return DaskPool(place.address)
+        from mrcore.distributed.dask_ray.ray_pool import RayPool
+
+        return RayPool(place.address)
+    except ImportError as error:
+        title, how = place.engine.title(), f"pip install 'mrcore[{place.engine}]'"
+        raise UsageError(f"{title} is not installed: {error}: run \"{how}\", also where its workers run") from error

@@ -1,0 +1,38 @@
+"""The executor of jobs on another engine: that of a cluster, which also looks whether the engine is still there."""
+
+from __future__ import annotations
+
+from mrcore.distributed.driver.executor import ClusterExecutor
+from mrcore.executors.job_events import Noted
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.distributed.dask_ray.cluster import ForeignCluster
+    from mrcore.executors.job_events import Watcher
+    from mrcore.executors.local.executor import JobFiles
+    from mrcore.executors.local.worker_slot import RecordKeeper
+    from mrcore.plan.options import RetryPolicy, TaskResources
+
+
+class ForeignExecutor(ClusterExecutor):
+    """See :class:`mrcore.executors.base.Executor`.
+
+    Args:
+        engine: has begun, and outlives this object.
+        place, retries, record: see :class:`mrcore.distributed.driver.executor.ClusterExecutor`.
+        task: what an attempt takes.
+    """
+
+    def __init__(
+        self, engine: ForeignCluster, place: JobFiles, retries: RetryPolicy, record: RecordKeeper | None,
+        task: TaskResources,
+    ) -> None:  # fmt: skip
+        super().__init__(engine.cluster, place, retries, record, memory_bytes=task.memory or 0, cpu=task.cpu)
+        self._engine, self._told = engine, 0  # how many of its notes
+
+    def _check(self, watcher: Watcher) -> None:
+        self._engine.check()
+        for text in self._engine.notes[self._told :]:
+            self._told += 1
+            watcher.say(Noted("log", text))
+        super()._check(watcher)

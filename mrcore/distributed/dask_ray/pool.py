@@ -1,0 +1,79 @@
+"""What a job needs of another engine: its nodes, a slot for each attempt, and a way to a process of ours on each node.
+
+A *node* is what the engine calls a worker: a process of Dask, or a machine of Ray. Implementations are coroutines on
+one event loop, in the driver's process. They decide nothing about tasks.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple, Protocol
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+SILENCE_S = 60.0
+"""When a driver has asked nothing of a node for so long, it is gone, and what it started there ends."""
+
+
+class Secret(str):
+    """Text that an engine does not see in its logs, where it writes the arguments of calls that fail."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return "<secret>"
+
+
+class Node(NamedTuple):
+    """One worker of the engine.
+
+    Attributes:
+        host: its address, as other nodes reach it.
+        slots: how many tasks the engine runs there at a time.
+        memory_bytes: what the engine may use there; 0: it does not say.
+    """
+
+    host: str
+    slots: int
+    memory_bytes: int
+
+
+class ForeignPool(Protocol):
+    """The workers of an engine. Errors of the engine come out as they are."""
+
+    title: str
+    """The engine and its address, for messages."""
+
+    async def open(self) -> None:
+        """Connects to the engine.
+
+        Raises:
+            MrcoreError: nobody answers there.
+        """
+        ...
+
+    async def nodes(self) -> Mapping[str, Node]:
+        """Returns the nodes that the engine has now, by names of its own."""
+        ...
+
+    async def call(self, node: str, method: str, *arguments: object) -> bytes:
+        """Calls a method of the node's :class:`mrcore.distributed.dask_ray.node_end.NodeEnd`, and makes that first if
+        need be. It takes no slot.
+        """
+        ...
+
+    async def hold(self, node: str, name: str, folder: bytes) -> None:
+        """Runs :func:`mrcore.distributed.dask_ray.slots.hold_slot` as a task of the engine. If this is cancelled, so is
+        the task.
+
+        Args:
+            node: where it must run.
+            name: for the engine's own displays; no other task has it.
+            folder: its argument.
+        """
+        ...
+
+    async def close(self) -> None:
+        """Leaves the engine, and nothing of ours there."""
+        ...

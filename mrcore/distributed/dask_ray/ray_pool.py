@@ -1,0 +1,142 @@
+"""The nodes of a Ray cluster: they give slots, and each has an actor of ours while a job runs.
+
+The only module that imports ``ray``, and only when a job wants it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import threading
+from typing import Any, TypeVar
+
+from mrcore.distributed.dask_ray.node_end import NodeEnd
+from mrcore.distributed.dask_ray.pool import Node
+from mrcore.distributed.dask_ray.slots import hold_slot
+from mrcore.errors import MrcoreError
+from mrcore.storage.workdir import default_tmp
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+T = TypeVar("T")
+
+_CALLS_MAX = 1000  # of one actor at a time
+
+
+class _Actor:
+    """Keeps our end of a job on a node of Ray. It ends with the driver at the latest."""
+
+    def __init__(self) -> None:
+        self._end = NodeEnd(default_tmp())
+
+    async def call(self, method: str, *arguments: object) -> bytes:
+        result: bytes = await getattr(self._end, method)(*arguments)
+        return result
+
+
+class RayPool:
+    """See :class:`mrcore.distributed.dask_ray.pool.ForeignPool`.
+
+    Args:
+        address: as for ``ray.init``. It does not count if this process has called that already.
+
+    Raises:
+        ImportError: Ray is not installed.
+    """
+
+    def __init__(self, address: str) -> None:
+        import ray
+
+        self._ray: Any = ray
+        self._address, self._is_ours = address, False
+        self.title = "Ray" if address == "auto" else f"Ray at {address}"
+        self._actors: dict[str, Any] = {}
+
+    async def open(self) -> None:
+        """Connects to the cluster, unless the program has."""
+        if self._ray.is_initialized():
+            return
+        try:
+            await _beside(lambda: self._ray.init(
+                self._address, log_to_driver=False, logging_level=logging.ERROR, namespace="mrcore"
+            ))  # fmt: skip
+        except ConnectionError as error:
+            how = "look whether it runs, or name the address that 'ray start --head' has printed"
+            raise MrcoreError(f"no answer: {self.title}: {how}") from error
+        except (RuntimeError, ValueError) as error:  # which say what to do, as about its token
+            raise MrcoreError(f"cannot connect to {self.title}: {error}") from error
+        self._is_ours = True
+
+    async def nodes(self) -> Mapping[str, Node]:
+        """Asks Ray for its nodes with processors."""
+        known = await _beside(self._ray.nodes)
+        return {
+            node["NodeID"]: Node(node["NodeManagerAddress"], slots, int(node["Resources"].get("memory", 0)))
+            for node in known
+            if node["Alive"] and (slots := int(node["Resources"].get("CPU", 0)))
+        }
+
+    async def call(self, node: str, method: str, *arguments: object) -> bytes:
+        """Calls the actor of a node."""
+        if method == "stop":
+            if (actor := self._actors.pop(node, None)) is not None:
+                try:
+                    await actor.call.remote(method)
+                finally:  # it may have died, and then the node gets another one
+                    self._ray.kill(actor)
+            return b""
+        if node not in self._actors:
+            made = self._ray.remote(_Actor)
+            how = {"num_cpus": 0, "max_concurrency": _CALLS_MAX, "scheduling_strategy": _at(node)}
+            self._actors[node] = made.options(**how).remote()
+        result: bytes = await self._actors[node].call.remote(method, *arguments)
+        return result
+
+    async def hold(self, node: str, name: str, folder: bytes) -> None:
+        """Submits a task for one processor of a node."""
+        task = self._ray.remote(hold_slot).options(num_cpus=1, max_retries=0, name=name, scheduling_strategy=_at(node))
+        running = task.remote(folder)
+        try:
+            await running
+        except asyncio.CancelledError:
+            self._ray.cancel(running, force=True)
+            raise
+
+    async def close(self) -> None:
+        """Ends all actors that are left, and the connection if it is ours."""
+        for actor in self._actors.values():
+            self._ray.kill(actor)
+        self._actors.clear()
+        if self._is_ours:
+            await _beside(self._ray.shutdown)
+
+
+async def _beside(call: Callable[[], T]) -> T:
+    """Calls something that may block for long, on a thread that nobody waits for when the program ends."""
+    loop = asyncio.get_running_loop()
+    done: asyncio.Future[T] = loop.create_future()
+
+    def settle(set_it: Callable[[Any], None], what: object) -> None:
+        if not done.done():
+            set_it(what)
+
+    def run() -> None:
+        with contextlib.suppress(RuntimeError):  # the loop has ended
+            try:
+                result = call()
+            except Exception as error:
+                loop.call_soon_threadsafe(settle, done.set_exception, error)
+            else:
+                loop.call_soon_threadsafe(settle, done.set_result, result)
+
+    threading.Thread(target=run, name="mrcore-ray", daemon=True).start()
+    return await done
+
+
+def _at(node: str) -> object:
+    from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+    return NodeAffinitySchedulingStrategy(node, soft=False)

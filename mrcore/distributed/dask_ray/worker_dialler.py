@@ -1,0 +1,68 @@
+"""Keeps a worker that waits for its driver connected to the coordinator in this process, through all breaks."""
+
+from __future__ import annotations
+
+from mrcore.net.redialler import Redialler
+from mrcore.wire.greetings import Role
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.distributed.coordinator.server import ClusterServer
+    from mrcore.errors import MrcoreError
+    from mrcore.net.addresses import Address
+    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.tokens import TokenSource
+
+_LOOK_S = 0.25
+
+
+class WorkerDialler:
+    """See the module. It works on the thread of the server's loop until it is closed; any thread may do both.
+
+    Args:
+        server: has the coordinator.
+        tokens: has one that the worker knows.
+        name: of the worker.
+        address: where it waits.
+    """
+
+    def __init__(self, server: ClusterServer, tokens: TokenSource, name: str, address: Address) -> None:
+        self._server, self._name = server, name
+        self._connection: PeerConnection | None = None
+        self._redialler = Redialler(
+            server.loop, (address,), (Role.DRIVER, "driver"), tokens, self._connected, self._fail
+        )  # fmt: skip
+        server.loop.soon(lambda: server.loop.add(self))
+
+    def close(self) -> None:
+        """Dials no more. A connection ends with the worker."""
+        self._server.loop.soon(self._close)
+
+    def _close(self) -> None:
+        self._server.loop.remove(self)
+        self._redialler.close()
+
+    def _connected(self, known: Known) -> None:
+        self._connection = known.connection
+        self._server.admit(known._replace(peer=known.peer._replace(role=Role.WORKER, identity=self._name)))
+
+    def _fail(self, error: MrcoreError) -> None:
+        self._redialler.again()
+
+    # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
+
+    @property
+    def patience_s(self) -> float:
+        """Seconds between two looks."""
+        patience_s = self._redialler.patience_s
+        return _LOOK_S if patience_s is None else min(patience_s, _LOOK_S)
+
+    def work(self, now_ns: int) -> None:
+        """Notices the end of a connection, and dials."""
+        if self._connection is not None and self._connection.end is not None:
+            self._connection = None
+            self._redialler.again()
+        self._redialler.look_after(now_ns)
+
+    def leave(self, error: BaseException | None) -> None:
+        """Does nothing: the coordinator tells of the end of its thread."""

@@ -1,0 +1,249 @@
+"""The workers and drivers at one coordinator: it takes their requests, and tells them what its machine says.
+
+What was said stays here until the client has it, so that a connection may break. A client that does not come back is
+reported to all coordinators.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import functools
+import select
+import time
+from typing import Protocol
+
+from mrcore.cluster.pbft.messages import decode_request
+from mrcore.distributed.pbft.clients import key_of_client, listening
+from mrcore.errors import AuthenticationError, ProtocolError
+from mrcore.net.process_clock import process_clock
+from mrcore.net.tcp import End
+from mrcore.wire.blob_messages import AskPiece, BlobPiece
+from mrcore.wire.greetings import Role
+from mrcore.wire.ordered_messages import (
+    FROM_CLIENT,
+    TO_CLIENT,
+    AskProof,
+    AskStanding,
+    Identify,
+    Listen,
+    Order,
+    Said,
+    StepProof,
+)
+from mrcore.wire.payloads import UnknownMessage
+from mrcore.wire.peer_messages import OfferBlobs
+from mrcore.wire.stamped_frames import StampedFrames
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from mrcore.cluster.pbft.messages import Request
+    from mrcore.net.event_loop import EventLoop
+    from mrcore.net.greeting import Known
+    from mrcore.net.signatures import SignatureBook
+    from mrcore.wire.ordered_messages import FromClient, Standing, ToClient
+
+GONE_S = 30.0
+"""A client whose connection broke has this time to come back."""
+ASKED_BYTES_MAX = 8 << 20
+"""A client gets no further pieces of files while it has so much to take. It asks again, or somebody else."""
+HELD_BYTES_MAX = 256 << 20
+"""What a client has not taken. If it is more, the client hears it from other coordinators, or begins anew."""
+
+
+class DeskOwner(Protocol):
+    """The coordinator."""
+
+    @property
+    def standing(self) -> Standing: ...
+    def take_request(self, request: Request) -> None: ...
+    def take_blobs(self, client: str, message: OfferBlobs | AskPiece | BlobPiece) -> None: ...
+
+    def meet(self, client: str) -> None:
+        """Hears of a new connection of a client. What was said on an earlier one may be lost."""
+        ...
+
+    def prove(self, step: str) -> bytes:
+        """Returns a signature for the outputs of a step; empty: they are not all there."""
+        ...
+
+    def lose(self, client: str, connection: int, *, is_broken: bool) -> None:
+        """Hears that a client is gone."""
+        ...
+
+    def note(self, text: str) -> None: ...
+
+
+class _Client:
+    """What is known of one client."""
+
+    def __init__(self) -> None:
+        self.link: _Line | None = None
+        self.gone_at = time.monotonic()
+        self.number = self.have = 0  # its connection to the cluster, and the last piece of it that the client has
+        self.pieces: collections.deque[Said] = collections.deque()
+        self.held = 0  # bytes of these
+
+
+class _Line:
+    """A connection of a client to this coordinator."""
+
+    def __init__(self, known: Known) -> None:
+        self.connection, self.client, self.role = known.connection, "", known.peer.role
+        self.frames = StampedFrames(process_clock(), FROM_CLIENT.size_max)
+
+    def send(self, message: ToClient) -> None:
+        with contextlib.suppress(OSError):  # its end is noticed where it is read
+            self.connection.send(self.frames.encode(TO_CLIENT.encode(message)))
+
+
+class ClientDesk:
+    """See the module. All calls are made on the thread of the loop.
+
+    Args:
+        loop: has the thread.
+        binding: the hash of this coordinator's certificate.
+        signatures: checks who listens.
+        me: tells clients which coordinator this is.
+        owner: see there.
+    """
+
+    def __init__(
+        self, loop: EventLoop, binding: bytes, signatures: SignatureBook, me: Identify, owner: DeskOwner
+    ) -> None:
+        self._loop, self._binding, self._signatures, self._me, self._owner = loop, binding, signatures, me, owner
+        self._clients: dict[str, _Client] = {}
+        self._lines: dict[_Line, None] = {}
+
+    # ---- connections ----------------------------------------------------------------------------------
+
+    def admit(self, known: Known) -> None:
+        """Takes a connection of a worker or a driver."""
+        line = _Line(known)
+        self._lines[line] = None
+        self._loop.watch(known.connection.fd, select.POLLIN, functools.partial(self._stir, line))
+        line.send(self._me)
+        self._feed(line, known.rest)
+
+    def _stir(self, line: _Line, mask: int) -> None:
+        connection = line.connection
+        if mask & select.POLLOUT:
+            connection.go_on()
+        if not mask & ~select.POLLOUT or (data := connection.receive()) is None:
+            return
+        if data:
+            self._feed(line, data)
+        else:
+            self._end(line)
+
+    def _feed(self, line: _Line, data: bytes) -> None:
+        try:
+            for payload in line.frames.feed(data):
+                message = FROM_CLIENT.decode(payload)
+                assert not isinstance(message, UnknownMessage)
+                self._take(line, message)
+        except (AuthenticationError, ProtocolError) as error:
+            self._owner.note(f"refused a client: {error}")
+            self._end(line)
+
+    def _take(self, line: _Line, message: FromClient) -> None:
+        match message:
+            case Listen():
+                self._listen(line, message)
+            case Order():
+                request = decode_request(message.request)
+                if request.client != line.client:  # a client has one request at a time, whatever it calls itself
+                    raise ProtocolError("it asks in the name of another one")
+                self._owner.take_request(request)
+            case AskProof():
+                if signature := self._owner.prove(message.step):
+                    line.send(StepProof(message.step, signature))
+            case AskStanding():
+                line.send(self._owner.standing)
+            case AskPiece() if line.client and line.connection.waiting < ASKED_BYTES_MAX:
+                self._owner.take_blobs(line.client, message)
+            case OfferBlobs() | BlobPiece() if line.client and line.role is Role.DRIVER:  # others could fill the disk
+                self._owner.take_blobs(line.client, message)
+
+    def _listen(self, line: _Line, message: Listen) -> None:
+        public = key_of_client(message.client)
+        if not self._signatures.holds(public, listening(self._binding), message.proof):
+            raise AuthenticationError("it listens for another one")
+        if line.client not in ("", message.client):
+            raise ProtocolError("it has two names")
+        client = self._clients.setdefault(message.client, _Client())
+        if client.link is not line:
+            self._owner.meet(message.client)
+        line.client, is_new = message.client, client.link is not line or client.number != message.connection
+        client.link, client.number, client.have = line, message.connection, message.number
+        while client.pieces and (client.pieces[0].connection, client.pieces[0].number) <= (client.number, client.have):
+            client.held -= len(client.pieces.popleft().data)
+        if is_new:
+            for piece in client.pieces:
+                if piece.connection == client.number:
+                    line.send(piece)
+
+    def _end(self, line: _Line) -> None:
+        self._lines.pop(line, None)
+        is_orderly = line.connection.end is End.ORDERLY
+        line.connection.abort()
+        client = self._clients.get(line.client)
+        if client is None or client.link is not line:
+            return
+        client.link, client.gone_at = None, time.monotonic()
+        if is_orderly:
+            self._lose(line.client, client, is_broken=False)
+
+    def _lose(self, name: str, client: _Client, *, is_broken: bool) -> None:
+        del self._clients[name]
+        self._owner.lose(name, client.number, is_broken=is_broken)
+
+    def look(self, callers: Mapping[str, int]) -> None:
+        """Reports clients that have been away for long.
+
+        Args:
+            callers: those that the machine speaks with, and the numbers of their connections.
+        """
+        for line in [one for one in self._lines if one.connection.end is End.SILENT]:
+            self._end(line)  # it has taken too little, and the loop does not watch it any more
+        for name, number in callers.items():
+            if name not in self._clients:  # else it knows better: the machine may not have heard of its next connection
+                self._clients[name] = _Client()
+                self._clients[name].number = number
+        for name, client in list(self._clients.items()):
+            if client.link is None and time.monotonic() - client.gone_at >= GONE_S:
+                self._lose(name, client, is_broken=True)
+
+    def close(self) -> None:
+        """Ends all connections."""
+        for line in list(self._lines):
+            line.connection.close()
+        self._lines.clear()
+
+    # ---- what clients are told --------------------------------------------------------------------------
+
+    def send(self, name: str, message: ToClient) -> None:
+        """Sends a client a message, if it is here."""
+        client = self._clients.get(name)
+        if client is not None and client.link is not None:
+            client.link.send(message)
+
+    def say(self, name: str, piece: Said) -> None:
+        """Tells a client what the cluster says, now or when it comes back."""
+        client = self._clients.setdefault(name, _Client())
+        if (piece.connection, piece.number) <= (client.number, client.have):
+            return
+        client.pieces.append(piece)
+        client.held += len(piece.data)
+        while client.held > HELD_BYTES_MAX:
+            client.held -= len(client.pieces.popleft().data)
+        if client.link is not None and piece.connection == client.number:
+            client.link.send(piece)
+
+    def forget(self) -> None:
+        """Hears that all will be said again."""
+        for client in self._clients.values():
+            client.pieces.clear()
+            client.held = 0

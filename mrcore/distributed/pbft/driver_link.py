@@ -1,0 +1,91 @@
+"""A driver's connection to coordinators that check each other."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.distributed.driver.driver_link import DriverLink
+from mrcore.distributed.driver.submissions import blobs_of
+from mrcore.distributed.pbft.quorum_link import QuorumLink, party_at
+from mrcore.distributed.pbft.receipts import SignedStep, certified, statement
+from mrcore.net.tokens import GROUP
+from mrcore.wire.blob_messages import AskPiece, BlobPiece
+from mrcore.wire.driver_messages import JobWaits
+from mrcore.wire.greetings import Role
+from mrcore.wire.view_messages import View
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.distributed.driver.driver_link import LinkOwner
+    from mrcore.distributed.driver.submissions import Submission
+    from mrcore.distributed.pbft.quorum_link import Party
+    from mrcore.net.addresses import Address
+    from mrcore.net.event_loop import EventLoop
+    from mrcore.net.tokens import TokenSource
+    from mrcore.scheduler.stage_ledger import StageLedger
+    from mrcore.wire.driver_messages import FromDriver, OpenJob, ToDriver
+
+
+class OrderedDriverLink(DriverLink):
+    """See :class:`mrcore.distributed.driver.driver_link.DriverLink`. Files go to all coordinators, before a step does.
+    """
+
+    def __init__(self, loop: EventLoop, opening: OpenJob, owner: LinkOwner, party: Party) -> None:
+        self._group: QuorumLink
+        self._party = party
+        super().__init__(loop, opening, owner, lambda connected, fail: self._dial(party, connected, fail))
+
+    def _dial(self, party: Party, connected: Callable[..., None], fail: Callable[..., None]) -> QuorumLink:
+        self._group = QuorumLink(self._loop, party, connected, fail, self._hear)
+        self._group.files.late = lambda step, why: self._owner.take(JobWaits(step, why))
+        return self._group
+
+    def _hear(self, message: AskPiece | BlobPiece | None) -> None:
+        if isinstance(message, AskPiece):  # a driver asks for nothing
+            self._owner.take(message)
+
+    def say(self, message: FromDriver) -> bool:
+        """Sends a message. Pieces of files need no order."""
+        if isinstance(message, BlobPiece):
+            self._group.files.answer(message)
+            return True
+        return super().say(message)
+
+    def submit(self, step: str, submission: Submission) -> None:
+        """Submits a step when enough coordinators have its files."""
+        then = super().submit
+        self._group.files.spread(step, blobs_of(submission.payload), lambda: then(step, submission))
+
+    def pass_on(self, message: ToDriver) -> None:
+        """Adds what each coordinator says of itself to what they agree on."""
+        if isinstance(message, View):
+            self._group.standings.ask(lambda log: self._owner.take(msgspec.structs.replace(message, log=log)))
+        else:
+            super().pass_on(message)
+
+    def prove(self, step: str, stage: StageLedger, told: Callable[[object], None]) -> None:
+        """Gets signatures for what a step has come to."""
+        outputs, checks, members = certified(stage), tuple(stage.checks), self._party.tokens.secret(GROUP)
+        self._group.proofs.ask(
+            step, statement(step, outputs),
+            lambda found: told(SignedStep(step, outputs, checks, members, found) if found else None),
+        )  # fmt: skip
+
+
+def link_to_group(
+    addresses: Sequence[Address], tokens: TokenSource
+) -> Callable[[EventLoop, OpenJob, LinkOwner], DriverLink]:
+    """Returns what makes the link of a driver to coordinators that check each other.
+
+    Args:
+        addresses: as the user has named them. The list in the token file is the one that counts.
+        tokens: of a driver.
+
+    Raises:
+        InputError: the token file is damaged.
+        UsageError: it belongs to other coordinators, or not to a driver.
+    """
+    party = party_at(addresses, tokens, Role.DRIVER, "driver")
+    return lambda loop, opening, owner: OrderedDriverLink(loop, opening, owner, party)

@@ -1,0 +1,112 @@
+"""Makes the files with tokens and keys of a cluster whose coordinators check each other.
+
+=====================  ================================================================================
+file                   is for
+=====================  ================================================================================
+``coordinator-N.keys`` the machine of coordinator N, and no other one
+``worker.keys``        the machines of workers
+``driver.keys``        those who run jobs
+``owner.keys``         nobody: it signs the list of coordinators. Keep it where no network is.
+=====================  ================================================================================
+
+Each is a token file: see :mod:`mrcore.net.tokens`.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+
+from mrcore.distributed.pbft.membership import Membership, decode_membership, encode_membership
+from mrcore.errors import OutputExistsError, UsageError, shown
+from mrcore.net.signatures import KEY_BYTES, SigningKey
+from mrcore.net.tokens import (
+    GROUP,
+    JOIN,
+    PEER,
+    SIGN,
+    STATE,
+    SUBMIT,
+    TokenSource,
+    line_of,
+    new_token,
+)
+from mrcore.storage.secret_files import write_secret
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.net.addresses import Address
+
+OWNER, WORKER, DRIVER = "owner.keys", "worker.keys", "driver.keys"
+
+
+def coordinator_file(number: int) -> str:
+    """Returns the name of the file of a coordinator, by its number from 1."""
+    return f"coordinator-{number}.keys"
+
+
+def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = False) -> Membership:
+    """Writes the files; returns the list of coordinators.
+
+    Args:
+        folder: for the files. It is made if it is not there.
+        addresses: of the coordinators, in the order of their numbers.
+        replace: makes new keys for a cluster whose owner's file is in the folder. Outputs of its jobs stay valid.
+
+    Raises:
+        UsageError: these are not 3f + 1 coordinators or not as many as before, or there is no owner's file.
+        OutputExistsError: there are files already, or they cannot be written.
+    """
+    if len(addresses) % 3 != 1 or len(addresses) < 4:
+        raise UsageError(f"--peers names {len(addresses)} coordinators: name 4 if 1 may lie, 7 for 2, 10 for 3")
+    if len({*addresses}) < len(addresses):
+        raise UsageError("--peers names a coordinator twice: give each its own address")
+    owner, serial, state = (
+        _earlier(folder, len(addresses)) if replace else (SigningKey(), 1, secrets.token_bytes(KEY_BYTES))
+    )
+    if not replace and os.path.lexists(os.path.join(folder, OWNER.encode())):
+        raise OutputExistsError(f"there are keys already: {shown(folder)}: name another directory, or use --replace")
+    coordinators, join, submit = [SigningKey() for _ in addresses], SigningKey(), SigningKey()
+    members = Membership(
+        serial, tuple(map(str, addresses)), tuple([one.public for one in coordinators]), join.public, submit.public,
+        owner.public,
+    )  # fmt: skip
+    group, secret = line_of(GROUP, encode_membership(members, owner)), line_of(STATE, state)
+    tokens = {kind: new_token(kind) for kind in (JOIN, SUBMIT, PEER)}
+    os.makedirs(folder, 0o700, exist_ok=True)
+    files = {
+        WORKER: [tokens[JOIN], line_of(SIGN, join.seed), group],
+        DRIVER: [tokens[SUBMIT], line_of(SIGN, submit.seed), group],
+        **{
+            coordinator_file(number): [*tokens.values(), line_of(SIGN, key.seed), secret, group]
+            for number, key in enumerate(coordinators, 1)
+        },
+        OWNER: [line_of(SIGN, owner.seed), secret, group],  # last, so that it tells that all others are there
+    }
+    for name, lines in files.items():
+        text = b"\n".join([b"# " + _WHAT[name.partition("-")[0].partition(".")[0]].encode(), *lines, b""])
+        write_secret(os.path.join(folder, name.encode()), text, replace=replace)
+    return members
+
+
+_WHAT = {
+    "worker": "For the machines of workers.",
+    "driver": "For those who run jobs. Whoever has this file can run any code on all workers.",
+    "coordinator": "For one coordinator. No other machine may have this file.",
+    "owner": "Signs the list of coordinators. Keep it where no network is.",
+}
+
+
+def _earlier(folder: bytes, size: int) -> tuple[SigningKey, int, bytes]:
+    """Returns the owner's key, the serial number of the next list, and the state secret."""
+    path = os.path.join(folder, OWNER.encode())
+    if not os.path.lexists(path):
+        raise UsageError(f"no keys to replace: {shown(path)}: name the directory with the owner's file")
+    tokens = TokenSource(path)
+    members = decode_membership(tokens.secret(GROUP), tokens.where)
+    if size != len(members.addresses):  # what the old ones have agreed on would be no quorum's word any more
+        how = "name as many, or make a new cluster without --replace"
+        raise UsageError(f"--peers names {size} coordinators, and the cluster has {len(members.addresses)}: {how}")
+    return SigningKey(tokens.secret(SIGN)), members.serial + 1, tokens.secret(STATE)

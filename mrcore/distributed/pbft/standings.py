@@ -1,0 +1,77 @@
+"""What each coordinator says of itself, for people: ``mrcore cluster show``. Nothing else is decided by it."""
+
+from __future__ import annotations
+
+import time
+from typing import NamedTuple
+
+from mrcore.wire.ordered_messages import AskStanding, Standing
+from mrcore.wire.view_messages import SeenCoordinator, SeenLog
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.distributed.pbft.quorum_files import Lines
+
+ANSWER_S = 0.5
+"""Who does not answer within this time does not answer."""
+NEVER = float("inf")
+
+
+class _Asked(NamedTuple):
+    found: dict[int, Standing]
+    told: Callable[[SeenLog], None]
+
+
+class Standings:
+    """See the module.
+
+    Args:
+        lines: see there.
+        addresses: of the coordinators.
+
+    Attributes:
+        due: when to call :meth:`work`, by the clock that does not jump.
+    """
+
+    def __init__(self, lines: Lines, addresses: Sequence[str]) -> None:
+        self._lines, self._addresses = lines, addresses
+        self._asked: _Asked | None = None
+        self.due = NEVER
+
+    def ask(self, told: Callable[[SeenLog], None]) -> None:
+        """Calls ``told`` with what the coordinators say."""
+        self._asked, self.due = _Asked({}, told), time.monotonic() + ANSWER_S
+        self._lines.say_to_all(AskStanding())
+
+    def hear(self, number: int, message: Standing) -> None:
+        """Takes an answer."""
+        if self._asked is not None:
+            self._asked.found[number] = message
+            if len(self._asked.found) == len(self._addresses):
+                self._finish()
+
+    def work(self, now: float) -> None:
+        """Waits no longer."""
+        if now >= self.due:
+            self._finish()
+
+    def _finish(self) -> None:
+        asked, self._asked, self.due = self._asked, None, NEVER
+        assert asked is not None
+        view = _likely([one.view for one in asked.found.values()])
+        last = _likely([one.executed for one in asked.found.values()])
+        seen = [
+            SeenCoordinator(
+                address, number == view % len(self._addresses),
+                max(0, last - asked.found[number].executed) if number in asked.found else None,
+            )
+            for number, address in enumerate(self._addresses)
+        ]  # fmt: skip
+        asked.told(SeenLog(view, last, tuple(seen), has_views=True))
+
+
+def _likely(numbers: list[int]) -> int:
+    """Returns the one in the middle: a few may be wrong."""
+    return sorted(numbers)[len(numbers) // 2] if numbers else 0

@@ -1,0 +1,175 @@
+"""A worker's connection to coordinators that check each other.
+
+They name the tasks of a step by their place in the driver's file. The worker gets that file from any coordinator, and
+its hash says whether it is the right one.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+import msgspec
+
+from mrcore.distributed.pbft.quorum_link import QuorumLink, party_at
+from mrcore.distributed.sent_tasks import decode_reference, read_task
+from mrcore.distributed.worker.coordinator_link import CoordinatorLink
+from mrcore.errors import CorruptionError, MrcoreError
+from mrcore.ids import AttemptId, FailureClass
+from mrcore.wire import cluster_messages as wire
+from mrcore.wire.blob_messages import AskPiece, BlobPiece
+from mrcore.wire.cluster_fields import TEXT_MAX, RunningAttempt, clipped
+from mrcore.wire.greetings import Role
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.distributed.blob_puller import BlobPuller
+    from mrcore.distributed.pbft.quorum_link import Party
+    from mrcore.distributed.sent_tasks import TaskReference
+    from mrcore.distributed.worker.coordinator_link import Facts, LinkOwner
+    from mrcore.net.addresses import Address
+    from mrcore.net.event_loop import EventLoop
+    from mrcore.net.tokens import TokenSource
+    from mrcore.storage.blobs import BlobStore
+    from mrcore.wire.cluster_fields import HeldFile
+
+
+class FileOwner(Protocol):
+    """A worker, as far as it has files of drivers."""
+
+    blobs: BlobStore
+    puller: BlobPuller
+
+
+class TaskFinder:
+    """Stands between a link and its worker, and puts tasks in the place of their references.
+
+    Args:
+        worker: see :class:`mrcore.distributed.worker.coordinator_link.LinkOwner`.
+        files: the same worker.
+        say: tells the coordinators something.
+    """
+
+    def __init__(self, worker: LinkOwner, files: FileOwner, say: Callable[[wire.FromWorker], None]) -> None:
+        self._worker, self._files, self._say = worker, files, say
+        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}  # what was said of attempts that wait
+
+    def running(self) -> Sequence[RunningAttempt]:
+        """Returns all attempts, also those whose tasks are not here yet."""
+        return [*self._worker.running(), *[RunningAttempt(one, 0) for one in self._held]]
+
+    def new_files(self, *, anew: bool) -> tuple[HeldFile, ...]:
+        """Asks the worker."""
+        return self._worker.new_files(anew=anew)
+
+    def lose_lease(self) -> None:
+        """Ends all attempts."""
+        self._held.clear()
+        self._worker.lose_lease()
+
+    def link_changed(self, text: str, error: MrcoreError | None) -> None:
+        """Tells the worker."""
+        self._worker.link_changed(text, error)
+
+    def take(self, message: wire.FromCoordinator) -> None:
+        """Passes a message on, as soon as the task that it is about is here."""
+        attempt = getattr(message, "attempt", None)
+        if isinstance(message, wire.StartAttempt) and attempt not in self._held:
+            try:
+                reference = decode_reference(message.spec)
+            except msgspec.DecodeError:
+                reference = None  # the worker says what is wrong
+            if reference is not None:
+                self._held[message.attempt] = [message]
+                self._find(message.attempt, reference)
+                return
+        if attempt not in self._held:
+            self._worker.take(message)
+        elif isinstance(message, wire.CancelAttempt):
+            del self._held[message.attempt]
+            self._fail(message.attempt, FailureClass.CANCELLED, "it was told to stop")
+        else:
+            self._held[attempt].append(message)
+
+    def _find(self, attempt: AttemptId, reference: TaskReference) -> None:
+        files = self._files
+        files.blobs.pin(attempt.job, [reference.blob])
+        files.puller.want(reference.blob, reference.size, lambda error: self._begin(attempt, reference, error))
+
+    def _begin(self, attempt: AttemptId, reference: TaskReference, error: MrcoreError | None) -> None:
+        messages = self._held.pop(attempt, None)
+        if messages is None:
+            return
+        try:
+            if error is not None:
+                raise error
+            spec = read_task(self._files.blobs.map(reference.blob), reference.number)
+        except (MrcoreError, KeyError) as wrong:
+            text = "its task is gone" if isinstance(wrong, KeyError) else str(wrong)
+            kind = FailureClass.DEFECT if isinstance(wrong, CorruptionError) else FailureClass.BAD_INPUT
+            self._fail(attempt, kind, text)
+            return
+        for message in messages:
+            is_start = isinstance(message, wire.StartAttempt)
+            self._worker.take(msgspec.structs.replace(message, spec=spec) if is_start else message)
+
+    def _fail(self, attempt: AttemptId, failure: FailureClass, text: str) -> None:
+        self._say(wire.AttemptFailed(attempt, 1, failure, "", clipped(text, TEXT_MAX)))
+
+
+class OrderedWorkerLink(CoordinatorLink):
+    """See :class:`mrcore.distributed.worker.coordinator_link.CoordinatorLink`."""
+
+    def __init__(
+        self, loop: EventLoop, facts: Facts, worker: LinkOwner, party: Party, note: Callable[[str], None]
+    ) -> None:
+        self._group: QuorumLink
+        files: FileOwner = worker  # type: ignore[assignment]
+        self._puller = files.puller
+        self._puller.turn = self._turn
+        self._tries: dict[str, int] = {}
+        finder = TaskFinder(worker, files, self.say)
+        super().__init__(loop, facts, finder, lambda connected, fail: self._dial(party, connected, fail), note)
+
+    def _dial(self, party: Party, connected: Callable[..., None], fail: Callable[..., None]) -> QuorumLink:
+        self._group = QuorumLink(self._loop, party, connected, fail, self._hear)
+        self._size = len(party.members.coordinators)
+        return self._group
+
+    def _hear(self, message: AskPiece | BlobPiece | None) -> None:
+        if message is None:
+            self._puller.restart()
+        elif isinstance(message, BlobPiece):
+            self._puller.take(message)
+
+    def say(self, message: wire.FromWorker) -> None:
+        """Sends a message. Questions for pieces of files need no order."""
+        if isinstance(message, AskPiece):
+            self._group.files.ask(message)
+        else:
+            super().say(message)
+
+    def _turn(self, blob: str) -> bool:
+        """Hears that a coordinator does not have a file, or has a wrong one; returns whether to ask the next one."""
+        tries = self._tries.pop(blob, 0) + 1
+        if tries >= self._size:
+            return False
+        self._tries[blob] = tries
+        self._group.files.turn()
+        return True
+
+
+def link_to_group(
+    addresses: Sequence[Address], tokens: TokenSource, note: Callable[[str], None] = lambda text: None
+) -> Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink]:
+    """Returns what makes the link of a worker to coordinators that check each other.
+
+    Args, Raises: see :func:`mrcore.distributed.pbft.driver_link.link_to_group`.
+    """
+
+    def make(loop: EventLoop, facts: Facts, owner: LinkOwner) -> CoordinatorLink:
+        return OrderedWorkerLink(loop, facts, owner, party_at(addresses, tokens, Role.WORKER, facts.name), note)
+
+    party_at(addresses, tokens, Role.WORKER, "worker")  # so that a wrong file is noticed at once
+    return make

@@ -1,0 +1,47 @@
+"""Keeps the files of the jobs that run, on a coordinator that may be the next to lead."""
+
+from __future__ import annotations
+
+from mrcore.distributed.driver.submissions import blobs_of, decode_payload
+from mrcore.distributed.raft.replica import Replica
+from mrcore.scheduler.records import JobAdmitted, JobEnded
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.cluster.raft.log import Snapshot
+    from mrcore.distributed.driver.submissions import TaskBlob
+    from mrcore.scheduler.records import Record
+    from mrcore.storage.blobs import BlobStore
+
+
+class FileKeeper:
+    """See the module.
+
+    Args:
+        blobs: has the files.
+        get: gets those of a step that are not here.
+    """
+
+    def __init__(self, blobs: BlobStore, get: Callable[[str, Sequence[TaskBlob]], None]) -> None:
+        self._blobs, self._get = blobs, get
+
+    def replica_of(self, snapshot: Snapshot) -> Replica:
+        """Returns what a snapshot has. The files follow it, and the entries that it is given later."""
+        replica = Replica(snapshot.data, self._hear)
+        for job in replica.ledger.jobs.values():
+            if not job.outcome:
+                self._keep(job.name, job.payload)
+        return replica
+
+    def _hear(self, record: Record) -> None:
+        if isinstance(record, JobAdmitted):
+            self._keep(record.job, record.payload)
+        elif isinstance(record, JobEnded):
+            self._blobs.unpin(record.job)
+
+    def _keep(self, step: str, payload: bytes) -> None:
+        blobs = blobs_of(decode_payload(payload))
+        self._blobs.pin(step, [blob.name for blob in blobs])
+        self._get(step, blobs)

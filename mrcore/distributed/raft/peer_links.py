@@ -1,0 +1,236 @@
+"""The connections between the coordinators of a cluster. Each dials all others, and speaks on the connections it made.
+
+So a message goes one way on a connection, and its answer comes on another one. A message may be lost: with a connection
+that breaks, or because too much waits for a slow coordinator.
+
+The first message on each connection says who speaks. Nothing else counts of somebody who knows other coordinators, or
+whose votes might count twice (:mod:`mrcore.distributed.raft.acquaintances`).
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import select
+from typing import Any
+
+import msgspec
+
+from mrcore.cluster.raft.messages import Append, Appended, AskVote, ChunkTaken, Message, SendChunk, Vote
+from mrcore.distributed.raft.acquaintances import Acquaintances
+from mrcore.distributed.raft.group_changes import number_of
+from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
+from mrcore.net.process_clock import process_clock
+from mrcore.net.steady_link import SteadyLink
+from mrcore.version import __version__
+from mrcore.wire.blob_messages import AskPiece, BlobPiece
+from mrcore.wire.frames import FRAME_MAX
+from mrcore.wire.greetings import Role
+from mrcore.wire.payloads import decode_payload
+from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs
+from mrcore.wire.stamped_frames import StampedFrames
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.net.addresses import Address
+    from mrcore.net.event_loop import EventLoop
+    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.tokens import TokenSource
+
+Said = Message | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
+_ANY: Any = (
+    Append | Appended | AskVote | Vote | SendChunk | ChunkTaken
+    | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
+)  # fmt: skip
+_DECODER: msgspec.msgpack.Decoder[Said] = msgspec.msgpack.Decoder(_ANY)
+_encode = msgspec.msgpack.Encoder().encode
+
+
+class Group:
+    """Who belongs to the coordinators of a cluster, as somebody has typed it.
+
+    Args:
+        addresses: of all coordinators.
+        number: of this one, from 1.
+        joins: whether the group was there before this one.
+
+    Attributes:
+        me: the number of this one.
+        names: the numbers of all, in their order.
+
+    Raises:
+        UsageError: there is no such number, or an address is there twice.
+    """
+
+    def __init__(self, addresses: Sequence[Address], number: int, *, joins: bool = False) -> None:
+        if not 1 <= number <= len(addresses):
+            raise UsageError(f"no coordinator has the number {number}: --peers names {len(addresses)}")
+        if len({*addresses}) < len(addresses):
+            raise UsageError("--peers names a coordinator twice: give each its own address")
+        self.names = tuple([str(place + 1) for place in range(len(addresses))])
+        self.addresses, self.me, self.joins = dict(zip(self.names, addresses, strict=True)), str(number), joins
+
+
+class PeerLinks:
+    """See the module. All calls are made on the thread of the loop, but the constructor's.
+
+    Args:
+        loop: has the thread.
+        group: all coordinators.
+        folder: the state directory.
+        tokens: has peer tokens.
+        take: gets the name of a coordinator in the log, and what it says.
+        met: gets the number of a coordinator to which there is a connection now.
+        lost: gets the name in the log of one that has closed its connection, as a process does that dies.
+        note: takes a line for the log.
+
+    Attributes:
+        me: the name of this coordinator in the log.
+        known: whom it has met.
+    """
+
+    def __init__(
+        self, loop: EventLoop, group: Group, folder: bytes, tokens: TokenSource, take: Callable[[str, Said], None],
+        met: Callable[[str], None], lost: Callable[[str], None], note: Callable[[str], None],
+    ) -> None:  # fmt: skip
+        self._group, self._take, self._lost, self._note, self._tokens = group, take, lost, note, tokens
+        self._loop = loop
+        self.known = Acquaintances(folder, group.me, joins=group.joins)
+        self.me, self._process = self.known.name, os.urandom(8).hex()
+        self._processes: dict[str, str] = {}  # by name in the log, that of the last connection
+        self._others = {
+            name: _Outward(self, loop, name, address, met) for name, address in group.addresses.items()
+            if name != group.me
+        }  # fmt: skip
+        self._said = dict[str, str]()  # the last complaint about each coordinator
+        self._inward: dict[PeerConnection, str] = {}  # and the names in the log of those who have made them
+
+    def introduction(self, to: str) -> Introduce:
+        """Returns who this coordinator is, for another one."""
+        places = tuple([str(one) for one in self._group.addresses.values()])
+        known = self.known
+        return Introduce(
+            to, self.me, __version__, places, known.state, self._process, known.group, self._tokens.digest()
+        )
+
+    def send(self, to: str, message: Said) -> None:
+        """Sends a message if there is a connection."""
+        if (number := number_of(to)) in self._others:
+            self._others[number].send(message)
+
+    def is_here(self, name: str) -> bool:
+        """Whether a coordinator has a connection to this one. If its process dies, it has none at once."""
+        return bool(name) and name in self._inward.values()
+
+    @property
+    def here(self) -> dict[str, str]:
+        """The names in the log of those who are here, by their numbers."""
+        return {number_of(name): name for name in (self.me, *self._inward.values()) if name}
+
+    def complain(self, name: str, text: str) -> None:
+        """Writes into the log what is wrong with a coordinator, once."""
+        if self._said.get(name) != text:
+            self._said[name] = text
+            self._note(f"coordinator {name} ({self._group.addresses.get(name, 'unknown')}): {text}")
+
+    def close(self) -> None:
+        """Ends all connections."""
+        for other in self._others.values():
+            other.close()
+        for connection in list(self._inward):
+            connection.close()
+
+    # ---- connections that others have made ----------------------------------------------------------------
+
+    def admit(self, known: Known) -> None:
+        """Takes a connection of another coordinator."""
+        name = known.peer.identity
+        if name not in self._others:
+            self.complain(name, "refused, because it says that it has this number: look at its --id and --peers")
+            known.connection.close()
+            return
+        frames = StampedFrames(process_clock(), FRAME_MAX)
+        listen = functools.partial(self._hear, name, known.connection, frames)
+        self._inward[known.connection] = ""
+        self._loop.watch(known.connection.fd, select.POLLIN, listen)
+        if known.rest:
+            listen(0, known.rest)
+
+    def _hear(
+        self, number: str, connection: PeerConnection, frames: StampedFrames, mask: int, data: bytes | None = None
+    ) -> None:
+        if mask & select.POLLOUT:
+            connection.go_on()
+        data = connection.receive() if data is None else data
+        try:
+            for payload in frames.feed(data or b""):
+                message = decode_payload(_DECODER, payload)
+                if not (name := self._inward[connection]):
+                    name = self._inward[connection] = self._meet(number, message)
+                self._take(name, message)
+        except (AuthenticationError, ProtocolError) as error:
+            self.complain(number, str(error))
+            data = b""
+        if data == b"":
+            name = self._inward.pop(connection, "")
+            connection.abort()
+            if name and not self.is_here(name):
+                self._lost(name)
+
+    def _meet(self, number: str, message: Said) -> str:
+        """Looks who speaks; returns his name in the log.
+
+        Raises:
+            ProtocolError: he must not be heard.
+        """
+        mine = self.introduction(self._group.me)
+        if not isinstance(message, Introduce):
+            raise ProtocolError("it does not say who it is")
+        if message.release != mine.release:
+            theirs, ours = message.release, mine.release
+            raise ProtocolError(f"it runs mrcore {theirs}, and this one {ours}: install the same on all")
+        known = min(len(message.coordinators), len(mine.coordinators))  # new ones come behind the others
+        if message.coordinators[:known] != mine.coordinators[:known]:
+            theirs, ours = ",".join(message.coordinators), ",".join(mine.coordinators)
+            raise ProtocolError(f"it was started with --peers {theirs}, and this one with {ours}: give all the same")
+        if message.to != mine.to:
+            raise ProtocolError(f"it takes this one, which is number {mine.to}, for {message.to}: look at --id of both")
+        if number_of(message.name) != number or (
+            self.is_here(message.name) and self._processes[message.name] != message.process
+        ):
+            raise ProtocolError("another process speaks for it: start each coordinator once, with a --state of its own")
+        if why := self.known.meet(number, message.state, message.name, message.group):
+            raise ProtocolError(why)
+        self._processes[message.name] = message.process
+        if message.tokens != mine.tokens:
+            self.complain(number, "its tokens are others than here: copy the file to all coordinators")
+        return message.name
+
+
+class _Outward:
+    """The connection to one other coordinator: see :class:`mrcore.net.steady_link.LinkUser`."""
+
+    def __init__(
+        self, links: PeerLinks, loop: EventLoop, name: str, address: Address, met: Callable[[str], None]
+    ) -> None:
+        self._links, self._name, self._met = links, name, met
+        self._link = SteadyLink(loop, address, (Role.PEER, links._group.me), links._tokens, self)
+
+    def send(self, message: Said) -> None:
+        self._link.send(_encode(message))
+
+    def close(self) -> None:
+        self._link.close()
+
+    def link_up(self, link: SteadyLink) -> None:
+        self.send(self._links.introduction(self._name))
+        self._met(self._name)
+
+    def link_heard(self, link: SteadyLink, payload: memoryview) -> None:
+        raise ProtocolError("nobody speaks here but the one that has made the connection")
+
+    def link_down(self, link: SteadyLink, error: MrcoreError | None) -> None:
+        if isinstance(error, AuthenticationError):
+            self._links.complain(self._name, str(error))

@@ -1,0 +1,55 @@
+"""A worker's folder belongs to one process at a time. The file of its lock has the worker's name.
+
+While it belongs to this process, so does the file by which the stamps of a later one go on.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+from typing import NamedTuple
+
+from mrcore.errors import UsageError, shown
+from mrcore.net.process_clock import process_clock
+from mrcore.storage.clock_file import ClockFile
+from mrcore.storage.folder_lock import lock_folder
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+
+class Claim(NamedTuple):
+    """A worker's folder that belongs to this process until :meth:`leave`."""
+
+    lock: int
+    name: str  # of the worker
+    clock_file: ClockFile
+
+    def leave(self) -> None:
+        """Leaves the folder to another process."""
+        process_clock().release(self.clock_file)
+        os.close(self.lock)
+
+
+def claim(folder: bytes, note: Callable[[str], None]) -> Claim:
+    """Locks a worker's folder, and makes it first if it is not there.
+
+    Args:
+        note: takes lines for the log.
+
+    Raises:
+        UsageError: another worker has it.
+    """
+    lock = lock_folder(folder)
+    if lock is None:
+        how = "give each worker its own with --dir"
+        raise UsageError(f"another worker has the folder {shown(folder)}: {how}")
+    name = os.read(lock, 128).decode()
+    if not name:
+        host = re.sub("[^A-Za-z0-9]+", "-", socket.gethostname().partition(".")[0]).strip("-")[:40]
+        name = f"{host or 'worker'}-{os.urandom(6).hex()}"
+        os.write(lock, name.encode())
+    process_clock().keep(clock_file := ClockFile(os.path.join(folder, b"clock")), note)
+    return Claim(lock, name, clock_file)

@@ -1,0 +1,180 @@
+"""Runs the attempts of one job in child processes of this one, and tells the coordinator what becomes of them."""
+
+from __future__ import annotations
+
+import os
+import time
+
+from mrcore.distributed.contained import told
+from mrcore.distributed.worker.child_desk import GENERATION, ChildDesk
+from mrcore.executors.local.local_supply import STOP_S, LocalSupply
+from mrcore.ids import AttemptId, FailureClass
+from mrcore.wire import cluster_messages as wire
+from mrcore.wire.cluster_fields import PATH_BYTES_MAX, TEXT_MAX, NoteKind, RecordPosition, RunningAttempt, clipped
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import socket
+    from collections.abc import Callable, Sequence
+
+    from mrcore.executors.local.pool import ProcessEnvironment, WorkerPool
+    from mrcore.executors.local.worker_slot import WorkerSettings, WorkerSlot
+    from mrcore.storage.budget import DiskBudget
+
+TICK_S = 0.25
+
+
+class JobAttempts:
+    """The attempts of one job on this machine. All calls are made on the thread of the pool's event loop.
+
+    Args:
+        pool: gives and takes back processes.
+        settings: what the processes are given.
+        disk: the budget of intermediate files.
+        listener: the socket to which the processes connect; it belongs to this object from now on.
+        say: takes what the coordinator is to hear. Its generation is that of the connection, which the taker knows.
+    """
+
+    def __init__(
+        self, pool: WorkerPool, settings: WorkerSettings, disk: DiskBudget | None, listener: socket.socket,
+        say: Callable[[wire.FromWorker], None],
+    ) -> None:  # fmt: skip
+        self._pool, self._disk, self._listener, self._say = pool, disk, listener, say
+        self._folder, self._record = settings.folder, settings.record
+        self._desk = ChildDesk(settings.token, self)
+        self._supply = LocalSupply(pool, settings, disk, self._desk, listener, self._guarded, self)
+        self._progress: dict[AttemptId, int] = {}  # of all that were started and have not ended
+        self._stopping: set[AttemptId] = set()
+        self._next_tick = 0.0
+        pool.loop.add(self)
+
+    # ---- what the coordinator wants -----------------------------------------------------------
+
+    def start(self, start: wire.StartAttempt, environment: ProcessEnvironment) -> None:
+        """Runs an attempt as soon as a process is free, or a new one is there. All that it reads must be here."""
+        self._progress[start.attempt] = 0
+        self._desk.start(start)
+        self._supply.want(environment, len(self._progress), fresh=False)
+        self._guarded(self._supply.start_missing)
+
+    def cancel(self, message: wire.CancelAttempt) -> None:
+        """Stops an attempt. If it has ended, or never began, this does nothing."""
+        attempt = message.attempt
+        if attempt not in self._progress:
+            return
+        self._stopping.add(attempt)
+        if not self._desk.cancel(message):
+            self._fail(attempt, FailureClass.CANCELLED, "it was told to stop")
+            return
+        for slot in self._supply.workers.values():
+            if attempt in slot.attempts:
+                slot.stops.setdefault(attempt, time.monotonic() + STOP_S)
+
+    def running(self) -> list[RunningAttempt]:
+        """Returns the attempts that have not ended, with their progress."""
+        return [RunningAttempt(attempt, progress) for attempt, progress in self._progress.items()]
+
+    def close(self) -> None:
+        """Ends the processes that are busy, and gives back the others. No attempt is reported any more."""
+        self._progress.clear()
+        self._pool.loop.remove(self)
+        self._supply.release(kill=False, part=lambda: None)
+        self._listener.close()
+
+    # ---- what processes do: see mrcore.distributed.worker.child_desk.DeskOwner ---------------------------
+
+    def began(self, worker: str, attempt: AttemptId) -> None:
+        """Notes which process runs an attempt."""
+        self._supply.workers[worker].attempts[attempt] = None
+
+    def heard(self, worker: str, message: wire.FromWorker) -> None:
+        """Passes on what the coordinator has to know."""
+        slot = self._supply.workers.get(worker)
+        if slot is None:
+            return
+        slot.heard_ns = time.monotonic_ns()
+        match message:
+            case wire.Register():
+                self._supply.registered()
+            case wire.Heartbeat():
+                for one in message.running:
+                    if one.attempt in self._progress:
+                        self._progress[one.attempt] = one.progress_bytes
+            case wire.AttemptNoted() | wire.OutputLost():
+                self._say(message)
+            case wire.AttemptFailed() | wire.AttemptFinished():
+                self._end(slot, message)
+
+    def _end(self, slot: WorkerSlot, message: wire.AttemptFailed | wire.AttemptFinished) -> None:
+        slot.attempts.pop(message.attempt, None)
+        slot.stops.pop(message.attempt, None)
+        if self._disk is not None:
+            held = self._disk.settle(slot.disk_slot)
+            self._disk.give(held - self._bytes_left(message))  # what stays held is the file
+        self._send_printed(slot.name, message.attempt, message.printed)
+        self._report(message)
+
+    def _bytes_left(self, message: wire.AttemptFailed | wire.AttemptFinished) -> int:
+        """Returns the bytes of an output that is in the job's folder, and not in that of the driver."""
+        if isinstance(message, wire.AttemptFailed):
+            return 0
+        is_here = os.path.lexists(os.path.join(self._folder, message.output.encode()))
+        return message.output_bytes if is_here else 0
+
+    def broke_off(self, worker: str) -> None:
+        """Ends a process that breaks the protocol."""
+        self._supply.refuse(worker)
+
+    def worker_ended(
+        self, worker: str, attempts: Sequence[AttemptId], how: str, record: tuple[bytes, int] | None, *, wanted: bool
+    ) -> None:
+        """Reports the attempts of a process that has ended: see :class:`mrcore.executors.local.supply.SupplyOwner`."""
+        for attempt in attempts:
+            self._send_printed(worker, attempt, None)
+            if attempt in self._stopping:
+                self._fail(attempt, FailureClass.CANCELLED, "it was told to stop")
+            else:
+                self._fail(attempt, FailureClass.LOST_WORKER, how, record)
+
+    # ---- reports --------------------------------------------------------------------------------
+
+    def _send_printed(self, worker: str, attempt: AttemptId, part: tuple[int, int] | None) -> None:
+        if attempt in self._progress and (text := self._record.printed(worker, part)):
+            self._say(wire.AttemptNoted(attempt, GENERATION, NoteKind.PRINTED, text))
+
+    def _fail(
+        self, attempt: AttemptId, failure: FailureClass, text: str, record: tuple[bytes, int] | None = None
+    ) -> None:
+        position = None if record is None else RecordPosition(record[0][:PATH_BYTES_MAX], record[1])
+        text = clipped(text, TEXT_MAX)
+        self._report(wire.AttemptFailed(attempt, GENERATION, failure, "WorkerLostError", text, record=position))
+
+    def _report(self, message: wire.AttemptFailed | wire.AttemptFinished) -> None:
+        if self._progress.pop(message.attempt, None) is not None:
+            self._stopping.discard(message.attempt)
+            self._say(message)
+
+    def _guarded(self, work: Callable[[], None]) -> None:
+        """Runs ``work``. If that fails, no attempt can run here now, and all of them have failed."""
+        try:
+            work()
+        except Exception as error:  # also a defect: other jobs on the thread go on
+            for attempt in list(self._progress):
+                self._fail(attempt, FailureClass.LOST_WORKER, told(error))
+
+    # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
+
+    @property
+    def patience_s(self) -> float:
+        """Seconds between two looks at the processes."""
+        return TICK_S
+
+    def work(self, now_ns: int) -> None:
+        """Looks after the processes, several times a second."""
+        now = time.monotonic()
+        if now >= self._next_tick:
+            self._next_tick = now + TICK_S
+            self._guarded(lambda: self._supply.look_after(now_ns))
+
+    def leave(self, error: BaseException | None) -> None:
+        """Does nothing: the process ends, and its children with it."""

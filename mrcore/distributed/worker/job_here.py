@@ -1,0 +1,380 @@
+"""One job of a driver, as far as it is on this machine: its folder, its attempts, and what they need from elsewhere.
+
+All steps of the job share the folder. It holds what attempts here have written, which others may fetch, and copies of
+what attempts here need: the driver's files from the blobs, slices of outputs from other workers, and input that this
+machine cannot open. An attempt begins when all that its spec names is here (:mod:`mrcore.engine.needs`). Until then it
+waits without a process, while its inputs are fetched.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import time
+
+import msgspec
+
+from mrcore.distributed.driver.job_runs import shown_attempt
+from mrcore.distributed.sent_modules import place_modules
+from mrcore.distributed.sent_tasks import name_here, state_here
+from mrcore.distributed.worker.attempt_times import AttemptTimes
+from mrcore.distributed.worker.placed_input import placed
+from mrcore.distributed.worker.removal import remove_counted
+from mrcore.distributed.worker.waiting_attempt import WaitingAttempt, missing_in
+from mrcore.engine.environment import name_apart, slice_name, traceparent_of
+from mrcore.engine.needs import inputs_of, with_inputs, with_modules
+from mrcore.engine.spec import encode_spec
+from mrcore.errors import MrcoreError
+from mrcore.executors.attempt_runner import class_of, remove_output
+from mrcore.executors.local.pool import ProcessEnvironment
+from mrcore.executors.worker_process import environment
+from mrcore.ids import AttemptId, FailureClass, parse_attempt
+from mrcore.storage.attachments import unpack
+from mrcore.storage.files import link_or_copy, writing
+from mrcore.transfer.fetch_events import Input, ReportLost, input_of
+from mrcore.transfer.fetcher import Fetched, Fetcher
+from mrcore.wire import cluster_messages as wire
+from mrcore.wire.cluster_fields import TEXT_MAX, InputFile, RunningAttempt, clipped
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.distributed.members.locations import Locations
+    from mrcore.distributed.worker.job_attempts import JobAttempts
+    from mrcore.distributed.worker.known_sheets import KnownSheet
+    from mrcore.distributed.worker.place import Place
+    from mrcore.wire.cluster_fields import JobKey
+
+IDLE_S = 1.0
+"""How long a job keeps processes that have nothing to do."""
+
+
+class JobHere:
+    """See the module. All calls are made on the thread of the loop.
+
+    Args:
+        folder: for the files of the job; it exists.
+        place: what it shares with other jobs.
+        make_attempts: makes what runs attempts, from what takes their reports.
+        say: takes what the coordinator is to hear.
+    """
+
+    def __init__(
+        self, folder: bytes, place: Place, make_attempts: Callable[[Callable[[wire.FromWorker], None]], JobAttempts],
+        say: Callable[[wire.FromWorker], None],
+    ) -> None:  # fmt: skip
+        self.folder, self._place, self._say = folder, place, say
+        self._make_attempts = make_attempts
+        self._attempts: JobAttempts | None = None  # while there are some, and a little longer
+        self._idle_since = time.monotonic()
+        self._variables = environment()  # of the worker, and then those of the job
+        self._unpacked = ""  # the blob with these, and with the job's data files
+        self._waiting: dict[AttemptId, WaitingAttempt] = {}
+        self._times: dict[AttemptId, AttemptTimes] = {}  # of all that have not ended
+        self._sheets: dict[AttemptId, KnownSheet] = {}
+        self._places: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}  # of modules, by sheet and driver's
+        self._fetchers: dict[str, Fetcher] = {}  # by step
+        self._keys: dict[str, bytes] = {}  # by step
+        self._slices: dict[AttemptId, list[tuple[str, int]]] = {}  # which nobody else needs when the attempt has ended
+        self._fetched: dict[tuple[str, int], tuple[str, Fetched]] = {}  # by task and partition: of which step
+
+    # ---- what the coordinator wants -----------------------------------------------------------
+
+    def start(self, start: wire.StartAttempt) -> None:
+        """Runs an attempt as soon as all that it needs is here."""
+        attempt = start.attempt
+        if any(one.attempt == attempt for one in self.running()):
+            return
+        try:
+            waiting = self._waiting[attempt] = WaitingAttempt(start)
+        except Exception as error:
+            self._fail(attempt, FailureClass.DEFECT, MrcoreError(f"a task that this worker does not know: {error}"))
+            return
+        self._times[attempt] = AttemptTimes()
+        self.learn_keys(start.keys)
+        name, size = waiting.task.sheet
+        self._place.blobs.pin(os.fsdecode(self.folder), [name])
+        self._place.puller.want(name, size, lambda error: self._go_on(attempt, self._take_sheet, error))
+        self.add_inputs(attempt, start.inputs)
+
+    def learn_keys(self, keys: Sequence[JobKey]) -> None:
+        """Takes the keys with which outputs of steps may be fetched."""
+        self._keys.update((one.job, one.key) for one in keys)
+
+    def add_inputs(self, attempt: AttemptId, inputs: Sequence[InputFile]) -> None:
+        """Fetches those of some outputs that an attempt needs and that are not here."""
+        waiting = self._waiting.get(attempt)
+        if waiting is not None:
+            self._go_on(attempt, lambda attempt: self._bring(attempt, waiting, inputs))
+
+    def _bring(self, attempt: AttemptId, waiting: WaitingAttempt, inputs: Sequence[InputFile]) -> None:
+        wanted: dict[str, list[Input]] = {}
+        for file in inputs:
+            output = parse_attempt(file.name)
+            partition = waiting.partition_of(output)
+            if partition is None:
+                continue
+            if (found := self._find(output, partition)) is not None:
+                self._give(attempt, found[0], partition, found[1])
+                continue
+            wanted.setdefault(output.job, []).append(input_of(file, partition))
+            waiting.coming.add(output.task_name)
+            self._times[attempt].want(output.task_name)
+        for step, some in wanted.items():
+            self._fetcher(step, hedge=waiting.task.hedge, proofs=waiting.start.has_digests).add(some)
+        self._begin_if_ready(attempt)
+
+    def seek(self, locations: Locations) -> None:
+        """Looks in the ring for what attempts wait for, because no coordinator says where it is."""
+        for (step, stage), some in missing_in(self._waiting.values()).items():
+            locations.find(step, stage, some, self._add_found)
+
+    def _add_found(self, inputs: Sequence[InputFile]) -> None:  # checked attempts want more than a hint
+        for attempt in [name for name, one in self._waiting.items() if not one.start.has_digests]:
+            self.add_inputs(attempt, inputs)
+
+    def cancel(self, message: wire.CancelAttempt) -> None:
+        """Stops an attempt. Of one that has ended, it removes the output."""
+        attempt = message.attempt
+        if self._waiting.pop(attempt, None) is not None:
+            self._fail(attempt, FailureClass.CANCELLED, MrcoreError("it was told to stop"))
+        elif self._attempts is not None and any(one.attempt == attempt for one in self._attempts.running()):
+            self._attempts.cancel(message)
+        else:
+            self._give_back(remove_output(self._file(str(attempt).encode())))
+
+    def running(self) -> list[RunningAttempt]:
+        """Returns all attempts that have not ended, with their progress."""
+        started = () if self._attempts is None else self._attempts.running()
+        return [*(RunningAttempt(attempt, 0) for attempt in self._waiting), *started]
+
+    def rest(self) -> bool:
+        """Lets other jobs have the processes if this one has not needed them for a while; returns whether it did."""
+        now = time.monotonic()
+        if self.running():
+            self._idle_since = now
+        elif now - self._idle_since > IDLE_S:
+            if self._attempts is not None:
+                self._attempts.close()
+                self._attempts = None
+            return True
+        return False
+
+    def forget(self, step: str) -> None:
+        """Fetches no more outputs of a step. What is here of it is in the folder."""
+        if (fetcher := self._fetchers.pop(step, None)) is not None:
+            fetcher.cancel()
+            self._note_hedges(step, fetcher)
+        self._keys.pop(step, None)
+        self._fetched = {key: one for key, one in self._fetched.items() if one[0] != step}
+
+    def close(self) -> None:
+        """Ends all attempts and fetches. Nothing is said of them any more."""
+        self._place.blobs.unpin(os.fsdecode(self.folder))
+        self._waiting.clear()
+        self._times.clear()
+        for step, fetcher in self._fetchers.items():
+            fetcher.close()
+            self._note_hedges(step, fetcher)
+        self._fetchers.clear()
+        if self._attempts is not None:
+            self._attempts.close()
+            self._attempts = None
+
+    # ---- the driver's files ---------------------------------------------------------------------
+
+    def _go_on(self, attempt: AttemptId, work: Callable[[AttemptId], None], error: MrcoreError | None = None) -> None:
+        """Does something for an attempt that still waits. If that fails, only this attempt has failed, and no other.
+
+        Args:
+            error: why it has failed already.
+        """
+        try:
+            if error is not None:
+                raise error
+            if attempt in self._waiting:
+                work(attempt)
+        except MrcoreError as wrong:
+            self._end_waiting(attempt, wrong)
+        except Exception as wrong:  # a driver may have sent anything
+            self._end_waiting(attempt, MrcoreError(f"{type(wrong).__name__}: {wrong}"))
+
+    def _take_sheet(self, attempt: AttemptId) -> None:
+        waiting = self._waiting[attempt]
+        sheet = self._sheets[attempt] = self._place.sheets.get(waiting.task.sheet[0])
+        files = [one for name, one in sheet.files.items() if waiting.outputs.pop(name, None)]
+        wanted = [(one.name, one.blob, one.size) for one in files]
+        read = [sheet.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))]
+        wanted += [(name_here(one), one.blob, one.size) for one in read if one and one.blob and not state_here(one)]
+        wanted += [(b"", one.blob, one.size) for one in sheet.modules if not one.is_here]
+        wanted += [(b"", *sheet.attachments)] if sheet.attachments else []
+        waiting.blobs += len(wanted)
+        self._place.blobs.pin(os.fsdecode(self.folder), [blob for _, blob, _ in wanted])
+        for name, blob, size in wanted:
+            take = functools.partial(self._take_blob, name=name, blob=blob)
+            self._place.puller.want(blob, size, functools.partial(self._go_on, attempt, take))
+        remote = [one.remote for one in read if one and one.remote]
+        go_on = functools.partial(self._go_on, attempt, functools.partial(self._take_blob, name=b"", blob=""))
+        go_on() if self._place.parts is None else self._place.parts.seek(remote, go_on)
+
+    def _take_blob(self, attempt: AttemptId, *, name: bytes, blob: str) -> None:
+        if name:
+            _link(self._place.blobs.path(blob), self._file(name_apart(name)))
+        self._waiting[attempt].blobs -= 1
+        self._times[attempt].stage()
+        self._begin_if_ready(attempt)
+
+    # ---- outputs of other workers -----------------------------------------------------------------
+
+    def _find(self, output: AttemptId, partition: int) -> tuple[AttemptId, bytes] | None:
+        """Returns an output, or a slice, that is here, and its path. It may be that of another attempt of the task."""
+        path = self._file(str(output).encode())
+        if os.path.lexists(path):
+            return output, path
+        _, fetched = self._fetched.get((output.task_name, partition), ("", None))
+        if fetched is None:
+            return None
+        if os.path.lexists(fetched.path):
+            return parse_attempt(fetched.input.name), fetched.path
+        self._remove_slices([fetched.input.key])  # somebody has removed it, so it is fetched again
+        return None
+
+    def _fetcher(self, step: str, *, hedge: bool = True, proofs: bool = False) -> Fetcher:
+        if step not in self._fetchers:
+            place = self._place
+
+            def tell(news: Fetched | ReportLost | MrcoreError) -> None:
+                place.loop.soon(lambda: self._hear(step, news))
+
+            self._fetchers[step] = Fetcher(
+                self.folder, step, self._keys.get(step, bytes(32)), tell, tls=place.tls, disk=place.disk, hedge=hedge,
+                proofs=proofs, counts=place.counts,
+            )  # fmt: skip
+        return self._fetchers[step]
+
+    def _note_hedges(self, step: str, fetcher: Fetcher) -> None:
+        if (sent := fetcher.hedges.sent) > 0:
+            won = fetcher.hedges.won
+            self._place.note(f"{step}: outputs were late, and {sent} requests went to copies, too; {won} were faster")
+
+    def _hear(self, step: str, news: Fetched | ReportLost | MrcoreError) -> None:
+        """Takes news of a fetcher."""
+        if isinstance(news, ReportLost):
+            self._say(wire.OutputLost(1, news.input.name, news.reason))
+            output = parse_attempt(news.input.name)
+            readers = [one for one in self._waiting.values() if one.partition_of(output) == news.input.partition]
+            for one in readers:
+                one.coming.discard(output.task_name)
+                self._times[one.start.attempt].miss(output.task_name, news)
+            if readers:
+                self._fetcher(step).insist(news)
+        elif isinstance(news, Fetched):
+            output = parse_attempt(news.input.name)
+            self._fetched[news.input.key] = step, news
+            for attempt in list(self._waiting):
+                self._go_on(attempt, lambda attempt, output=output: self._offer(attempt, output, news))  # type: ignore[misc]
+        else:  # this machine cannot fetch any more: its disk is full, for example
+            if (fetcher := self._fetchers.pop(step, None)) is not None:
+                fetcher.close()
+            for attempt in list(self._waiting):
+                self._end_waiting(attempt, news)
+
+    def _offer(self, attempt: AttemptId, output: AttemptId, news: Fetched) -> None:
+        if self._waiting[attempt].partition_of(output) == news.input.partition:
+            self._times[attempt].get(output.task_name, news)
+            self._give(attempt, output, news.input.partition, news.path)
+            self._begin_if_ready(attempt)
+
+    def _give(self, attempt: AttemptId, output: AttemptId, partition: int, path: bytes) -> None:
+        """Gives an attempt an output that is here."""
+        waiting = self._waiting[attempt]
+        if waiting.task.runs == (output.job, output.stage):
+            size = os.path.getsize(path)
+            waiting.runs[output.task_name] = InputFile(str(output), size, bytes(8), ())
+            if path != self._file(str(output).encode()):
+                self._slices.setdefault(attempt, []).append((output.task_name, partition))
+            return
+        target = self._file(name_apart(waiting.outputs.pop(output.task_name.encode()).name))
+        is_whole = path == self._file(str(output).encode())
+        _link(path, target if is_whole else slice_name(target, partition))
+
+    # ---- attempts -----------------------------------------------------------------------------------
+
+    def _begin_if_ready(self, attempt: AttemptId) -> None:
+        waiting = self._waiting.get(attempt)
+        if waiting is None or not waiting.is_ready:
+            return
+        sheet = self._sheets[attempt]
+        try:
+            spec = with_inputs(waiting.spec, lambda span: placed(
+                span, sheet.inputs.get(span.path), sheet.host, self.folder, self._place.nearest
+            ))  # fmt: skip
+            spec = with_modules(spec, lambda places: self._own_places(places, waiting))
+            if sheet.attachments and sheet.attachments[0] != self._unpacked:
+                self._variables = environment() | unpack(self._place.blobs.path(sheet.attachments[0]), self.folder)
+                self._unpacked = sheet.attachments[0]
+        except MrcoreError as error:
+            self._end_waiting(attempt, error)
+            return
+        if self._attempts is None:
+            self._attempts = self._make_attempts(self._report)
+        del self._waiting[attempt]
+        memory = waiting.start.memory_bytes if waiting.start.is_checked else self._place.share  # equal bytes need that
+        spec = msgspec.structs.replace(spec, memory=memory, folder=sheet.folder)
+        runs = tuple(waiting.runs.values())
+        start = msgspec.structs.replace(
+            waiting.start, spec=encode_spec(spec), inputs=runs, inputs_total=len(runs), keys=(),
+            traceparent="" if spec.code is None else traceparent_of(sheet.trace, shown_attempt(attempt)),
+        )  # fmt: skip
+        places = None if spec.code is None else spec.code.places or None
+        self._attempts.start(start, ProcessEnvironment(self._variables, places))
+
+    def _own_places(self, places: tuple[bytes, ...], waiting: WaitingAttempt) -> tuple[bytes, ...]:
+        """Returns from where functions import their modules on this machine."""
+        known = waiting.task.sheet[0], places
+        if known not in self._places:
+            modules = self._sheets[waiting.start.attempt].modules
+            self._places[known] = place_modules(self.folder, places, modules, self._place.blobs.path)
+        return self._places[known]
+
+    def _end_waiting(self, attempt: AttemptId, error: MrcoreError) -> None:
+        if self._waiting.pop(attempt, None) is not None:
+            self._fail(attempt, class_of(error), error)
+
+    def _fail(self, attempt: AttemptId, failure: FailureClass, error: MrcoreError) -> None:
+        self._report(wire.AttemptFailed(attempt, 1, failure, type(error).__name__, clipped(str(error), TEXT_MAX)))
+
+    def _report(self, message: wire.FromWorker) -> None:
+        """Passes on what an attempt came to, and removes what only it needed."""
+        if isinstance(message, wire.AttemptFinished | wire.AttemptFailed):
+            if (times := self._times.pop(message.attempt, None)) is not None:
+                message = times.added_to(message)
+            self._sheets.pop(message.attempt, None)
+            keys = self._slices.pop(message.attempt, ())
+            others = {key for some in self._slices.values() for key in some}  # of an attempt that came after it
+            self._remove_slices([key for key in keys if key not in others])
+        self._say(message)
+
+    def _remove_slices(self, keys: Sequence[tuple[str, int]]) -> None:
+        gone = [self._fetched.pop(key) for key in keys if key in self._fetched]
+        for _, fetched in gone:
+            remove_counted(fetched.path, self._place.disk)
+        for step in {step: None for step, _ in gone if step in self._fetchers}:
+            self._fetchers[step].forget([fetched for one, fetched in gone if one == step])
+
+    # ---- files ----------------------------------------------------------------------------------------
+
+    def _file(self, name: bytes) -> bytes:
+        return os.path.join(self.folder, name)
+
+    def _give_back(self, size: int) -> None:
+        if self._place.disk is not None:
+            self._place.disk.give(size)
+
+
+def _link(source: bytes, target: bytes) -> None:
+    """Gives a file a second name, unless it has it."""
+    with writing(target), contextlib.suppress(FileExistsError):
+        link_or_copy(source, target)

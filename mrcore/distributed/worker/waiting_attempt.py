@@ -1,0 +1,75 @@
+"""An attempt that a coordinator has started here, while files that it needs are on their way."""
+
+from __future__ import annotations
+
+import os
+
+from mrcore.distributed.sent_tasks import decode_task
+from mrcore.engine.needs import needs_of
+from mrcore.engine.spec import decode_spec
+from mrcore.ids import parse_attempt, task_name
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from mrcore.engine.needs import Need
+    from mrcore.ids import AttemptId
+    from mrcore.wire import cluster_messages as wire
+    from mrcore.wire.cluster_fields import InputFile
+
+
+def missing_in(attempts: Iterable[WaitingAttempt]) -> dict[tuple[str, int], dict[int, None]]:
+    """Returns what :meth:`WaitingAttempt.missing` has for any of some attempts."""
+    found: dict[tuple[str, int], dict[int, None]] = {}
+    for waiting in attempts:
+        for where, tasks in waiting.missing().items():
+            found.setdefault(where, {}).update(dict.fromkeys(tasks))
+    return found
+
+
+class WaitingAttempt:
+    """An attempt that was started, and whose files are not all here.
+
+    Attributes:
+        task, spec: what the driver has sent.
+        blobs: how many blobs it waits for.
+        outputs: by name, the outputs of earlier steps that it waits for.
+        runs: by task, those of its own step that are here.
+        coming: names of tasks whose outputs are being fetched.
+    """
+
+    def __init__(self, start: wire.StartAttempt) -> None:
+        self.start, self.task = start, decode_task(start.spec)
+        self.spec = decode_spec(self.task.spec)
+        self.blobs = 1  # the sheet
+        self.outputs: dict[bytes, Need] = {os.path.basename(need.name): need for need in needs_of(self.spec)}
+        self.runs: dict[str, InputFile] = {}
+        self.coming: set[str] = set()
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether all that it needs is here."""
+        return not self.blobs and not self.outputs and len(self.runs) == self.task.run_count
+
+    def missing(self) -> dict[tuple[str, int], list[int]]:
+        """Returns the tasks whose outputs it waits for and has no place of, by step and stage."""
+        found: dict[tuple[str, int], list[int]] = {}
+        for name in self.outputs:
+            output = parse_attempt(f"{name.decode()}.0")
+            if output.task_name not in self.coming:
+                found.setdefault((output.job, output.stage), []).append(output.task)
+        if self.task.runs is not None:
+            step, stage = self.task.runs
+            names = [(number, task_name(step, stage, number)) for number in range(self.task.run_count)]
+            found.setdefault((step, stage), []).extend(
+                [number for number, name in names if name not in self.runs and name not in self.coming]
+            )
+        return {where: tasks for where, tasks in found.items() if tasks}
+
+    def partition_of(self, output: AttemptId) -> int | None:
+        """Returns which partition of an output it reads; WHOLE: all of it; None: it does not read the output."""
+        if self.task.runs == (output.job, output.stage):
+            return self.spec.task
+        need = self.outputs.get(output.task_name.encode())
+        return None if need is None else need.partition

@@ -1,0 +1,400 @@
+"""The worker of a cluster: one process on a machine, with its folder, its data port and its connection.
+
+The folder belongs to one worker at a time and outlives it: a worker that is started again with the same folder has the
+same name, and the outputs that it held still count::
+
+    lock        locked as long as the worker runs; has its name
+    blobs/      files of drivers, by their hash
+    jobs/JOB/   what the attempts of a job have written and fetched, and copies of other workers' outputs
+    copies/     copies on their way
+    inputs/     lists of input files on this machine that others may read
+    datasets/   parts of datasets
+    disk        how many bytes all of that has
+    clock       a number that none of its stamps has reached
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import socket
+import time
+from typing import NamedTuple
+
+import msgspec
+
+from mrcore.distributed.blob_puller import BlobPuller
+from mrcore.distributed.builds import own_build
+from mrcore.distributed.contained import told
+from mrcore.distributed.datasets.part_agent import PartAgent
+from mrcore.distributed.members.node import Self
+from mrcore.distributed.members.worker_member import WorkerMember
+from mrcore.distributed.sent_modules import as_on_driver
+from mrcore.distributed.worker.coordinator_link import Facts
+from mrcore.distributed.worker.copies import OutputCopies
+from mrcore.distributed.worker.held_outputs import HeldOutputs
+from mrcore.distributed.worker.input_lists import InputLists
+from mrcore.distributed.worker.job_attempts import JobAttempts
+from mrcore.distributed.worker.job_here import JobHere
+from mrcore.distributed.worker.known_sheets import KnownSheets
+from mrcore.distributed.worker.place import Place
+from mrcore.distributed.worker.printed import PrintedLogs
+from mrcore.distributed.worker.removal import Removal
+from mrcore.distributed.worker.told_counts import ToldCounts
+from mrcore.errors import MrcoreError, shown
+from mrcore.executors.attempt_runner import class_of
+from mrcore.executors.job_events import Watcher
+from mrcore.executors.local.pool import worker_pool
+from mrcore.executors.local.worker_slot import WorkerSettings
+from mrcore.ids import AttemptId, job_of_step, parse_attempt
+from mrcore.net.unix_socket import listen
+from mrcore.storage.blobs import BlobStore
+from mrcore.storage.budget import DiskBudget
+from mrcore.storage.files import NO_SPACE, writing
+from mrcore.storage.partfile import file_check
+from mrcore.storage.removal import remove_tree
+from mrcore.wire import cluster_messages as wire
+from mrcore.wire.blob_messages import BlobPiece
+from mrcore.wire.cluster_fields import TEXT_MAX, HeldFile, clipped
+from mrcore.wire.dataset_messages import CopyPart, DropParts, LinkPart, TakeParts
+from mrcore.wire.input_messages import FindInputs
+from mrcore.wire.member_keys import MemberKeys
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import ssl
+    from collections.abc import Callable
+
+    from mrcore.distributed.worker.claim import Claim
+    from mrcore.distributed.worker.coordinator_link import LinkOwner
+    from mrcore.distributed.worker.worker_link import WorkerLink
+    from mrcore.net.event_loop import EventLoop
+    from mrcore.transfer.segment_server import SegmentServer
+    from mrcore.wire.cluster_fields import RunningAttempt
+    from mrcore.wire.dataset_messages import DatasetNews
+
+BLOB_BYTES_MAX = 10 << 30
+LOOK_S = 0.5
+AGAIN_S = 600.0
+"""After this time, an error of the connection is written into the log again if it is still the same."""
+
+
+class WorkerOptions(NamedTuple):
+    """How a worker is started.
+
+    Attributes:
+        folder: for its files.
+        slots: how many attempts it runs at a time.
+        memory_bytes: what these may hold together.
+        disk_bytes: what its files may have together; None: no limit.
+        addresses: where other machines reach its data port.
+        note: takes lines for the log.
+        host: what dies with this worker: the machine.
+        has_members: whether it speaks to other workers of its cluster.
+    """
+
+    folder: bytes
+    slots: int
+    memory_bytes: int
+    disk_bytes: int | None
+    addresses: tuple[str, ...]
+    note: Callable[[str], None]
+    host: str = ""
+    has_members: bool = False
+
+
+class Worker:
+    """See the module. It works until it is closed. The constructor makes no connection; all later calls are made on the
+    thread of the loop.
+
+    Args:
+        options: how it is started.
+        claimed: its folder, from :func:`mrcore.distributed.worker.claim.claim`.
+        server: its data port.
+        tls: for connections to the data ports of others.
+        make_link: makes its connection to the coordinator.
+    """
+
+    def __init__(
+        self, options: WorkerOptions, claimed: Claim, server: SegmentServer, tls: ssl.SSLContext | None,
+        make_link: Callable[[EventLoop, Facts, LinkOwner], WorkerLink],
+    ) -> None:  # fmt: skip
+        self._options, self._server = options, server
+        self._claimed, self.name = claimed, claimed.name
+        self._jobs: dict[str, JobHere] = {}
+        for name in (b"blobs", b"jobs"):
+            os.makedirs(os.path.join(options.folder, name), 0o700, exist_ok=True)
+        self._pool = worker_pool()
+        with self._pool.loop.holding():  # coordinators and members may answer before all is here
+            self._assemble(tls, make_link)
+        self._pool.loop.soon(lambda: self._pool.loop.add(self))
+
+    def _assemble(
+        self, tls: ssl.SSLContext | None, make_link: Callable[[EventLoop, Facts, LinkOwner], WorkerLink]
+    ) -> None:
+        """Makes the parts that know of each other."""
+        options, server = self._options, self._server
+        host = options.host or socket.gethostname()
+        me = Self(self.name, host, options.addresses)
+        self._members = WorkerMember.make(self._pool.loop, me, server, options.note) if options.has_members else None
+        self._held = HeldOutputs(None if self._members is None else self._members.locations)
+        self._disk = DiskBudget.create(
+            os.path.join(options.folder, b"disk"), options.disk_bytes, replace=True, is_machines=True,
+            remedy=f"give the worker on {socket.gethostname()} more with --disk",
+        )  # fmt: skip
+        self.blobs = blobs = BlobStore(os.path.join(options.folder, b"blobs"), BLOB_BYTES_MAX, self._disk)
+        self.puller = BlobPuller(blobs, lambda ask: self._link.say(ask))
+        self._removal = Removal(self._disk, self)
+        self._parts = PartAgent(
+            options.folder, options.addresses, server, self._disk,
+            lambda news: self.soon(lambda: self._say_parts(news)), options.note,
+        )  # fmt: skip
+        share = options.memory_bytes // options.slots
+        self._place = Place(
+            blobs, KnownSheets(blobs), self.puller, self._disk, share, self, tls, options.note, self._parts.nearer,
+            None if self._members is None else self._members.parts, server.counts,
+        )  # fmt: skip
+        self._copies = OutputCopies(os.path.join(options.folder, b"copies"), self._place, self._folder, self._take_copy)
+        for name in os.listdir(self._jobs_folder):
+            self._find_held(name)
+            self._clear(os.fsdecode(name))
+        self._inputs = InputLists(
+            os.path.join(options.folder, b"inputs"), options.addresses, server,
+            lambda found: self.soon(lambda: self._link.say(found)),
+        )  # fmt: skip
+        counts = ToldCounts(server.counts, self._disk)
+        facts = Facts(self.name, options.slots, options.memory_bytes, host, options.addresses, own_build(), counts)
+        self._next_look = 0.0
+        self._errors: dict[str, float] = {}  # of the connection, since it last worked, and when they were written
+        self._link = make_link(self._pool.loop, facts, self)
+
+    @property
+    def _jobs_folder(self) -> bytes:
+        return os.path.join(self._options.folder, b"jobs")
+
+    def _find_held(self, job: bytes) -> None:
+        """Lists the outputs that an earlier process has left in the folder of a job, and removes all else."""
+        folder = os.path.join(self._jobs_folder, job)
+        for name in os.listdir(folder):
+            path = os.path.join(folder, name)
+            try:
+                parse_attempt(os.fsdecode(name))
+            except ValueError:
+                with contextlib.suppress(OSError):
+                    os.unlink(path)
+                continue
+            size, check = file_check(path)
+            self._disk.give(-size)
+            self._held.add(HeldFile(os.fsdecode(name), size, bytes.fromhex(check)))
+
+    def _take_copy(self, file: HeldFile) -> None:
+        """Lists a copy soon, because readers may need it."""
+        self._held.add(file)
+        self._link.beat_soon()
+
+    # ---- for the link: see mrcore.distributed.worker.coordinator_link.LinkOwner ----------------------------
+
+    def running(self) -> list[RunningAttempt]:
+        """Returns all attempts that have not ended."""
+        return [one for job in self._jobs.values() for one in job.running()]
+
+    def new_files(self, *, anew: bool) -> tuple[HeldFile, ...]:
+        """Returns files that no heartbeat has named; with ``anew``, a new generation begins, which knows of none."""
+        if anew:
+            self._parts.tell_all()
+        return self._held.untold(anew=anew)
+
+    def take(self, message: object) -> None:
+        """Does what the coordinator wants."""
+        self._try(lambda: self._take(message))
+
+    def soon(self, call: Callable[[], None]) -> None:
+        """Has the thread do something for a job. Any thread may call this."""
+        self._pool.loop.soon(lambda: self._try(call))
+
+    def _try(self, call: Callable[[], None]) -> None:
+        """Does something for one job. If that fails, other jobs go on: an error that the loop gets ends them all.
+
+        What is not done then is not lost: the coordinator notices that an attempt is missing, and gives it out again.
+        """
+        try:
+            call()
+        except Exception as error:
+            self._options.note(f"something was not done: {clipped(told(error), TEXT_MAX)}")
+
+    def _take(self, message: object) -> None:
+        match message:
+            case wire.StartAttempt():
+                self._start(message)
+            case wire.AddInputs():
+                self._job(message.attempt).add_inputs(message.attempt, message.inputs)
+            case wire.CancelAttempt():
+                self._job(message.attempt).cancel(message)
+                self._held.drop(str(message.attempt))
+            case wire.HeldKeys():
+                for key in message.keys:
+                    self._server.serve(key.job, key.key, self._folder(key.job))
+            case wire.CopyOutput():
+                self._server.serve(message.key.job, message.key.key, self._folder(message.key.job))
+                self._copies.make(message)
+            case wire.ForgetJob():
+                self._forget(message.job)
+            case FindInputs():
+                self._inputs.find(message)
+            case BlobPiece():
+                self.puller.take(message)
+            case MemberKeys() if self._members is not None:
+                self._members.node.learn_keys(message.keys)
+            case TakeParts() | LinkPart() | CopyPart() | DropParts():
+                if self._members is not None and isinstance(message, DropParts):
+                    self._members.parts.forget(message)
+                self._parts.take(message)
+
+    def _start(self, message: wire.StartAttempt) -> None:
+        """Starts an attempt. If its job can have no folder here, it has failed."""
+        attempt = message.attempt
+        try:
+            with writing(self._jobs_folder):
+                job = self._job(attempt)
+                job.start(message)
+                for key in message.keys:
+                    self._server.serve(key.job, key.key, job.folder)
+        except MrcoreError as error:
+            kind, text = type(error).__name__, clipped(str(error), TEXT_MAX)
+            self._say(wire.AttemptFailed(attempt, 1, class_of(error), kind, text))
+
+    def lose_lease(self) -> None:
+        """Ends all attempts. Outputs stay."""
+        for name, job in list(self._jobs.items()):
+            job.close()
+            self._clear(name)
+        self._jobs.clear()
+
+    def link_changed(self, text: str, error: MrcoreError | None) -> None:
+        """Writes what has happened to the connection into the log. Errors that repeat are written once in a while."""
+        now = time.monotonic()
+        if error is None:
+            self._errors.clear()
+            self._options.note(text)
+            self.puller.restart()
+        elif now - self._errors.get(text, -math.inf) >= AGAIN_S:
+            self._errors[text] = now
+            self._options.note(f"{text} (this worker goes on trying)")
+
+    # ---- jobs -----------------------------------------------------------------------------------------
+
+    def _folder(self, step: str) -> bytes:
+        folder = os.path.join(self._jobs_folder, job_of_step(step).encode())
+        os.makedirs(folder, 0o700, exist_ok=True)
+        return folder
+
+    def _job(self, attempt: AttemptId) -> JobHere:
+        name = job_of_step(attempt.job)
+        if name not in self._jobs:
+            folder = self._folder(attempt.job)
+            printed = PrintedLogs(folder)
+            settings = WorkerSettings(folder, folder, os.urandom(32), 0, 1, Watcher(), printed, is_apart=True)
+
+            def make(say: Callable[[wire.FromWorker], None]) -> JobAttempts:
+                return JobAttempts(self._pool, settings, self._disk, listen(folder), say)
+
+            self._jobs[name] = JobHere(folder, self._place, make, self._say)
+        return self._jobs[name]
+
+    def _say(self, message: wire.FromWorker) -> None:
+        if isinstance(message, wire.AttemptFinished) and os.path.lexists(self._path_of(message)):
+            self._held.add(HeldFile(message.output, message.output_bytes, message.output_check))
+        if isinstance(message, wire.AttemptFailed) and message.user_traceback:
+            message = msgspec.structs.replace(message, user_traceback=as_on_driver(message.user_traceback))
+        if isinstance(message, wire.AttemptFailed) and message.text.startswith(NO_SPACE):
+            where = f"{socket.gethostname()}: {shown(self._options.folder)}"
+            how = "free some, or start its worker with another --dir"
+            message = msgspec.structs.replace(message, text=f"{NO_SPACE} on {where}: {how}")
+        self._link.say(message)
+
+    def _say_parts(self, news: DatasetNews) -> None:
+        if self._members is not None:
+            self._members.parts.hear(news)
+        self._link.say(news)
+
+    def _path_of(self, message: wire.AttemptFinished) -> bytes:
+        return os.path.join(self._jobs_folder, job_of_step(message.attempt.job).encode(), message.output.encode())
+
+    def _forget(self, step: str) -> None:
+        self._server.forget(step)
+        self._copies.forget(step)
+        self._held.forget(step)
+        name = job_of_step(step)
+        if name in self._jobs:
+            self._jobs[name].forget(step)
+        self._removal.begin(name, self._folder(step), f"{step}.".encode(), lambda: self._clear(name))
+
+    def _clear(self, name: str) -> None:
+        """Removes the folder of a job, unless it runs here or has outputs that somebody may need."""
+        job = self._jobs.get(name)
+        is_needed = self._held.has(name) or (job is not None and job.running())
+        if not is_needed and not self._removal.is_busy(name):  # it will clear the rest
+            if job is not None:
+                del self._jobs[name]
+                job.close()
+            remove_tree(os.path.join(self._jobs_folder, name.encode()), ignore_errors=True)
+
+    # ---- on the loop: see mrcore.net.event_loop.LoopClient ----------------------------------
+
+    @property
+    def patience_s(self) -> float:
+        """Seconds between two looks at the jobs."""
+        return LOOK_S
+
+    def work(self, now_ns: int) -> None:
+        """Has jobs without attempts give their processes back, and removes what nobody needs."""
+        now = time.monotonic()
+        if now >= self._next_look:
+            self._next_look = now + LOOK_S
+            self._try(self._copies.rest)
+            self._parts.rest()
+            if self._members is not None:
+                members, jobs = self._members, list(self._jobs.values())
+                self._try(lambda: members.look_after(jobs, has_coordinator=self._link.is_up))
+            for name, job in list(self._jobs.items()):
+                self._try(lambda name=name, job=job: self._rest(name, job))  # type: ignore[misc]
+            parts = self._parts.held_bytes
+            if not self._jobs and not self._held and not self._removal.is_busy() and parts is not None:
+                self._disk.give(self._disk.held - self.blobs.held - parts)  # of processes that were killed
+
+    def _rest(self, name: str, job: JobHere) -> None:
+        if job.rest():
+            self._clear(name)
+
+    def leave(self, error: BaseException | None) -> None:
+        """Notes the error that ended the thread, if there was one. The process ends then."""
+        if error is not None:
+            self._options.note(f"the worker ends: {type(error).__name__}: {error}")
+
+    # ---- the end ----------------------------------------------------------------------------------------
+
+    def drain(self, patience_s: float) -> None:
+        """Asks for no new attempts. Those that are on their way still run. The caller closes the worker in time."""
+        self._link.say(wire.Drain(1, max(1, int(patience_s * 1e9))))
+
+    def is_awaited(self) -> bool:
+        """Whether a job would lose work if this worker closed now: an attempt, or an output of a step that runs."""
+        return self._link.is_awaited(has_outputs=bool(self._held))
+
+    def close(self) -> None:
+        """Ends all attempts, says goodbye, and leaves the folder to another process."""
+        self._pool.loop.remove(self)
+        self._removal.close()
+        self.lose_lease()
+        for name in os.listdir(self._jobs_folder):
+            self._clear(os.fsdecode(name))
+        self._copies.close()
+        self._parts.close()
+        if self._members is not None:
+            self._try(self._members.close)
+        self._link.close("the worker was stopped")
+        self.puller.close()
+        self._server.close()
+        self._disk.close()
+        self._claimed.leave()

@@ -1,0 +1,319 @@
+"""Aggregates: rules that make one result of the values of a key. One object serves as combiner and as reducer.
+
+An aggregate keeps a *state* of the values that it has seen. The engine merges the states of parts of the values into
+the state of all values, and finishes that. It may merge in any grouping and any number of times, so merging must be
+associative. A state is stored as one or several values (:mod:`mrcore.kernels.codec`). Several stored states in a row,
+as in a group of a run file, stand for the state that they merge to.
+
+Code that gets one value at a time calls ``add``, ``merge`` and ``finish``. Map and reduce tasks have whole groups, and
+call ``fold`` and ``result``, or the native fold (:mod:`mrcore.kernels.fold`) that ``native`` names, if there is one.
+Both ways give the same states and results.
+"""
+
+from __future__ import annotations
+
+import functools
+from typing import Any, Protocol
+
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from mrcore.kernels.codec import ValueCodec
+    from mrcore.kernels.fold import Folder
+
+
+class Aggregation(Protocol):
+    """The interface that the engine expects of an aggregate."""
+
+    native: str | None  # a kind of mrcore.kernels.fold that does the same to whole groups
+    ones: bool  # every value counts as the int 1
+
+    def zero(self) -> Any:
+        """Returns the state of no values."""
+        ...
+
+    def add(self, state: Any, value: Any, /) -> Any:
+        """Returns the state with one more value, which comes after the others. May change ``state`` and return it."""
+        ...
+
+    def merge(self, state: Any, later: Any, /) -> Any:
+        """Returns the state of the values of both states."""
+        ...
+
+    def finish(self, state: Any, /) -> Any:
+        """Returns the result. For no values, a sum or count is 0, a list is empty, and any other result is None."""
+        ...
+
+    def encode(self, state: Any, /) -> bytes:
+        """Returns the state in its stored form."""
+        ...
+
+    def decode(self, data: bytes, /) -> Any:
+        """Returns the state that one or several stored states merge to."""
+        ...
+
+    def fold(self, values: Iterable[Any], /) -> Iterable[Any]:
+        """Returns the values to store for the state of ``values``, which are in input order, and at least one."""
+        ...
+
+    def result(self, stored: Iterable[Any], /) -> Any:
+        """Returns the result of one key from all its stored values, in their order."""
+        ...
+
+
+class Folded:
+    """An aggregate whose state is a single value, which is stored as it is.
+
+    If a class of the user's replaces a documented method, the engine calls the documented methods, and neither native
+    code nor the methods for whole groups.
+    """
+
+    native: str | None = None
+    ones = False
+    commutative = idempotent = False  # merging promises neither, unless a class or the user says so
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        own = vars(cls)
+        if cls.__module__.partition(".")[0] != "mrcore" and not _DOCUMENTED.isdisjoint(own):
+            cls.native, cls.ones = None, False
+            for name, method in (("fold", _fold_each), ("result", _result_of)):
+                if name not in own:
+                    setattr(cls, name, method)
+
+    def zero(self) -> Any:
+        raise NotImplementedError
+
+    def add(self, state: Any, value: Any, /) -> Any:
+        raise NotImplementedError
+
+    def merge(self, state: Any, later: Any, /) -> Any:
+        raise NotImplementedError
+
+    def finish(self, state: Any, /) -> Any:
+        return state
+
+    def encode(self, state: Any, /) -> bytes:
+        return _encode([state])
+
+    def decode(self, data: bytes, /) -> Any:
+        return functools.reduce(self.merge, _decode(data))
+
+    def fold(self, values: Iterable[Any], /) -> Iterable[Any]:
+        state, add = self.zero(), self.add
+        for value in values:  # quicker than functools.reduce, which calls Python functions from C
+            state = add(state, value)
+        return [state]
+
+    def result(self, stored: Iterable[Any], /) -> Any:
+        each, merge = iter(stored), self.merge
+        state = next(each)
+        for later in each:
+            state = merge(state, later)
+        return self.finish(state)
+
+
+_DOCUMENTED = {"zero", "add", "merge", "finish", "encode", "decode"}
+
+
+def _fold_each(aggregate: Aggregation, values: Iterable[Any], /) -> Iterable[Any]:
+    """Does what :meth:`Aggregation.fold` does, by the methods for single values."""
+    state, add = aggregate.zero(), aggregate.add
+    for value in values:
+        state = add(state, value)
+    return _decode(aggregate.encode(state))
+
+
+def _result_of(aggregate: Aggregation, stored: Iterable[Any], /) -> Any:
+    """Does what :meth:`Aggregation.result` does, by the methods for states."""
+    return aggregate.finish(aggregate.decode(_encode(stored)))
+
+
+def _encode(values: Iterable[Any]) -> bytes:
+    from mrcore.engine.udf.pickling import dumps
+    from mrcore.kernels.codec import encode_values
+
+    return encode_values(values, dumps)
+
+
+def _decode(data: bytes) -> list[Any]:
+    from mrcore.engine.udf.pickling import loads
+    from mrcore.kernels.codec import decode_values
+
+    return decode_values(data, loads)
+
+
+class _Native(Folded):
+    """An aggregate in native code. Its states are bytes in their stored form.
+
+    With ``column`` it aggregates a column of rows (:meth:`mrcore.Dataset.group_by`), else the values of pairs.
+    ``_kind`` and ``_counts`` say what ``native`` and ``ones`` do, also where a class of the user's has changed these.
+    """
+
+    _kind = "sum"
+    _counts = False
+    column: str | None = None
+
+    def __init__(self, column: str | None = None) -> None:
+        if column is not None:
+            self.column = column
+
+    def _folder(self) -> Folder:
+        from mrcore.engine.udf.pickling import dumps, loads
+        from mrcore.kernels.codec import ValueCodec
+        from mrcore.kernels.fold import Folder
+
+        return Folder(self._kind, ValueCodec(dumps, loads))
+
+    def zero(self) -> bytes:
+        return b""
+
+    def add(self, state: bytes, value: Any, /) -> bytes:
+        return self._folder().fold(state + _encode([1 if self._counts else value]))
+
+    def merge(self, state: bytes, later: bytes, /) -> bytes:
+        return self.decode(state + later)
+
+    def finish(self, state: bytes, /) -> Any:
+        if not state:
+            return 0 if self._kind == "sum" else None
+        return self._folder().finish(state)
+
+    def encode(self, state: bytes, /) -> bytes:
+        return state
+
+    def decode(self, data: bytes, /) -> bytes:
+        return self._folder().fold(data) if data else data
+
+    def fold(self, values: Iterable[Any], /) -> Iterable[Any]:
+        return _decode(self.decode(_encode([1 for _ in values] if self._counts else values)))
+
+    def result(self, stored: Iterable[Any], /) -> Any:
+        return self.finish(_encode(stored))
+
+    def __repr__(self) -> str:
+        return f"mr.{type(self).__name__}({'' if self.column is None else repr(self.column)})"
+
+
+class Sum(_Native):
+    """The sum of ints and floats.
+
+    A sum of ints is exact, however large. If a float is among the values, the result is the float nearest to the exact
+    sum, as ``math.fsum`` rounds it, so it does not depend on order or grouping. Beyond the largest float it is an
+    infinity.
+    """
+
+    native = _kind = "sum"
+    commutative = True
+
+
+class Count(_Native):
+    """The number of values, whatever they are."""
+
+    native = _kind = "sum"
+    ones = _counts = True
+    commutative = True
+
+
+class Mean(_Native):
+    """The mean of ints and floats: the float nearest to the exact one."""
+
+    native = _kind = "mean"
+    commutative = True
+
+
+class Min(_Native):
+    """The smallest value; among equal ones the first. NaN is refused, also inside a tuple or a list."""
+
+    native = _kind = "min"
+
+
+class Max(_Native):
+    """The largest value; among equal ones the first. NaN is refused, also inside a tuple or a list."""
+
+    native = _kind = "max"
+
+
+class First(_Native):
+    """The first value in input order."""
+
+    native = _kind = "first"
+
+
+class Last(_Native):
+    """The last value in input order."""
+
+    native, _kind = None, "last"
+
+    def add(self, state: bytes, value: Any, /) -> bytes:
+        """Returns the state of this value alone."""
+        return _encode([value])
+
+    def merge(self, state: bytes, later: bytes, /) -> bytes:
+        """Returns the later state."""
+        return later or state
+
+    def finish(self, state: bytes, /) -> Any:
+        """Returns the value; None if there was none."""
+        return _decode(state)[-1] if state else None
+
+    def decode(self, data: bytes, /) -> bytes:
+        """Returns the last of the stored states."""
+        return _encode(_decode(data)[-1:])
+
+
+class Several(Folded):
+    """An aggregate whose state is a list. Each value in the list is stored separately."""
+
+    def zero(self) -> list[Any]:
+        """Returns an empty list."""
+        return []
+
+    def add(self, state: list[Any], value: Any, /) -> list[Any]:
+        """Returns the state merged with the state of one more value."""
+        return self.merge(state, list(self.fold([value])))
+
+    def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
+        """Returns both lists, one after the other."""
+        return [*state, *later]
+
+    def finish(self, state: list[Any], /) -> Any:
+        """Returns the result of the values in the list."""
+        return self.result(state)
+
+    def encode(self, state: list[Any], /) -> bytes:
+        """Returns the values in their stored form, one after the other."""
+        return _encode(state)
+
+    def decode(self, data: bytes, /) -> Any:
+        """Returns the state that all stored states merge to."""
+        return self.merge(_decode(data), [])
+
+
+def folder_of(aggregate: Any, codec: ValueCodec) -> Folder | None:
+    """Returns native code that folds whole groups as an aggregate does; None if there is none."""
+    if (make := getattr(aggregate, "folder", None)) is not None:
+        made: Folder = make(codec)
+        return made
+    from mrcore.kernels.fold import Folder
+
+    return Folder(aggregate.native, codec) if aggregate.native else None
+
+
+def check_aggregate(found: object) -> None:
+    """Checks that an object is an aggregate.
+
+    Raises:
+        UsageError: it is not one; the error names the object and the likely remedy.
+    """
+    if isinstance(found, type) and hasattr(found, "fold"):
+        raise UsageError(f"not an aggregate but its class: {found.__name__}: write mr.{found.__name__}()")
+    if getattr(found, "column", None) is not None:
+        raise UsageError(f"an aggregate of a column where pairs are aggregated: {found!r}: leave the column away")
+    if not all(hasattr(found, name) for name in ("native", "ones", "fold", "result")):
+        raise UsageError(
+            f"not an aggregate: {found!r}: write mr.Sum(), another of its kind, or mr.Aggregate(zero, add, merge)"
+        )

@@ -1,0 +1,1 @@
+"""Column expressions: their types, their evaluation, and pruning by statistics."""

@@ -1,0 +1,78 @@
+"""The operations of expressions on values of type ``json``, which may each have another type.
+
+Only Python computes them. Users do not name them: :mod:`mrcore.plan.rewrite.json_columns` puts them into plans.
+"""
+
+from __future__ import annotations
+
+import json
+from decimal import Decimal
+from typing import Any
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_INVERTED = str.maketrans("0123456789", "9876543210")
+
+
+def key_of(value: Any) -> str:
+    """Returns a string that is equal for equal values of JSON, and sorts as they do.
+
+    Booleans come first, then numbers, strings, and last arrays and objects. ``1`` and ``1.0`` are equal, but neither
+    equals ``true`` or ``"1"``. The order of an object's keys does not matter.
+
+    Raises:
+        TypeError: JSON has no such value.
+    """
+    if type(value) is str:
+        return f"s{value}"
+    if type(value) is bool:
+        return "b true" if value else "b false"
+    if type(value) is float and value.is_integer() and abs(value) <= 2.0**64:
+        value = int(value)
+    if type(value) is int or type(value) is float:
+        return f"n{_ordered(Decimal(value))} {json.dumps(value)}"
+    return f"v {json.dumps(value, sort_keys=True)}"
+
+
+def _ordered(number: Decimal) -> str:
+    """Returns digits that sort as numbers do; NaN is the largest."""
+    if not number or not number.is_finite():
+        return "5" if number.is_nan() else "2" if not number else "4" if number > 0 else "0"
+    digits = f"{number.adjusted() + 50_000:05}{''.join(map(str, number.as_tuple().digits)).rstrip('0')}"
+    return f"3{digits}" if number > 0 else f"1{digits.translate(_INVERTED)}~"
+
+
+def value_of_key(key: str) -> Any:
+    """Returns the value that :func:`key_of` has made a string of."""
+    return key[1:] if key[0] == "s" else json.loads(key.partition(" ")[2])
+
+
+def text_of(value: Any) -> str:
+    """Returns a string as it is, and any other value as JSON."""
+    return value if type(value) is str else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+
+
+def _if_of(kind: type) -> Callable[[Any], Any]:
+    """Returns a function that gives the equal value of a type, or None if there is none."""
+
+    def find(value: Any) -> Any:
+        if {kind, type(value)} == {int, float} and abs(value) < 1 << 63 and kind(value) == value:
+            return kind(value)
+        is_huge = type(value) is int and not -(1 << 63) <= value < 1 << 63
+        return value if type(value) is kind and not is_huge else None
+
+    return find
+
+
+OPERATIONS: dict[str, tuple[tuple[str, ...], str, Callable[..., Any]]] = {
+    "json_key": (("any",), "string", key_of),
+    "json_text": (("any",), "string", text_of),
+    "json_of_key": (("string",), "json", value_of_key),
+    **{
+        f"json_if_{name}": (("any",), name, _if_of(kind))
+        for name, kind in (("int", int), ("float", float), ("string", str), ("bool", bool))
+    },
+}
+"""By name, what they take and give, and their functions; see :class:`mrcore.engine.expr.expressions.Operation`."""

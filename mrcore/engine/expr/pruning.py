@@ -1,0 +1,223 @@
+"""Finds out that a condition is true for no row of a part of a file, from what is known of the part's columns.
+
+The values of a column fall into up to three kinds: nulls, NaN, and all others, which lie between two ends. For each
+combination of kinds, an expression has a set of possible results. Each set may be too large, but never too small. If no
+set has True in it, nobody needs to read the part.
+"""
+
+from __future__ import annotations
+
+import bisect
+import functools
+import itertools
+import math
+from typing import Any
+
+from mrcore.engine.expr.expressions import (
+    IS_IN,
+    OPERATIONS,
+    Call,
+    Col,
+    Expression,
+    Lit,
+    columns_in,
+    compact,
+    fold,
+    function_of,
+    literal_of,
+    literals_of,
+)
+from mrcore.engine.row_spec import Select, Where
+from mrcore.formats.column_ranges import Range
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from mrcore.engine.row_spec import RowStep
+
+COLUMNS_MAX = 4  # of a condition; with more, the combinations would be too many
+UNKNOWN = ""  # stands for a computed column
+_MAY_FAIL = {"add", "subtract", "multiply", "floor", "remainder", "absolute", "days_after", "parse_int", "parse_float"}
+_ANY = frozenset((True, False, None))
+Results = frozenset[bool | None]
+
+
+def conditions_of(steps: Iterable[RowStep]) -> tuple[Expression, ...]:
+    """Returns the first conditions on rows, in terms of the columns that are read.
+
+    They end before the first step that may fail, as an int may leave its range. Whether a job fails must not depend on
+    which parts of a file it reads. They also end before other rows are joined, and before event time is read, because
+    each row moves that.
+    """
+    found: list[Expression] = []
+    names: dict[str, str] = {}  # of the columns that were read, by their present names; others have theirs still
+    for step in steps:
+        if not isinstance(step, Where | Select):
+            break
+        made = [step.condition] if isinstance(step, Where) else [one for _, one in step.columns]
+        if any(map(may_fail, made)):
+            break
+        read = [renamed(one, {name: names.get(name, name) for name in columns_in(one)}) for one in made]
+        if isinstance(step, Where):
+            found += read
+        else:
+            kept = zip(step.columns, read, strict=True)
+            names |= {name: one.name if isinstance(one, Col) else UNKNOWN for (name, _), one in kept}
+    return tuple(found)
+
+
+def may_fail(expression: Expression) -> bool:
+    """Whether an expression may have no value for some rows, as an int may leave its range."""
+
+    def of_call(call: Call, arguments: list[Lit | bool]) -> Lit | bool:  # its constant value, or whether it may fail
+        constants = tuple([one for one in arguments if isinstance(one, Lit)])
+        if len(constants) == len(arguments):
+            return _constant(Call(call.operation, constants)) or True
+        return call.operation in _MAY_FAIL or True in arguments
+
+    return fold(expression, lambda leaf: isinstance(leaf, Lit) and leaf, of_call) is True
+
+
+def _constant(call: Call) -> Lit | None:
+    """Returns the value of a call of literals; None if it cannot be computed."""
+    try:
+        value = function_of(call, lambda row, name: None)(None)
+    except ArithmeticError:
+        return None
+    return literal_of(value)
+
+
+def renamed(expression: Expression, names: Mapping[str, str]) -> Expression:
+    """Returns an expression with other names of columns. Parts without columns are computed."""
+
+    def of_leaf(leaf: Col | Lit) -> Expression:
+        return Col(names.get(leaf.name, UNKNOWN)) if isinstance(leaf, Col) else leaf
+
+    def of_call(call: Call, arguments: list[Expression]) -> Expression:
+        made = Call(call.operation, tuple(arguments))
+        return _constant(made) or made if all(isinstance(one, Lit) for one in arguments) else made
+
+    return compact(fold(expression, of_leaf, of_call))
+
+
+def may_be_true(condition: Expression, ranges: Mapping[str, Range]) -> bool:
+    """Whether there may be a row for which the condition is true.
+
+    Args:
+        ranges: of columns, by name; of others nothing is known.
+    """
+    names = [name for name in columns_in(condition) if name in ranges]
+    if len(names) > COLUMNS_MAX:
+        return True
+    kinds = [_kinds_of(ranges[name]) for name in names]
+    return any(
+        True in _results(condition, dict(zip(names, each, strict=True))) for each in itertools.product(*kinds)
+    )
+
+
+def _kinds_of(known: Range) -> list[Range]:
+    """Returns a range for each kind of values: null has None for both ends, and no values."""
+    kinds = [known._replace(has_nulls=False, has_nan=False)] if known.has_values else []
+    kinds += [Range(math.nan, math.nan, has_nulls=False)] if known.has_nan else []
+    return kinds + ([Range(has_values=False)] if known.has_nulls else [])
+
+
+def _results(expression: Expression, kinds: Mapping[str, Range]) -> Results:
+    """Returns what a truth value may be, if each column has values of one kind."""
+    return fold(expression, functools.partial(_of_leaf, kinds), functools.partial(_of_call, kinds))
+
+
+def _of_leaf(kinds: Mapping[str, Range], leaf: Col | Lit) -> Results:
+    if isinstance(leaf, Lit):
+        return frozenset((leaf.value,)) if isinstance(leaf.value, bool | None) else _ANY
+    found = kinds.get(leaf.name, Range())
+    if not found.has_values:
+        return frozenset((None,))
+    return _ANY if found.least is None else frozenset((found.least, found.most))
+
+
+def _of_call(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> Results:
+    operation, arguments = call.operation, call.arguments
+    if operation == "not":
+        return frozenset(None if one is None else not one for one in results[0])
+    if operation in ("and", "or"):
+        return frozenset((_both if operation == "and" else _either)(*pair) for pair in itertools.product(*results))
+    if operation == IS_IN:
+        return _looked_up(_range_of(arguments[0], kinds), _sorted(arguments[1]))
+    if operation == "is_null" and isinstance(arguments[0], Col) and arguments[0].name in kinds:
+        return frozenset((not kinds[arguments[0].name].has_values,))
+    if operation in ("equal", "less"):
+        return _compared(operation, *[_range_of(one, kinds) for one in arguments])
+    return _ANY
+
+
+def _looked_up(known: Range, values: list[Any]) -> Results:
+    """Returns what ``is_in`` may be. Of the sorted values, only the first from the range's beginning on matters."""
+    if not known.has_values or known.least is None:
+        return _ANY if known.has_values else frozenset((None,))
+    at = bisect.bisect_left(values, _rank(known.least), key=_rank)
+    return _compared("equal", known, Range(values[at], values[at])) if at < len(values) else frozenset((False,))
+
+
+@functools.lru_cache(4)
+def _sorted(values: Lit) -> list[Any]:
+    found = [one.object for one in literals_of(values)]
+    return sorted([one.encode(errors="surrogatepass") if type(one) is str else one for one in found], key=_rank)
+
+
+def _rank(value: Any) -> tuple[bool, Any]:
+    return (True, 0) if value != value else (False, value)  # NaN is the largest
+
+
+def _both(a: bool | None, b: bool | None) -> bool | None:
+    return False if False in (a, b) else None if None in (a, b) else True
+
+
+def _either(a: bool | None, b: bool | None) -> bool | None:
+    return True if True in (a, b) else None if None in (a, b) else False
+
+
+def _range_of(expression: Expression, kinds: Mapping[str, Range]) -> Range:
+    """Returns the range of a value that is compared."""
+    if isinstance(expression, Lit):
+        value = expression.object
+        value = value.encode() if isinstance(value, str) else value
+        return Range(value, value, has_nulls=False, has_values=value is not None)
+    if isinstance(expression, Col):
+        return kinds.get(expression.name, Range())
+    if expression.operation in ("to_float", "to_timestamp"):
+        found, convert = _range_of(expression.arguments[0], kinds), OPERATIONS[expression.operation].compute
+        if found.least is None or isinstance(found.least, bytes):
+            return Range() if found.has_values else found
+        return found._replace(least=convert(found.least), most=convert(found.most))
+    return Range()
+
+
+def _compared(operation: str, a: Range, b: Range) -> Results:
+    if not a.has_values or not b.has_values:
+        return frozenset((None,))
+    if a.least is None or b.least is None:
+        return _ANY
+    if float in map(type, (a.least, b.least)):  # the nearest float of an int is compared
+        a, b = [one._replace(least=float(one.least), most=float(one.most)) for one in (a, b)]
+    less, equal = OPERATIONS["less"].compute, OPERATIONS["equal"].compute
+    found = set[bool | None]()
+    if operation == "less":
+        if less(a.least, b.most) or _goes_on(b, a.least):
+            found.add(True)
+        if not less(a.most, b.least) or _goes_on(a, b.least):
+            found.add(False)
+        return frozenset(found)
+    if not (less(a.most, b.least) and not _goes_on(a, b.least)) and not (
+        less(b.most, a.least) and not _goes_on(b, a.least)
+    ):
+        found.add(True)
+    if not (equal(a.least, a.most) and equal(b.least, b.most) and equal(a.least, b.least)) or a.is_cut or b.is_cut:
+        found.add(False)
+    return frozenset(found)
+
+
+def _goes_on(known: Range, value: Any) -> bool:
+    """Whether the largest value may be longer than is known, and so larger than this one."""
+    return known.is_cut and bytes(value).startswith(known.most)

@@ -1,0 +1,1 @@
+"""Map and reduce tasks that call Python functions."""

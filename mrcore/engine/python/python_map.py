@@ -1,0 +1,384 @@
+"""A map task with users' functions: runs records or elements through a chain, and writes runs or a part file."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import cast
+
+import msgspec
+
+from mrcore.engine.context import Context
+from mrcore.engine.python.python_output import PythonOutput
+from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
+from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
+from mrcore.engine.skipped_rows import SkippedRow
+from mrcore.engine.spec import (
+    NO_DOCUMENT,
+    ElementSource,
+    PartWrite,
+    RowSource,
+    RunSource,
+    ShuffleWrite,
+    TaskResult,
+    TextSource,
+)
+from mrcore.engine.text.combiner import WINDOW
+from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
+from mrcore.engine.udf.pickling import loads
+from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowPairing, RowWriting, read_program
+from mrcore.engine.udf.record_page import RecordPage, offsets_of
+from mrcore.engine.udf.user_code import Enough, UserCode, UserErrors, raised_by_us, set_up
+from mrcore.errors import BadRecordError, shown
+from mrcore.formats.encodings import BOM, is_signed
+from mrcore.formats.row_form import Csv
+from mrcore.kernels.chain import Chain
+from mrcore.kernels.output import elements_of
+from mrcore.kernels.pairs import ElementFeed, RecordFeed
+from mrcore.storage.runfile import RunReader, RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from typing_extensions import Buffer
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.python.batches import BatchFeed
+    from mrcore.engine.python.row_batches import RowBatches
+    from mrcore.engine.python.row_feed import RowFeed
+    from mrcore.engine.rows.row_output import RowTaker
+    from mrcore.engine.spec import KeyExtraction, Span, TaskSpec
+    from mrcore.engine.udf.program import Program, Step
+    from mrcore.kernels.chain import Sink
+    from mrcore.kernels.lookup import LookupTable
+
+    Feed = RecordFeed | BatchFeed | ElementFeed | RowBatches | RowFeed
+
+RECORD_SHARE = 4  # a record of text may take a quarter of the memory
+
+
+class RecordSink:
+    """Gives a feed of records the interface that :class:`KeyFeed` expects of a sink.
+
+    The exact offsets of keys are lost when an expander writes them out. Such keys get approximate offsets, which ascend
+    from key to key of a file, so that each offset names one key.
+    """
+
+    window = WINDOW
+    key_share = RECORD_SHARE
+    unit = "record"
+
+    def __init__(self, feed: RecordFeed | BatchFeed, memory: int, written_out: bool) -> None:
+        self.records, self.memory, self._written_out = feed, memory, written_out
+        self._path, self._next = b"", 0  # the file at work, and the first offset that none of its keys has yet
+
+    def open(self, path: bytes) -> None:
+        """Sets the file of the text that is fed next."""
+        if path != self._path:
+            self._path, self._next = path, 0
+
+    def locate(self, base: int) -> None:
+        """Sets the offset in its file at which the text that is fed next begins."""
+        self.records.base = max(base, self._next)
+
+    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+        fed = self.records.feed(data, start, stop, final)
+        if self._written_out:
+            self._next = self.records.base = self.records.base + stop
+        return fed
+
+
+class _Task:
+    """One map task while it runs."""
+
+    def __init__(self, spec: TaskSpec, env: TaskEnv) -> None:
+        self.spec, self.env = spec, env
+        assert spec.code is not None
+        self.program = read_program(spec.code, env.file(spec.code.name))
+        env.contain(spec.code)
+        self.ctx = Context(spec.task, "map", env.note, env.traceparent)
+        self.page = env.page or RecordPage.private()
+        self.skipped = self.pruned = 0
+        self.rows: RowTaker | None = None  # takes rows in place of the functions
+
+    def native_rows(self) -> RowSource | None:
+        """Returns what describes the rows that native code may take: those of files, or those that batches make."""
+        if isinstance(self.program.batches, BatchFunction):
+            return RowSource((), Csv(), self.program.batches.made)
+        return self.spec.source if isinstance(self.spec.source, RowSource) else None
+
+    def where(self) -> str:
+        """Names the record at work, for an error message."""
+        at = self.ctx.input
+        place = "no record yet" if at.file is None else f"{shown(at.file)}, byte {at.offset}"
+        if self.spec.spans and self.spec.spans[0].document == NO_DOCUMENT:
+            place = f"byte {at.offset} of what the stage before left"
+        if isinstance(self.spec.source, ElementSource) and at.file is None:
+            is_item = self.spec.source.segments[0].first >= 0
+            place = f"item {at.offset} of from_items" if is_item else f"element {at.offset} of its input"
+        return f"{place}, map task {self.spec.task}"
+
+    def note_failed(self, path: bytes, feed: Feed, before: int) -> None:
+        """Tells which records of a file were left out because functions had failed on them.
+
+        Args:
+            before: how many the feed had left out before the span.
+        """
+        if feed.skip and feed.skipped - before == len(feed.skip):
+            for at in sorted(feed.skip):
+                self.env.left_out.add(SkippedRow(path, at, at, -1, "row", "", "a function failed on it", b""))
+
+
+def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a map task with users' functions; see :func:`mrcore.engine.task.run_task`."""
+    task = _Task(spec, env)
+    if isinstance(spec.target, ShuffleWrite):
+        return _run_pairs(task, spec.target)
+    target = spec.target
+    assert isinstance(target, PartWrite)
+    keyed = target.form != "lines"
+    with PythonOutput(
+        env.output, columns=task.program.columns if not keyed else 0, keyed=keyed, sync=spec.sync,
+        disk=None if target.is_result else env.disk, limit=target.limit, head=target.head, table=target.table,
+        text=target.text,
+    ) as output:  # fmt: skip
+        sink = output.sink
+        if isinstance(task.program.rows, RowWriting) and (rows := task.native_rows()):
+            from mrcore.engine.rows.row_output import RowTaker, writer_to
+
+            take = writer_to(task.program.rows, output)
+            ctx = task.ctx if task.program.rows.leaves_keys else None
+            task.rows = RowTaker(task.program.rows, rows, take, env, _tables(task, task.program.rows), ctx)
+        bytes_in, records_in = 0, 0
+        with contextlib.suppress(Enough):
+            bytes_in, records_in = _run_source(task, sink)
+        output.finish()
+    return TaskResult(
+        spec.task, env.output, bytes_in, output.size, records_in, output.records, output.check,
+        counters=task.ctx.counts(), types=sink.types, payload=sink.payload_bytes, skipped=task.skipped,
+        pruned=task.pruned,
+    )  # fmt: skip
+
+
+def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
+    spec, env = task.spec, task.env
+    held = 0 if isinstance(spec.source, ElementSource | RunSource) else held_by_unpacking(spec.source, spec.memory)
+    tables: Sequence[LookupTable] = ()
+    known = bounds = None
+    if isinstance(task.program.rows, RowPairing):
+        from mrcore.engine.rows.row_output import bounds_of, known_keys
+
+        tables = _tables(task, task.program.rows)
+        held += sum(table.memory_bytes for table in tables)
+        known = known_keys(target.known, env) if target.known else None
+        held += known.memory_bytes if known else 0
+        bounds = bounds_of(task.program.rows, spec.memory - held)
+        held += bounds.memory_bytes if bounds else 0
+    scheme = scheme_of(task.program, target.partitions, spec.memory - held)
+    store = env.take(PairStore, scheme)
+    with RunWriter(env.output, target.partitions, kind="values", sync=spec.sync, disk=env.disk) as run:
+        collector = Collector(store, task.program, task.ctx, run, task.where)
+        if isinstance(task.program.rows, RowPairing) and (rows := task.native_rows()):
+            from mrcore.engine.rows.row_output import RowTaker, pairs_to
+
+            take = pairs_to(task.program.rows, collector.writer, known, bounds)
+            task.rows = RowTaker(task.program.rows, rows, take, env, tables)
+        bytes_in, records_in = _run_source(task, collector.sink)
+        with UserCode(task.where, spec.memory):
+            collector.finish()
+    env.give(store)
+    return TaskResult(
+        spec.task, env.output, bytes_in, run.size, records_in, run.records, run.check, collector.writer.pairs,
+        collector.spills, memory=collector.memory_peak, key_type=collector.keys.type,
+        counters=task.ctx.counts(), skipped=task.skipped, pruned=task.pruned, raw_bytes=run.raw_bytes,
+    )  # fmt: skip
+
+
+def _tables(task: _Task, doing: RowPairing | RowWriting) -> Sequence[LookupTable]:
+    source = task.spec.source
+    if not isinstance(source, RowSource) or not source.sides:
+        return ()
+    from mrcore.engine.rows.row_pipeline import tables_of
+
+    return tables_of(doing.steps, source.sides, task.spec.memory, task.env)
+
+
+def _run_source(task: _Task, sink: Sink) -> tuple[int, int]:
+    """Runs everything that the task reads through its functions; returns the bytes and the records that it read."""
+    program, ctx = task.program, task.ctx
+    chain = Chain(record_steps(program, ctx), sink, ctx)
+    with UserCode(task.where):
+        set_up(program.setup, ctx)
+    try:
+        source = task.spec.source
+        if isinstance(source, TextSource):
+            read = _run_text(task, source, chain)
+        else:
+            read = _run_rows(task, source, chain, sink) if isinstance(source, RowSource) else _run_elements(task, chain)
+    finally:
+        task.page.close()
+    if program.teardown is not None:
+        with UserCode(task.where, task.spec.memory):
+            made = program.teardown(ctx)
+            if made is not None:
+                Chain((), sink, ctx).push_all(made, "teardown")  # its elements go to the sink, not through map()
+    return read
+
+
+def _run_text(task: _Task, source: TextSource, chain: Chain) -> tuple[int, int]:
+    feed = record_feed(task.program, source.keys, chain, task.page.cell)
+    sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
+    keys = KeyFeed(source.keys, sink)
+    bytes_in = 0
+    try:
+        for span in source.spans:
+            if span.document == NO_DOCUMENT:
+                span = msgspec.structs.replace(span, path=task.env.file(span.path))
+            sink.open(span.path)
+            bytes_in += _run_span(task, feed, keys, span, source)
+    finally:
+        task.skipped = feed.skipped + keys.skipped
+    return bytes_in, feed.records
+
+
+def record_feed(
+    program: Program, keys: KeyExtraction, chain: Chain, cell: memoryview | None = None
+) -> RecordFeed | BatchFeed:  # fmt: skip
+    """Returns what runs the keys of a text through a chain, one by one or in batches.
+
+    Args:
+        cell: as of :class:`mrcore.kernels.pairs.RecordFeed`.
+    """
+    tokenizer, lower = table_keys(keys)
+    if program.batches is not None and not isinstance(program.batches, BatchFunction):
+        from mrcore.engine.python.batches import BatchFeed
+
+        return BatchFeed(program.batches, chain, tokenizer, cell=cell)
+    encoding = "utf-8" if _is_signed(program) else program.encoding
+    return RecordFeed(chain, tokenizer, lower, encoding, cell=cell)
+
+
+def _is_signed(program: Program) -> bool:
+    return program.encoding is not None and is_signed(program.encoding)
+
+
+def record_steps(program: Program, ctx: Context) -> tuple[Step, ...]:
+    """Returns the steps of the chain. With ``utf-8-sig`` the first one removes the byte order mark of a file."""
+    if not _is_signed(program):
+        return program.steps
+
+    def without_mark(record: str) -> str:
+        return record if ctx.input.offset else record.removeprefix(BOM)
+
+    return (("map", without_mark), *program.steps)
+
+
+def _run_span(task: _Task, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
+    task.ctx.open(None if span.document == NO_DOCUMENT else span.path, lambda: feed.offset, continues=span.continues)
+    task.page.open(span.path)
+    feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
+    with UserCode(task.where, task.spec.memory, task.page.read):
+        try:
+            size = feed_text(keys, span, source, task.env, copied=True)
+        except UnicodeDecodeError as error:
+            if not raised_by_us(error):
+                raise
+            bad = BadRecordError(
+                f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: "
+                "name another encoding, or leave it out and take bytes"
+            )
+            bad.record = task.page.read()
+            raise bad from error
+    if feed.skip and span.document != NO_DOCUMENT:
+        if source.rows is None:
+            task.env.left_out.begin(span.path, goes_on=False)
+        task.note_failed(span.path, feed, skipped)
+    return size
+
+
+def _run_rows(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> tuple[int, int]:
+    from mrcore.engine.scan.row_reader import reader_of
+
+    feed = _feed_behind(task, source, chain, sink) or _row_feed(task, chain)
+    reader = reader_of(source, task.spec.memory, task.env.progress, task.env.left_out)
+    task.ctx.open(None, lambda: feed.offset)
+    bytes_in, errors = 0, UserErrors(task.where, task.spec.memory, task.page.read)
+    native = task.rows if isinstance(feed, ElementFeed) else None
+    try:
+        for span in source.spans:
+            is_left = span.document == NO_DOCUMENT
+            if is_left:
+                span = msgspec.structs.replace(span, path=task.env.file(span.path))
+            task.ctx.open(None if is_left else span.path, lambda: feed.offset, continues=span.continues)
+            task.page.open(span.path)
+            feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
+            with plain(span, source, task.env) as text:
+                bytes_in += text.stop - text.start
+                for columns in reader.batches(text):
+                    if native is not None:
+                        with errors:
+                            if native.take(columns):
+                                continue
+                    with UserCode(task.where, task.spec.memory, task.page.read):
+                        if isinstance(feed, ElementFeed):
+                            feed.feed(*reader.rows_at())
+                        else:
+                            feed.take(reader, columns)
+                _finish(task, feed)
+            if not is_left:
+                task.note_failed(span.path, feed, skipped)
+    finally:
+        task.skipped, task.pruned = feed.skipped + reader.skipped, reader.pruned
+    return bytes_in, feed.records + (0 if native is None else native.rows)
+
+
+def _row_feed(task: _Task, chain: Chain) -> ElementFeed | RowBatches:
+    """Returns what takes the rows or elements of a task, one by one or in batches."""
+    if not isinstance(task.program.batches, BatchFunction):
+        return ElementFeed(chain, cell=task.page.cell)
+    from mrcore.engine.python.row_batches import RowBatches
+
+    source = task.spec.source if isinstance(task.spec.source, RowSource) else None
+    return RowBatches(task.program.batches, chain, task.rows, source, task.page.cell, task.ctx)
+
+
+def _feed_behind(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> RowFeed | None:
+    """Returns what takes the rows of a task if native code takes the first steps, else None."""
+    program = task.program
+    if not isinstance(program.rows, RowFeeding):
+        return None
+    from mrcore.engine.python.row_feed import RowFeed
+
+    rest = Chain(program.steps[len(program.rows.steps) :], sink, task.ctx)
+    return RowFeed(program.rows, source, chain, rest, task.page.cell)
+
+
+def _finish(task: _Task, feed: ElementFeed | RowBatches | RowFeed) -> None:
+    if isinstance(task.program.batches, BatchFunction):
+        with UserCode(task.where, task.spec.memory, task.page.read):
+            cast("RowBatches", feed).finish()
+
+
+def _run_elements(task: _Task, chain: Chain) -> tuple[int, int]:
+    feed = _row_feed(task, chain)
+    bytes_in = 0
+    assert isinstance(task.spec.source, ElementSource)
+    first = max(0, task.spec.source.segments[0].first)
+    task.ctx.open(None, lambda: first + feed.offset)
+    try:
+        for source in task.spec.source.segments:
+            path = task.env.file(source.name)
+            task.page.open(path)
+            feed.skip = offsets_of(path, task.env.skip)
+            with RunReader(task.env.run_file(source.name, source.partition)) as reader:
+                for segment in reader.segments(source.partition):
+                    for block in reader.blocks(segment):
+                        elements = elements_of(block, loads)
+                        with UserCode(task.where, task.spec.memory, task.page.read):
+                            feed.feed(elements)
+                        task.env.progress(len(block))
+                    bytes_in += segment.size
+            _finish(task, feed)
+    finally:
+        task.skipped = feed.skipped
+    return bytes_in, feed.records

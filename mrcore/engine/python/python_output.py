@@ -1,0 +1,154 @@
+"""The output file of a task with users' functions: lines of text, or a run file of keyed lines or elements."""
+
+from __future__ import annotations
+
+import base64
+import itertools
+import os
+from typing import Any
+
+from mrcore.engine.udf.pickling import dump_by_name, dumps, loads
+from mrcore.engine.udf.user_code import Enough, leave_if_forked
+from mrcore.formats.text_encoder import TextPart
+from mrcore.kernels.codec import ValueCodec
+from mrcore.kernels.output import Output, escape
+from mrcore.storage.partfile import PartWriter
+from mrcore.storage.runfile import RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import TracebackType
+
+    from mrcore.engine.rows.folder_parts import FolderParts
+    from mrcore.engine.rows.parquet_part import ParquetPart
+    from mrcore.formats.row_form import TableForm
+    from mrcore.formats.text_options import TextOptions
+    from mrcore.kernels.columns import Columns, LineWriter
+    from mrcore.storage.budget import DiskBudget
+
+DIGITS_MAX = 4000  # digits of an int in a literal: by default Python converts no more than 4,300
+_PLAIN = (bool, int, float, str, bytes, type(None))
+
+
+class PythonOutput:
+    """Writes the elements that a task makes; a context manager that leaves either the whole file or none.
+
+    Args:
+        columns: as for :class:`mrcore.kernels.output.Output`.
+        keyed: write a run file with one partition, which can be merged with others by key.
+        types: type of each column; by default its first value decides.
+        limit: number of elements after which ``sink`` raises :class:`Enough`.
+        head: text before the first element.
+        table: the file is Parquet or Arrow; the elements are lines of CSV.
+        in_folders: there is a file for each call of :meth:`end_folder`.
+        text: what happens to lines on their way into the file.
+    """
+
+    def __init__(
+        self, path: bytes, *, columns: int, keyed: bool, sync: bool, disk: DiskBudget | None, limit: int | None = None,
+        types: tuple[str | None, ...] = (), head: bytes = b"", table: TableForm | None = None,
+        in_folders: bool = False, text: TextOptions | None = None,
+    ) -> None:  # fmt: skip
+        self._keyed, self._head, self._is_text = keyed, b"" if in_folders else head, not keyed and table is None
+        self._file: PartWriter | RunWriter | ParquetPart | FolderParts
+        self._folders: FolderParts | None = None
+        if in_folders:
+            from mrcore.engine.rows.folder_parts import FolderParts
+
+            self._file = self._folders = FolderParts(path, head=head, table=table, text=text, sync=sync)
+        elif keyed:
+            self._file = RunWriter(path, 1, kind="values", sync=sync, disk=disk)
+        elif table is not None:
+            from mrcore.engine.rows.parquet_part import ParquetPart
+
+            self._file = ParquetPart(path, table, sync=sync, disk=disk)
+        else:
+            self._file = TextPart(path, text, sync=sync, disk=disk)
+        self._pid, self._rows, self._told = os.getpid(), 0, 0
+        self.sink = Output(
+            self._write, ValueCodec(dumps, loads), columns=columns, keyed=keyed, literal=literal, limit=limit,
+            enough=Enough, types=types,
+        )  # fmt: skip
+
+    def _write(self, data: memoryview) -> None:
+        leave_if_forked(self._pid)
+        if isinstance(self._file, RunWriter):
+            self._file.block(data)
+        else:
+            self._file.write(data)
+
+    def write_rows(self, columns: Columns, lines: LineWriter) -> None:
+        """Appends a batch of rows, behind the elements that ``sink`` has taken."""
+        self.sink.finish()
+        self._rows += columns.rows
+        if self._is_text:
+            for text in itertools.chain(lines.write(columns), lines.finish()):  # each is overwritten by the next
+                self._write(text)
+        elif not isinstance(self._file, RunWriter | PartWriter):
+            self._file.add(columns)
+
+    def end_folder(self, folder: str) -> None:
+        """Ends the part file of the rows since the last call, which belongs into a folder."""
+        self.sink.finish()
+        assert self._folders is not None
+        self._folders.end(folder, self.records - self._told)
+        self._told = self.records
+
+    @property
+    def records(self) -> int:
+        """Number of elements and rows."""
+        return self.sink.records + self._rows
+
+    def finish(self) -> None:
+        """Writes what is left. No element may follow."""
+        self.sink.finish()
+        if isinstance(self._file, RunWriter):
+            self._file.end(0, self.sink.blocks)
+        elif not isinstance(self._file, PartWriter):
+            self._file.finish()
+
+    @property
+    def size(self) -> int:
+        """Bytes of the file."""
+        return self._file.size
+
+    @property
+    def check(self) -> str:
+        """XXH3-64 of the file, as 16 hexadecimal digits."""
+        return self._file.check
+
+    def __enter__(self) -> PythonOutput:
+        self._file.__enter__()
+        if isinstance(self._file, RunWriter):
+            self._file.begin()
+        elif self._head:
+            self._file.write(self._head)
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+        self._file.__exit__(kind, error, tb)
+
+
+def literal(value: Any, marked: bool) -> bytes:
+    """Returns a value's text: a Python literal, behind ``\\:`` if ``marked``; or ``\\!`` and base64 of its pickle."""
+    if _is_literal(value):
+        return (rb"\:" if marked else b"") + escape(repr(value).encode("utf-8", "backslashreplace"))
+    return rb"\!" + base64.b64encode(dump_by_name(value))
+
+
+def _is_literal(value: Any, depth: int = 0) -> bool:
+    """Whether ``ast.literal_eval(repr(value))`` returns an equal value."""
+    kind = type(value)
+    if kind is float:
+        return bool(value - value == 0)  # not an infinity, not NaN
+    if kind is int:
+        return bool(value.bit_length() < DIGITS_MAX * 3)
+    if kind in _PLAIN:
+        return True
+    if depth > 20:
+        return False
+    if kind is dict:
+        return all(_is_literal(k, depth + 1) and _is_literal(v, depth + 1) for k, v in value.items())
+    if kind not in (tuple, list):
+        return False
+    return all(_is_literal(part, depth + 1) for part in value)

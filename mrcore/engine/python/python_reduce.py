@@ -1,0 +1,148 @@
+"""A reduce task with users' functions: merges one partition of every run, reduces its groups, and writes the result."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Any, cast
+
+from mrcore import resources
+from mrcore.engine.aggregates import folder_of
+from mrcore.engine.aggregates.verification import is_tried, tried_again
+from mrcore.engine.context import Context
+from mrcore.engine.python.python_output import PythonOutput
+from mrcore.engine.rows.folder_parts import FolderRow
+from mrcore.engine.rows.row_output import write_merged
+from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.spec import PartWrite, RunSource, TaskResult
+from mrcore.engine.text.reduce_task import DESCRIPTORS_KEPT, runs_of
+from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.engine.udf.program import read_program
+from mrcore.engine.udf.record_page import RecordPage
+from mrcore.engine.udf.user_code import Enough, UserCode, set_up, shown_value
+from mrcore.kernels.chain import Chain
+from mrcore.kernels.codec import KeyCodec, ValueCodec
+from mrcore.kernels.pairs import PREFIX_BYTES
+from mrcore.kernels.reduce import Reducer
+from mrcore.kernels.rows import NotRows
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskSpec
+    from mrcore.engine.udf.program import Program, Shuffle
+    from mrcore.kernels.merge import Merge
+
+GROUPS_A_CALL = 1000
+
+
+def run_python_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a reduce task with users' functions; see :func:`mrcore.engine.task.run_task`."""
+    env.drop()
+    assert spec.code is not None and isinstance(spec.target, PartWrite)
+    program = read_program(spec.code, env.file(spec.code.name))
+    env.contain(spec.code)
+    if program.merging is not None and spec.target.form == "lines" and not env.skip:
+        with contextlib.suppress(NotRows):
+            return write_rows(spec, spec.target, program, env)
+    return write_rows(spec, spec.target, program._replace(merging=None), env)
+
+
+def write_rows(
+    spec: TaskSpec, target: PartWrite, program: Program, env: TaskEnv, path: bytes | None = None
+) -> TaskResult:
+    """Runs native code, if the program says how, else its functions.
+
+    Args:
+        path: of the file to write; None: that of the attempt.
+
+    Raises:
+        NotRows: functions must run, from the beginning.
+    """
+    ctx = Context(spec.task, "reduce", env.note, env.traceparent)
+    runs = runs_of(spec, env)
+    bytes_in = sum(run.segment.size for run in runs)
+    limits = Limits(spec.memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
+    with (
+        Merging(runs, limits, env.output, kind="values", disk=env.disk) as merging,
+        PythonOutput(
+            path or env.output, columns=0 if target.form == "elements" else program.columns,
+            keyed=target.form != "lines", sync=spec.sync,
+            disk=None if target.is_result else env.disk,  # a budget for intermediate files only
+            limit=target.limit, head=target.head, table=target.table, in_folders=bool(target.folders),
+            text=target.text,
+        ) as output,
+    ):  # fmt: skip
+        merge = merging.final("records", None)
+        skipped = 0
+        if program.merging is None:
+            skipped = _reduce(spec, program, ctx, env, merge, output)
+        else:
+            write_merged(merge, *program.merging, output, env.progress, target.folders)
+        output.finish()
+    return TaskResult(
+        spec.task, path or env.output, bytes_in, output.size, merge.records_in, output.records, output.check,
+        passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
+        counters=ctx.counts(), types=output.sink.types, payload=output.sink.payload_bytes,
+        skipped=skipped,
+    )  # fmt: skip
+
+
+def _reduce(
+    spec: TaskSpec, program: Program, ctx: Context, env: TaskEnv, merge: Merge, output: PythonOutput
+) -> int:
+    """Reduces the partition's groups, and returns how many it skipped."""
+    shuffle = program.shuffle
+    assert shuffle is not None and isinstance(spec.source, RunSource)
+    values = ValueCodec(dumps, loads)
+    chain = Chain(program.after, output.sink, ctx)
+    fold = None
+    if shuffle.aggregate is not None:
+        aggregate: Any = shuffle.aggregate
+        fold = folder_of(aggregate, values) or aggregate.result
+    reduce = shuffle.reduce
+    if program.verify and is_tried(shuffle):  # map tasks have tested only the values that each of them had
+        fold, reduce = _trying(shuffle, cast("Callable[[Any], Any] | None", fold), ctx, lambda: reducer.key)
+    page = env.page or RecordPage.private()
+    skip = frozenset(name for name, partition in env.skip if partition == spec.task) or None
+    reducer = Reducer(
+        merge, KeyCodec(spec.source.key_type), values, chain, output.sink,
+        prefix=PREFIX_BYTES if shuffle.place is not None else 0, fold=fold, reduce=reduce, ctx=ctx,
+        each=shuffle.each, skip=skip, page=page.name,
+    )  # fmt: skip
+    with UserCode(lambda: f"reduce task {spec.task}"):
+        set_up(program.setup, ctx)
+    page.open(b"", spec.task)
+    try:
+        with (
+            contextlib.suppress(Enough),
+            UserCode(lambda: f"key {shown_value(reducer.key)}, reduce task {spec.task}", spec.memory, page.read),
+        ):
+            rows = [code for _, code in program.after if isinstance(code, FolderRow)]
+            for row in rows:
+                row.end_folder = output.end_folder
+            while reducer.run(GROUPS_A_CALL):
+                env.progress(0)
+            for row in rows:
+                if row.folder:
+                    output.end_folder(row.folder)
+            if program.teardown is not None:
+                made = program.teardown(ctx)
+                if made is not None:
+                    chain.push_all(made, "teardown")
+    finally:
+        page.close()
+    return reducer.skipped
+
+
+def _trying(
+    shuffle: Shuffle, fold: Callable[[Any], Any] | None, ctx: Context, key_at_work: Callable[[], Any]
+) -> tuple[Callable[[Any], Any] | None, Callable[..., Any] | None]:
+    """Returns the fold and the reducer, each of which first tests the values of several map tasks together."""
+    own = shuffle.reduce
+    if fold is not None:
+        finish = fold
+        return lambda values: finish(tried_again(shuffle, key_at_work(), values, ctx)), own
+    assert own is not None  # a shuffle with a combiner has a reducer
+    return None, lambda key, values, ctx: own(key, tried_again(shuffle, key, values, ctx), ctx)

@@ -1,0 +1,141 @@
+"""Calls users' functions with record batches of rows, and passes on the rows that they return.
+
+Numbers of Parquet files stay where pyarrow has put them. Rows of other files are copied once, column by column. What
+the function returns goes to native code if that can do all that follows, and else becomes rows for other functions.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.errors import shown
+from mrcore.formats.arrow_arrays import addresses_of, batch_of, json_array, native_array, native_type, typed_array
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import schema_of
+from mrcore.formats.record_batches import batch_of_rows, table_made
+from mrcore.formats.row_form import JsonLines
+from mrcore.kernels.arrow import ArrowReader, buffers_of
+from mrcore.kernels.columns import Columns
+from mrcore.kernels.pairs import ElementFeed
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Set
+
+    from mrcore.engine.context import Context
+    from mrcore.engine.rows.row_output import RowTaker
+    from mrcore.engine.scan.folder_reader import FolderReader
+    from mrcore.engine.scan.parquet_rows import ParquetReader
+    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.spec import RowSource
+    from mrcore.engine.udf.program import BatchFunction
+    from mrcore.formats.arrow_arrays import Batch
+    from mrcore.kernels.chain import Chain
+
+BYTES_MAX = 32 << 20  # of rows that wait to become a batch
+NO_RECORD = -1  # in the cell: no record is at work
+
+
+class RowBatches:
+    """Takes the rows of a task; used like an :class:`mrcore.kernels.pairs.ElementFeed`.
+
+    A batch is named after its first row, and is skipped as a whole or not at all.
+
+    Args:
+        code: what to call.
+        chain: takes the rows that the function returns, if native code does not.
+        taker: the native code.
+        source: of the rows; None: functions of an earlier stage made them.
+        cell: see :class:`mrcore.kernels.pairs.RecordFeed`; ``skip`` and ``skipped`` are also as there.
+        ctx: is told the first key of JSON that is left out, because no column has it.
+    """
+
+    def __init__(
+        self, code: BatchFunction, chain: Chain, taker: RowTaker | None, source: RowSource | None, cell: memoryview,
+        ctx: Context | None = None,
+    ) -> None:  # fmt: skip
+        self._code, self._taker, self._cell = code, taker, cell
+        self._ctx = ctx if source and source.whole and isinstance(source.form, JsonLines) else None
+        self._feed = ElementFeed(chain)
+        self._schema = schema_of(code.given)
+        self._program = RowProgram(source.columns, source.steps) if source and source.steps else None
+        self._names = tuple([column.name for column in code.made])
+        self._columns = Columns([native_type(column.type) for column in code.made])
+        self._reader = ArrowReader(self._columns)
+        self._waiting: list[Batch] = []
+        self._rows = self._bytes = 0
+        self.skip: Set[int] | None = None
+        self.offset = self.records = self.skipped = 0
+
+    def take(self, reader: RowReader | ParquetReader | FolderReader, columns: Columns) -> None:
+        """Takes the rows that a reader has read last."""
+        if reader.batch is not None:
+            given = self._code.given
+            arrays = [typed_array(reader.batch.column(column.name), column.type) for column in given]
+            if not self._code.as_stored:
+                pairs = zip(given, arrays, strict=True)
+                arrays = [json_array(array) if column.type == "json" else array for column, array in pairs]
+            batch = import_pyarrow().RecordBatch.from_arrays(arrays, [column.name for column in given])
+            self._add(batch, reader.begin)
+            self.finish()  # so that its numbers need not be copied
+            return
+        if self._ctx is not None and not self._ctx.other_key and columns.text(columns.count - 1):
+            self._ctx.leave_out_key(self._other_key(reader, self._ctx))  # the last column has lines with other keys
+        made = columns if self._program is None else self._program.run(columns)
+        if made.rows:
+            buffers = [buffers_of(made, index) for index in range(len(self._schema))]
+            self._add(batch_of(made.rows, buffers, self._schema), reader.begin)
+
+    def _other_key(self, reader: RowReader | ParquetReader | FolderReader, ctx: Context) -> str:
+        """Returns the first key in the last rows that no column has, and where it is."""
+        for row, at in zip(*reader.rows_at(), strict=True):
+            for key in row:
+                if key not in self._schema.names:
+                    return f"{key!r} in {shown(ctx.input.file or b'')}, byte {at}"
+        return ""
+
+    def feed(self, rows: list[dict[str, Any]]) -> None:
+        """Takes rows that functions made."""
+        if rows:
+            self._add(batch_of_rows(rows, self._code.given), self.records + self.skipped + self._rows)
+
+    def _add(self, batch: Batch, offset: int) -> None:
+        if not self._waiting:
+            self.offset = offset
+        self._waiting.append(batch)
+        self._rows += batch.num_rows
+        self._bytes += batch.nbytes
+        if self._rows >= self._code.rows or self._bytes >= BYTES_MAX:
+            self.finish()
+
+    def finish(self) -> None:
+        """Calls the function with what waits."""
+        waiting, self._waiting, self._rows, self._bytes = self._waiting, [], 0, 0
+        if len(waiting) > 1:
+            waiting = import_pyarrow().Table.from_batches(waiting).combine_chunks().to_batches()
+        for batch in waiting:
+            for start in range(0, batch.num_rows, self._code.rows):
+                self._call(batch.slice(start, self._code.rows))
+
+    def _call(self, batch: Batch) -> None:
+        if self.skip is not None and self.offset in self.skip:
+            self.skipped += batch.num_rows
+            return
+        self._cell[0] = self.offset
+        self.records += batch.num_rows
+        for made in table_made(self._code.function(batch), self._code.made).to_batches():
+            if self._taker is None:
+                self._feed.feed(made.to_pylist())
+            else:
+                self._pass_on(made, self._taker)
+        self._cell[0] = NO_RECORD
+
+    def _pass_on(self, made: Batch, taker: RowTaker) -> None:
+        """Gives rows to native code."""
+        pairs = zip(self._code.made, made.columns, strict=True)
+        arrays = [native_array(array, column.type) for column, array in pairs]
+        self._reader.begin(made.num_rows, addresses_of(arrays), arrays)
+        while self._reader.read():
+            if not taker.take(self._columns):  # a function has the better error
+                self._feed.feed(self._columns.dicts(self._names))

@@ -1,0 +1,110 @@
+"""Feeds functions with the rows that are left when native code has taken the first steps.
+
+A batch that has something which native code does not know goes through all functions, as in
+:mod:`mrcore.engine.rows.row_output`.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.row_spec import Select, columns_after
+from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.formats.row_form import Column, JsonLines
+from mrcore.kernels.pairs import ElementFeed
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Set
+
+    from mrcore.engine.scan.folder_reader import FolderReader
+    from mrcore.engine.scan.parquet_rows import ParquetReader
+    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.spec import RowSource
+    from mrcore.engine.udf.program import RowFeeding
+    from mrcore.kernels.chain import Chain
+    from mrcore.kernels.columns import Columns
+
+VALUES_MAX = 1 << 16  # that are objects at a time, unless one row has more
+
+
+class RowFeed:
+    """Takes the rows of a task; used like an :class:`mrcore.kernels.pairs.ElementFeed`.
+
+    Args:
+        feeding: the steps that native code takes.
+        source: of the rows.
+        chain: all functions.
+        rest: those behind the steps.
+        cell: see :class:`mrcore.kernels.pairs.RecordFeed`.
+    """
+
+    def __init__(self, feeding: RowFeeding, source: RowSource, chain: Chain, rest: Chain, cell: memoryview) -> None:
+        outer = source.columns[: len(source.columns) - len(feeding.inner)]
+        columns, steps, inner = (*outer, *feeding.inner), feeding.steps, [one.name for one in feeding.inner]
+        self._inner = [one.name for one in feeding.hidden]
+        names = [column.name for column in columns_after(columns, steps) if column.name not in inner]
+        self._may_have_more = source.whole and isinstance(source.form, JsonLines)
+        if self._may_have_more:  # the last column has the lines with other keys
+            columns = (*columns, Column("", "json"))
+        if self._may_have_more or inner:
+            steps = (*steps, Select(tuple([(name, Col(name)) for name in names])))
+        self._program, self._names = RowProgram(columns, steps, numbered=True), (*names, None)
+        self._all, self._rest = ElementFeed(chain, cell=cell), ElementFeed(rest, cell=cell)
+        self._last = self._all
+        self._left_out = 0
+
+    @property
+    def skip(self) -> Set[int] | None:
+        """See :class:`mrcore.kernels.pairs.RecordFeed`."""
+        return self._all.skip
+
+    @skip.setter
+    def skip(self, places: Set[int] | None) -> None:
+        self._all.skip = self._rest.skip = places
+
+    @property
+    def skipped(self) -> int:
+        """See :class:`mrcore.kernels.pairs.RecordFeed`."""
+        return self._all.skipped + self._rest.skipped
+
+    @property
+    def records(self) -> int:
+        """Number of rows that were taken."""
+        return self._all.records + self._rest.records + self._left_out
+
+    @property
+    def offset(self) -> int:
+        """The place of the row at work."""
+        return self._last.offset
+
+    def take(self, reader: RowReader | ParquetReader | FolderReader, columns: Columns) -> None:
+        """Takes the rows that a reader has read last."""
+        computed = self._computed(columns)
+        if computed is None:
+            self._last = self._all
+            rows, starts = reader.rows_at()
+            for name in self._inner:  # functions find these values in the objects
+                for row in rows:
+                    del row[name]
+            self._all.feed(rows, starts)
+            return
+        self._left_out += columns.rows
+        for made in computed:
+            self._left_out -= len(made)
+            self._last, places = self._rest, reader.places()
+            self._rest.feed(made, [places[row.pop(None)] for row in made])
+
+    def _computed(self, columns: Columns) -> Iterable[list[dict[Any, Any]]] | None:
+        """Returns the rows after the steps, each with its number in the batch; None: functions must take the steps."""
+        if self._may_have_more and columns.text(columns.count - 1):
+            return None
+        try:
+            made, many = self._program.run(columns), max(1, VALUES_MAX // len(self._names))
+            lists = (made.dicts(self._names, first, first + many) for first in range(0, made.rows, many))
+            return list(lists) if "json" in made.types else lists  # no row is fed before all are decoded
+        except (OverflowError, msgspec.DecodeError):  # they have the better error
+            return None

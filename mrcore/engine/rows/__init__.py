@@ -1,0 +1,1 @@
+"""Native tasks over rows: filters, projections, grouping and output."""

@@ -1,0 +1,128 @@
+"""Decides what a group of rows keeps for its aggregates, and how their results are made of that."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from mrcore.engine.aggregates.value_aggregates import fraction_of
+from mrcore.engine.row_spec import NUMBER, WITHIN
+from mrcore.kernels.grouping import TOP_MAX
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.row_spec import Grouping, RowAggregate
+
+
+class Result(NamedTuple):
+    """How a column of the result is made; see ``mr_result`` in ``csrc/mr_result.h``."""
+
+    kind: str
+    source: int = 0
+    nulls: int = 0
+    more: tuple[int, ...] = ()
+    type: str = "int"
+    part: int = 0
+    whole: int = 1
+
+
+class Layout(NamedTuple):
+    """What a group keeps, and what is made of it, in the terms of :mod:`mrcore.kernels.grouping` and
+    :mod:`mrcore.kernels.gather`.
+
+    Attributes:
+        states: kind, type, column, the other column of a pair, and how many values.
+        series: kind and column.
+    """
+
+    states: tuple[tuple[str, str, int, int, int], ...]
+    results: tuple[Result, ...]
+    series: tuple[tuple[str, int], ...]
+
+    @property
+    def has_lists(self) -> bool:
+        """Whether a result is a list, which may take much memory."""
+        return any(result.kind in ("top", "largest", "all") for result in self.results)
+
+
+def has_series(aggregates: tuple[RowAggregate, ...]) -> bool:
+    """Whether one of the aggregates needs the values of each group in an order (``csrc/mr_series.h``)."""
+    return any(one.function in _QUANTILES or one.function in _SERIES or _is_long(one) for one in aggregates)
+
+
+def _is_long(aggregate: RowAggregate) -> bool:
+    """Whether so many of the largest values are wanted that a state cannot have them."""
+    return aggregate.function == "top" and int(aggregate.argument) > TOP_MAX
+
+
+def layout_of(grouping: Grouping) -> Layout:
+    """Returns the states and series that the aggregates of a grouping need. Those of one column share them."""
+    return _Planner(grouping).plan()
+
+
+class _Planner:
+    """Collects states and series."""
+
+    def __init__(self, grouping: Grouping) -> None:
+        self._grouping = grouping
+        self._states = {("rows", "int", 0, 0, 0): 0}  # with their indices
+        self._series: dict[tuple[str, int], int] = {}
+        self._number = -1  # of the column by which rows have an order; else they come in it
+        if any(column.name == NUMBER for column in grouping.columns):
+            self._number = grouping.index_of(NUMBER)
+        if grouping.is_of_pieces:  # which are merged in the order of their times
+            within = grouping.index_of(WITHIN)
+            self._states |= {("min", "int", within, within, 0): 1, ("max", "int", within, within, 0): 2}
+
+    def plan(self) -> Layout:
+        """Returns the layout."""
+        by, shown = {name: index for index, name in enumerate(self._grouping.by)}, self._grouping.shown
+        results = [Result("key", by[name]) for name in shown or by]
+        results += [self._result(one) for one in self._grouping.aggregates]
+        return Layout(tuple(self._states), tuple(results), tuple(self._series))
+
+    def _state(self, kind: str, column: int, other: int = -1, limit: int = 0) -> int:
+        """Returns the index of a state, which is new if no aggregate had it so far."""
+        other = self._number if kind in ("first", "last") else other
+        found = (kind, self._grouping.columns[column].type, column, column if other < 0 else other, limit)
+        return self._states.setdefault(found, len(self._states))
+
+    def _from_series(self, kind: str, order: str, column: int, part: int = 0, whole: int = 1) -> Result:
+        series = self._series.setdefault((order, column), len(self._series))
+        nulls, values = self._state("nulls", column), self._grouping.columns[column].type
+        return Result(kind, series, nulls, (), values, part, whole)
+
+    def _result(self, aggregate: RowAggregate) -> Result:
+        function, argument = aggregate.function, aggregate.argument
+        if not aggregate.column:
+            return Result("rows")
+        column = self._grouping.index_of(aggregate.buckets or aggregate.column)
+        if function == "corr":
+            return self._correlation(column, self._grouping.index_of(argument))
+        if function in _QUANTILES:
+            at = fraction_of(argument or "0.5")
+            kind = "at" if function in ("quantile", "approx_quantile") else "between"
+            return self._from_series(kind, "sorted", column, at.numerator, at.denominator)
+        if _is_long(aggregate):
+            return self._from_series("largest", "sorted", column, int(argument))
+        if function in _SERIES:
+            return self._from_series(*_SERIES[function], column)
+        nulls = self._state("nulls", column)
+        if function == "count":
+            return Result("values", 0, nulls)
+        if function in ("var", "std"):
+            kind = "variance" if function == "var" else "deviation"
+            return Result(kind, self._state("sum", column), nulls, (self._state("squares", column),))
+        if function == "mean":
+            return Result("mean", self._state("sum", column), nulls)
+        limit = int(argument) if function == "top" else 0
+        return Result("top" if limit else "state", self._state(function, column, limit=limit), nulls)
+
+    def _correlation(self, x: int, y: int) -> Result:
+        """Returns the correlation of the rows in which neither column is null."""
+        more = (self._state("sum", y, x), self._state("squares", x, y), self._state("squares", y, x))
+        products = self._state("products", x, y)
+        return Result("correlation", self._state("sum", x, y), self._state("nulls", x, y), (*more, products))
+
+
+_QUANTILES = ("median", "quantile", "quantile_cont", "approx_quantile")
+_SERIES = {"distinct": ("different", "sorted"), "approx_distinct": ("about", "sketch"), "collect": ("all", "input")}

@@ -1,0 +1,217 @@
+"""The tasks that group rows: map tasks write sorted runs of groups, and reduce tasks merge them into lines."""
+
+from __future__ import annotations
+
+import os
+
+import msgspec
+
+from mrcore import resources
+from mrcore.engine.expr.failing_rows import SoundRows
+from mrcore.engine.row_spec import BOUNDS, Windows
+from mrcore.engine.rows.group_layout import layout_of
+from mrcore.engine.rows.grouper import Grouper, GroupScheme
+from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
+from mrcore.engine.scan.row_reader import Doubt, held_by_reader, reader_of
+from mrcore.engine.scan.unpacking import held_by_unpacking, plain
+from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.spec import NO_DOCUMENT, GroupRows, NumberOnly, PartWrite, RowSource, ShuffleWrite, TaskResult
+from mrcore.engine.text.reduce_task import DESCRIPTORS_KEPT, runs_of
+from mrcore.errors import BudgetError, MrcoreError, shown
+from mrcore.findings import now_reading
+from mrcore.formats import parquet
+from mrcore.formats.text_encoder import TextPart
+from mrcore.kernels.columns import LineWriter
+from mrcore.kernels.gather import GroupReader
+from mrcore.kernels.grouping import States
+from mrcore.storage.partfile import PartWriter
+from mrcore.storage.runfile import RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.row_spec import Grouping, RowStep
+    from mrcore.engine.rows.parquet_part import ParquetPart
+    from mrcore.engine.spec import TaskSpec
+    from mrcore.kernels.columns import Columns
+    from mrcore.storage.budget import DiskBudget
+
+
+LIST_SHARE = 10  # the lists of a row may take a tenth of the memory
+_FORMS = {"csv": "csv", "tabs": "tabs", "rows": "csv", "jsonl": "jsonl", "typed lines": "tsv"}
+
+
+def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a map task that groups rows; see :func:`mrcore.engine.task.run_task`."""
+    source, operator, target = spec.source, spec.operator, spec.target
+    assert isinstance(source, RowSource) and isinstance(operator, GroupRows) and isinstance(target, ShuffleWrite)
+    partitions = target.partitions if target.splitters is None else len(target.splitters) + 1
+    memory = spec.memory - held_by_reader(source.form, spec.memory) - held_by_unpacking(source, spec.memory)
+    tables = tables_of(source.steps, source.sides, memory, env)
+    memory -= sum(table.memory_bytes for table in tables)
+    ids = memory_of_ids(source.steps, memory)
+    memory -= ids
+    windows = overlap_of(source.steps, operator.grouping)
+    grouper = env.take(Grouper, GroupScheme(operator.grouping, partitions, target.splitters, memory, windows))
+    reader = reader_of(source, spec.memory, env.progress, env.left_out)
+    pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env, together=windows != (0, 0))
+    pipeline.begin_task(spec.task)
+    pipeline.hold_ids(ids, os.path.dirname(env.output))
+    doubt, last, bytes_in = "", source.spans[-1], 0
+    sound = SoundRows(source, env.left_out)
+    with RunWriter(env.output, partitions, kind="states", sync=spec.sync, disk=env.disk) as run:
+        grouper.begin(run, spec.task)
+        try:
+            for span in source.spans:
+                now_reading(None if span.document == NO_DOCUMENT else span.path)
+                if span.document == NO_DOCUMENT:
+                    span = msgspec.structs.replace(span, path=env.file(span.path))
+                pipeline.begin(span.path, continues=span.continues)
+                with plain(span, source, env) as text:
+                    bytes_in += text.stop - text.start
+                    for columns in sound.of(reader, text, span.path):
+                        for made in pipeline.run(columns):
+                            grouper.add(made)
+        except Doubt as error:
+            doubt = str(error)
+        except OverflowError as error:
+            raise MrcoreError(f"{error}: {shown(source.spans[0].path)}") from error
+        grouper.finish()
+    is_doubtful = bool(doubt or reader.skipped or source.certain)
+    odd = last.stop < last.size and reader.has_odd_quotes(last, all_of_it=is_doubtful)
+    result = TaskResult(
+        spec.task, env.output, bytes_in, run.size, reader.rows - sound.skipped, run.records,
+        run.check, spills=grouper.spills, memory=grouper.memory_peak, skipped=reader.skipped + sound.skipped,
+        inside=source.inside, odd_quotes=odd, doubt=doubt, pruned=reader.pruned, counters=pipeline.counters(),
+    )  # fmt: skip
+    env.give(grouper)
+    return result
+
+
+def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int]:
+    """Returns size and distance of windows that overlap, if rows can be grouped before these get their groups.
+
+    That takes as long as for one window. Values of a series are records of their own, so they need their windows first.
+    So do the first and the last value if rows have no numbers, because groups are put together in the order of time.
+    """
+    last = steps[-1] if steps else None
+    if not isinstance(last, Windows) or last.every == last.size or grouping.by[:2] != BOUNDS:
+        return 0, 0
+    layout = layout_of(grouping)
+    is_ordered = any(kind in ("first", "last") and by == column for kind, _, column, by, _ in layout.states)
+    return (0, 0) if layout.series or is_ordered else (last.size, last.every)
+
+
+def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a reduce task that makes lines of groups; see :func:`mrcore.engine.task.run_task`."""
+    env.drop()
+    operator, target = spec.operator, spec.target
+    if isinstance(target, NumberOnly):  # the map tasks run again, because they were wrong about quotes
+        return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
+    assert isinstance(operator, GroupRows) and isinstance(target, PartWrite)
+    grouping, layout = operator.grouping, layout_of(operator.grouping)
+    states = States(layout.states)
+    runs = runs_of(spec, env)
+    memory = spec.memory - (parquet.MEMORY if target.table else 0)
+    list_max = memory // LIST_SHARE
+    if layout.has_lists:  # a list is held several times while it grows and is written
+        memory //= 2
+    limits = Limits(memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
+    keys = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
+    reader = GroupReader(
+        keys, states, layout.results, apart=bool(layout.series), text_max=list_max,
+        names=target.form == "typed lines" or target.table is not None,
+    )  # fmt: skip
+    with Merging(runs, limits, env.output, kind="states", disk=env.disk, states=states) as merging:
+        merge = merging.final("records", None)
+        disk = None if target.is_result else env.disk  # the budget counts intermediate files, not the job's result
+        part: PartWriter | ParquetPart
+        if target.form == "records":
+            with PartWriter(env.output, sync=spec.sync, disk=disk) as part:
+                for block in merge:
+                    part.write(block)
+                    env.progress(0)
+            rows = merge.records_out
+        else:
+            with _part(target, grouping, env.output, spec.sync, disk) as part:
+                rows = _write_rows(part, _rows_of(merge, reader, env.progress), grouping, list_max)
+    return TaskResult(
+        spec.task, env.output, sum(run.segment.size for run in runs), part.size, merge.records_in, rows,
+        part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
+    )  # fmt: skip
+
+
+def _write_rows(part: _TextPart | ParquetPart, batches: Iterable[Columns], grouping: Grouping, list_max: int) -> int:
+    """Writes all rows, and returns how many they are: the merge counts the records of series, too."""
+    rows = 0
+    try:
+        for columns in batches:
+            part.add(columns)
+            rows += columns.rows
+    except OverflowError as error:
+        raise _too_large(grouping, error.args[0]) from error
+    except MemoryError as error:
+        if not error.args or not isinstance(error.args[0], int):
+            raise
+        raise _too_long(grouping, error.args[0], list_max) from error
+    part.finish()
+    return rows
+
+
+def _rows_of(
+    merge: Iterable[memoryview], reader: GroupReader, progress: Callable[[int], None]
+) -> Iterator[Columns]:  # fmt: skip
+    for block in merge:
+        yield from reader.read(block)
+        progress(0)
+    yield from reader.finish()
+
+
+class _TextPart(TextPart):
+    """A part file of lines."""
+
+    def __init__(self, target: PartWrite, grouping: Grouping, path: bytes, sync: bool, disk: DiskBudget | None) -> None:
+        super().__init__(path, target.text, sync=sync, disk=disk)
+        self._lines = LineWriter(_FORMS[target.form], [column.name for column in grouping.results])
+        self._head = target.head
+
+    def __enter__(self) -> _TextPart:
+        super().__enter__()
+        self.write(self._head)
+        return self
+
+    def add(self, columns: Columns) -> None:
+        """Appends a batch of rows."""
+        for text in self._lines.write(columns):
+            self.write(text)
+
+    def finish(self) -> None:
+        """Writes what is left."""
+        for text in self._lines.finish():
+            self.write(text)
+
+
+def _part(
+    target: PartWrite, grouping: Grouping, path: bytes, sync: bool, disk: DiskBudget | None
+) -> _TextPart | ParquetPart:
+    if target.table is None:
+        return _TextPart(target, grouping, path, sync, disk)
+    from mrcore.engine.rows.parquet_part import ParquetPart
+
+    return ParquetPart(path, target.table, sync=sync, disk=disk)
+
+
+def _too_large(grouping: Grouping, result: int) -> MrcoreError:
+    column = grouping.aggregates[result - len(grouping.by)]
+    return MrcoreError(
+        f"a sum left the range of int64: {column.name}: read its column as floats, with --type {column.column}=float"
+    )
+
+
+def _too_long(grouping: Grouping, result: int, most: int) -> BudgetError:
+    return BudgetError(
+        f"lists and texts of more than {most:,} bytes in a row: {grouping.results[result].name}: a task needs "
+        f"{LIST_SHARE} times as much memory: raise --memory, or lower -j"
+    )

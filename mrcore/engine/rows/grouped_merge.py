@@ -1,0 +1,97 @@
+"""A reduce task that groups the rows that it makes, as the map tasks of the next stage would.
+
+So nobody has to write these rows for that stage to read. Its reduce tasks merge the groups.
+"""
+
+from __future__ import annotations
+
+import os
+
+import msgspec
+
+from mrcore import resources
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.python.python_reduce import write_rows
+from mrcore.engine.row_spec import Select, columns_after
+from mrcore.engine.rows import grouper
+from mrcore.engine.rows.group_tasks import run_group_map
+from mrcore.engine.rows.grouper import Grouper, GroupScheme
+from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.shuffle import merging
+from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
+from mrcore.engine.text.reduce_task import DESCRIPTORS_KEPT, runs_of
+from mrcore.engine.udf.program import read_program
+from mrcore.formats.row_form import Csv
+from mrcore.kernels.rows import NotRows, RowGroups
+from mrcore.storage.runfile import RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskSpec
+    from mrcore.engine.udf.program import RowMerging, RowWriting
+
+GROUPS_SHARE = 2  # the groups may take half of the memory
+_ROWS = b".merge-999999999"  # the name of the file with rows, behind that of the attempt
+
+
+def least_memory(partitions: int) -> int:
+    """Returns the bytes of memory that a task needs at least."""
+    return GROUPS_SHARE * max(grouper.least_memory(partitions), merging.LEAST_BYTES)
+
+
+def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a reduce task with two operators; see :func:`mrcore.engine.task.run_task`."""
+    env.drop()
+    groups, target = spec.operators[1], spec.target
+    assert spec.code is not None and isinstance(groups, GroupRows) and isinstance(target, ShuffleWrite)
+    program = read_program(spec.code, env.file(spec.code.name))
+    assert program.merging is not None
+    writing = program.merging[1]
+    try:
+        return _group(spec, groups, target, program.merging, env)
+    except (NotRows, OverflowError):  # functions make the rows, or the better error
+        env.drop()
+    path = env.output + _ROWS
+    try:
+        made = write_rows(spec, PartWrite("lines"), program._replace(merging=None), env, path)
+        names = tuple([column.name for column in columns_after(writing.columns, writing.steps)])
+        span = Span(path, 0, made.bytes_out, made.bytes_out, raw=True)
+        source = RowSource((span,), Csv(names=names, is_left=True), groups.columns, certain=True, steps=groups.steps)
+        operators = (GroupRows(groups.grouping),)
+        grouped = run_group_map(msgspec.structs.replace(spec, source=source, operators=operators), env)
+        return msgspec.structs.replace(grouped, bytes_in=made.bytes_in, records_in=made.records_in)
+    finally:
+        if os.path.exists(path):
+            os.unlink(path)
+
+
+def _group(
+    spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, made: tuple[RowMerging, RowWriting], env: TaskEnv
+) -> TaskResult:  # fmt: skip
+    rows, writing = made
+    taken = Select(tuple([(column.name, Col(column.name)) for column in groups.columns]))
+    program = RowProgram(writing.columns, (*writing.steps, taken, *groups.steps))
+    memory = spec.memory // GROUPS_SHARE
+    limits = Limits(spec.memory - memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
+    runs = runs_of(spec, env)
+    groups_of = env.take(Grouper, GroupScheme(groups.grouping, target.partitions, target.splitters, memory))
+    with (
+        Merging(runs, limits, env.output, kind="values", disk=env.disk) as merged,
+        RunWriter(env.output, target.partitions, kind="states", sync=spec.sync, disk=env.disk) as run,
+    ):
+        groups_of.begin(run, spec.task)
+        merge = merged.final("records", None)
+        read = RowGroups(merge, *rows)
+        while read.read():
+            groups_of.add(program.run(read.columns))
+            env.progress(0)
+        groups_of.finish()
+    result = TaskResult(
+        spec.task, env.output, sum(one.segment.size for one in runs), run.size, merge.records_in, run.records,
+        run.check, spills=groups_of.spills, passes=merged.passes, merged_bytes=merged.merged_bytes,
+        memory=merged.memory_peak + groups_of.memory_peak,
+    )  # fmt: skip
+    env.give(groups_of)
+    return result

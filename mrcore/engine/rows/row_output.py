@@ -1,0 +1,191 @@
+"""Native code that does what the functions of a program would do with rows: it gives the same bytes in less time.
+
+A batch that has something which native code does not know is left to the functions: a key of JSON that no column has,
+or an int that leaves its range, for which they have the better error.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Any
+
+from mrcore.engine.expr.expressions import Call, Col, literal_of
+from mrcore.engine.row_spec import Select, Where, columns_after
+from mrcore.engine.rows.row_pipeline import pipeline_of
+from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.shuffle.least_keys import LeastKeys
+from mrcore.engine.udf.program import RowWriting
+from mrcore.errors import MrcoreError
+from mrcore.formats.folders import folder_of
+from mrcore.formats.row_form import Column, JsonLines
+from mrcore.kernels.best import BOUNDS_LIMIT_MAX, BestBounds
+from mrcore.kernels.columns import LineWriter
+from mrcore.kernels.known_keys import KnownKeys
+from mrcore.kernels.rows import NotRows, RowGroups, RowPairs
+from mrcore.storage.runfile import RunReader
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from mrcore.engine.context import Context
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.engine.python.python_output import PythonOutput
+    from mrcore.engine.spec import RowSource
+    from mrcore.engine.udf.program import RowMerging, RowPairing
+    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.lookup import LookupTable
+    from mrcore.kernels.pairs import PairWriter
+
+BOUNDS_BYTES = 8 << 20  # for 260,000 groups of which two rows are wanted
+BOUNDS_SHARE = 16  # a task has bounds if its memory is so many times as large
+
+
+class RowTaker:
+    """Takes batches of a task's rows.
+
+    Args:
+        doing: what to do with them.
+        source: of the rows.
+        take: gets each batch after the steps.
+        env: of the task.
+        tables: the rows that the lookups among the steps need; functions cannot replace these.
+        ctx: once it has an ``other_key``, such keys are left out here, too; None: functions take rows with such keys.
+
+    Attributes:
+        rows: number of rows that were taken.
+    """
+
+    def __init__(
+        self, doing: RowWriting | RowPairing, source: RowSource, take: Callable[[Columns], None], env: TaskEnv,
+        tables: Sequence[LookupTable] = (), ctx: Context | None = None,
+    ) -> None:  # fmt: skip
+        read, steps = source.columns, doing.steps
+        self._may_have_more = source.whole and isinstance(source.form, JsonLines)
+        if self._may_have_more:  # the last column has the lines with other keys
+            kept = [(column.name, Col(column.name)) for column in columns_after(read, steps)]
+            read, steps = (*read, Column("", "json")), (*steps, Select(tuple(kept)))
+        self._pipeline, self._has_tables = pipeline_of(read, steps, source.sides, tables, env), bool(tables)
+        self._take, self._ctx = take, ctx
+        self.rows = 0
+
+    def take(self, columns: Columns) -> bool:
+        """Takes a batch. Returns False if the functions must do that; then nothing has come of it."""
+        leaves_keys = self._ctx is not None and self._ctx.other_key
+        if self._may_have_more and not leaves_keys and columns.text(columns.count - 1):
+            return False
+        rows = columns.rows
+        try:
+            for made in self._pipeline.run(columns):
+                self._take(made)
+        except OverflowError as error:
+            if self._has_tables:
+                raise MrcoreError(str(error)) from error
+            return False  # there was no other batch before
+        self.rows += rows
+        return True
+
+
+def writer_to(writing: RowWriting, output: PythonOutput) -> Callable[[Columns], None]:
+    """Returns a function that writes batches, after the steps, into the output of a task."""
+    lines = LineWriter(writing.form, [column.name for column in columns_after(writing.columns, writing.steps)])
+    return lambda columns: output.write_rows(columns, lines)
+
+
+def pairs_to(
+    pairing: RowPairing, writer: PairWriter, known: KnownKeys | None = None, bounds: BestBounds | None = None
+) -> Callable[[Columns], None]:
+    """Returns a function that sends batches, after the steps, into a shuffle.
+
+    Args:
+        known: only rows with these keys are wanted; None: all are.
+        bounds: as of :func:`bounds_of`.
+    """
+    least = LeastKeys(pairing.first) if pairing.first and pairing.use == "sorted" else None
+    return RowPairs(writer, pairing.use, pairing.keys, pairing.order, least, known, bounds).add
+
+
+def bounds_of(pairing: RowPairing, memory: int) -> BestBounds | None:
+    """Returns what leaves out rows that are not among the best of their group, if a task's memory has room for it."""
+    is_wanted = pairing.use == "grouped" and 0 < pairing.first <= BOUNDS_LIMIT_MAX
+    return BestBounds(pairing.first, BOUNDS_BYTES) if is_wanted and memory >= BOUNDS_SHARE * BOUNDS_BYTES else None
+
+
+def known_keys(names: tuple[bytes, ...], env: TaskEnv) -> KnownKeys:
+    """Returns the keys in run files of the job's folder. The tasks of a process share them."""
+
+    def make() -> KnownKeys:
+        with contextlib.ExitStack() as opened:
+            readers = [opened.enter_context(RunReader(env.file(name))) for name in names]
+            runs = [(reader, reader.segment(index)) for reader in readers for index in range(reader.segment_count)]
+            made = KnownKeys(sum(segment.records for _, segment in runs))
+            for reader, segment in runs:
+                for block in reader.blocks(segment):
+                    made.add(block)
+        return made
+
+    return env.share("keys", names, make)
+
+
+def write_merged(
+    merge: Iterable[memoryview], merging: RowMerging, writing: RowWriting, output: PythonOutput,
+    progress: Callable[[int], None], folders: tuple[str, ...] = (),
+) -> None:  # fmt: skip
+    """Writes the rows that a shuffle gives.
+
+    Args:
+        folders: columns by which the rows are sorted, and divided among folders.
+
+    Raises:
+        NotRows: the functions must do that, from the first row on.
+    """
+    groups, write = RowGroups(merge, *merging), writer_to(writing, output)
+    program = RowProgram(writing.columns, writing.steps) if writing.steps else None
+    try:
+        if folders:
+            _write_folders(groups, writing, write, output, progress, folders)
+            return
+        while groups.read():
+            write(groups.columns if program is None else program.run(groups.columns))
+            progress(0)
+    except OverflowError as error:
+        raise NotRows from error
+
+
+def _write_folders(
+    groups: RowGroups, writing: RowWriting, write: Callable[[Columns], None], output: PythonOutput,
+    progress: Callable[[int], None], by: tuple[str, ...],
+) -> None:  # fmt: skip
+    program, at_work = RowProgram(writing.columns, writing.steps), ""
+    while groups.read():
+        for folder, values in _folders_in(groups.columns, writing, by).items():
+            if at_work not in ("", folder):
+                output.end_folder(at_work)
+            at_work, some = folder, program
+            if values is not None:
+                steps = [Where(_same(Col(name), value)) for name, value in zip(by, values, strict=True)]
+                some = RowProgram(writing.columns, (*steps, *writing.steps))
+            write(some.run(groups.columns))
+        progress(0)
+    if at_work:
+        output.end_folder(at_work)
+
+
+def _folders_in(columns: Columns, writing: RowWriting, by: tuple[str, ...]) -> dict[str, tuple[Any, ...] | None]:
+    """Returns the folders of a batch's rows, and the values that each stands for; None if there is only one folder."""
+    names = tuple([column.name for column in writing.columns])
+    ends = [columns.dicts(names, at, at + 1)[0] for at in (0, columns.rows - 1)]
+    first, last = [folder_of(by, [row[name] for name in by]) for row in ends]
+    if first == last:
+        return {first: None}
+    found: dict[str, tuple[Any, ...] | None] = {}
+    for values in zip(*[columns.values(names.index(name)) for name in by], strict=True):
+        found.setdefault(folder_of(by, values), values)
+    return found
+
+
+def _same(column: Col, value: Any) -> Expression:
+    made = literal_of(value)
+    assert made is not None  # it comes out of a column
+    return Call("is_null", (column,)) if value is None else Call("equal", (column, made))

@@ -1,0 +1,266 @@
+"""Takes all steps on the rows that a task reads, batch by batch, and holds the rows with which lookups join them."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import itertools
+import os
+
+import msgspec
+
+from mrcore.engine.row_spec import BOUNDS, TIMES, Clock, Lookup, Pieces, Select, TooLate, Where, Windows, columns_after
+from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.rows.untimed import run_clock
+from mrcore.errors import BudgetError
+from mrcore.formats.row_form import Pairs
+from mrcore.kernels import lookup, sessions, windows
+from mrcore.kernels.columns import Columns
+from mrcore.kernels.lookup import LookupTable
+from mrcore.kernels.seen import SeenIds
+from mrcore.storage.mapped_out import map_out
+from mrcore.windowing.calendar_days import DayTable
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from typing import TypeAlias
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.scan.folder_reader import FolderReader
+    from mrcore.engine.scan.pair_rows import PairReader
+    from mrcore.engine.scan.parquet_rows import ParquetReader
+    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.spec import RowSource
+    from mrcore.formats.row_form import Column
+
+    _Stage: TypeAlias = lookup.Lookup | windows.Clock | windows.Windows | windows.LateForDays | sessions.Pieces
+
+TABLES_SHARE = 2  # all tables together may take half of a task's memory
+IDS_SHARE = 4  # and ids of events that come again, a quarter of what is left
+
+
+class RowPipeline:
+    """Takes steps on batches of rows.
+
+    Args:
+        columns: of the rows that are read.
+        tables: the rows that the lookups among the steps need, by the number of their side.
+        together: rows do not come once for each of their windows; see :class:`mrcore.kernels.windows.Windows`.
+        closed: they only come for windows for which they are late, but kept.
+    """
+
+    def __init__(
+        self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], tables: Sequence[LookupTable] = (), *,
+        together: bool = False, closed: bool = False,
+    ) -> None:  # fmt: skip
+        self._stages: list[RowProgram | _Stage] = []
+        self._times: dict[int, tuple[str, int]] = {}  # name and index of the column of each clock, by its stage
+        self._clocks: dict[int, Clock] = {}  # and its step
+        for is_plain, group in itertools.groupby(steps, lambda step: isinstance(step, Where | Select)):
+            taken = tuple(group)
+            if is_plain:
+                self._stages.append(RowProgram(columns, taken))
+                columns = columns_after(columns, taken)
+                continue
+            for step in taken:
+                if isinstance(step, Clock):
+                    self._times[len(self._stages)] = step.time, [one.name for one in columns].index(step.time)
+                    self._clocks[len(self._stages)] = step
+                self._stages.append(_stage(columns, step, tables, together=together, closed=closed))
+                columns = columns_after(columns, (step,))
+
+    def begin_task(self, task: int) -> None:
+        """Begins a task. Numbers of tasks ascend as their input does."""
+        self.counters()  # of a task that failed
+        for stage in self._stages:
+            if isinstance(stage, sessions.Pieces):
+                stage.begin(task)
+
+    def begin(self, path: bytes | None = None, *, continues: bool = False) -> None:
+        """Begins a file, or a part of one. If it continues the last one, its watermark and ids stay."""
+        for at, stage in enumerate(self._stages):
+            if isinstance(stage, windows.Clock):
+                stage.begin(*horizons_of(self._clocks[at], path), continues=continues)
+
+    @property
+    def may_fail(self) -> bool:
+        """Whether :meth:`run` raises for some values."""
+        return any(isinstance(stage, RowProgram) and stage.may_fail for stage in self._stages)
+
+    @property
+    def clock(self) -> windows.Clock:
+        """The stage that knows the time of rows. There must be one."""
+        return next(stage for stage in self._stages if isinstance(stage, windows.Clock))
+
+    @property
+    def windows(self) -> windows.Windows:
+        """The stage that puts rows into windows. There must be one."""
+        return next(stage for stage in self._stages if isinstance(stage, windows.Windows))
+
+    @property
+    def pieces(self) -> sessions.Pieces:
+        """The stage that makes pieces of sessions. There must be one."""
+        return next(stage for stage in self._stages if isinstance(stage, sessions.Pieces))
+
+    def hold_ids(self, memory: int, folder: bytes) -> None:
+        """Says how much memory the ids of events that come again may take. The rest goes into a folder."""
+        for stage in self._stages:
+            if isinstance(stage, windows.Clock) and stage.seen is not None:
+                stage.seen.memory, stage.seen.store = memory, functools.partial(map_out, folder=folder)
+
+    def counters(self) -> tuple[tuple[str, int], ...]:
+        """Returns how many rows had no time, were late, or came again, since the last call."""
+        untimed = late = repeated = 0
+        for stage in self._stages:
+            if isinstance(stage, windows.Clock):
+                untimed, stage.left_out = stage.left_out, 0
+                if stage.seen is not None:
+                    late, repeated = stage.seen.late, stage.seen.repeated
+                    stage.seen.late = stage.seen.repeated = 0
+            elif isinstance(stage, windows.Windows):
+                late, stage.late = late + stage.late, 0
+        if not (untimed or late or repeated):  # a stream asks while readers wait for the rows of a window
+            return ()
+        found = ("rows_untimed", untimed), ("rows_late", late), ("rows_repeated", repeated)
+        return tuple([one for one in found if one[1]])
+
+    def run(self, columns: Columns, first: int = 0) -> Iterator[Columns]:
+        """Yields the new columns of a batch, in one batch or several, each valid until the next one.
+
+        Args:
+            first: the stage of the pipeline with which it begins.
+
+        Raises:
+            OverflowError: an int left its range; the text names the expression.
+        """
+        if len(self._stages) == 1 and not first and type(only := self._stages[0]) is RowProgram:
+            yield only.run(columns)  # the steps before the clock of a stream, for which the loop below is slow
+            return
+        left = [iter((columns,))]  # the batches that each stage has yet to get
+        while left:
+            batch, at = next(left[-1], None), first + len(left) - 1
+            if batch is None:
+                left.pop()
+            elif at == len(self._stages):
+                yield batch
+            else:
+                stage = self._stages[at]
+                made = run_clock(stage, batch, *self._times[at]) if type(stage) is windows.Clock else stage.run(batch)
+                left.append(iter((made,) if isinstance(made, Columns) else made))
+
+
+def horizons_of(step: Clock, path: bytes | str | None) -> tuple[int, tuple[tuple[int, int], ...]]:
+    """Returns ``horizon`` and ``later`` of a file; see :class:`mrcore.windowing.watermarks.PartitionClock`."""
+    with contextlib.suppress(OSError):  # whoever reads the file reports that
+        if step.horizons and path and (found := dict(step.horizons).get(os.stat(path).st_ino)):
+            return found[0][1], found[1:]
+    return step.horizon, ()
+
+
+def memory_of_ids(steps: Sequence[RowStep], memory: int) -> int:
+    """Returns how much of a memory ids of events may take that come again; 0: no step needs any."""
+    return memory // IDS_SHARE if any(isinstance(step, Clock) and step.ids for step in steps) else 0
+
+
+def pipeline_of(
+    columns: tuple[Column, ...], steps: tuple[RowStep, ...], sides: tuple[RowSource, ...],
+    tables: Sequence[LookupTable], env: TaskEnv, *, together: bool = False,
+) -> RowPipeline:  # fmt: skip
+    """Returns a pipeline, which the tasks of a process share: it takes some milliseconds to make.
+
+    Args:
+        sides, tables: as of :func:`tables_of`.
+        together: as of :class:`RowPipeline`.
+    """
+    return env.share(
+        "pipeline", (columns, steps, sides, together), lambda: RowPipeline(columns, steps, tables, together=together)
+    )
+
+
+def _stage(
+    columns: tuple[Column, ...], step: RowStep, tables: Sequence[LookupTable], *, together: bool, closed: bool
+) -> _Stage:  # fmt: skip
+    types, names = [column.type for column in columns], [column.name for column in columns]
+    if isinstance(step, Clock):
+        seen = SeenIds([names.index(name) for name in step.ids], step.within) if step.ids else None
+        return windows.Clock(
+            types, names.index(step.time), step.multiply, step.divide, step.disorder, step.future, seen
+        )  # fmt: skip
+    if isinstance(step, TooLate):
+        times = [names.index(name) for name in TIMES]
+        return windows.LateForDays(types, times, _days_of(step.windows), step.windows.grace)
+    if isinstance(step, Windows | Pieces):
+        times = [names.index(name) for name in TIMES]
+        kept = [at for at, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
+        if isinstance(step, Pieces):
+            return sessions.Pieces(types, times, kept, step.gap, step.grace)
+        days = _days_of(step) if step.zone else None
+        return windows.Windows(
+            types, times, kept, step.size, step.every, step.offset, step.grace, together=together, days=days,
+            closed=closed,
+        )  # fmt: skip
+    assert isinstance(step, Lookup)
+    held = {column.name: index for index, column in enumerate(step.columns)}
+    return lookup.Lookup(
+        tables[step.side], types, [names.index(name) for name, _ in step.on], step.how,
+        [held[old] for _, old in step.taken],
+    )  # fmt: skip
+
+
+def _days_of(step: Windows) -> DayTable:
+    from mrcore.engine.expr.time_zones import days_of
+
+    return DayTable(days_of(step))
+
+
+def tables_of(
+    steps: tuple[RowStep, ...], sides: tuple[RowSource, ...], memory: int, env: TaskEnv
+) -> list[LookupTable]:  # fmt: skip
+    """Returns the tables for the lookups among some steps. The tasks of a process share them.
+
+    Args:
+        sides: where their rows are.
+        memory: bytes that the task may hold.
+
+    Raises:
+        BudgetError: the rows do not fit the memory.
+    """
+    wanted = [step for step in steps if isinstance(step, Lookup)]
+    if not wanted:
+        return []
+
+    def make() -> list[LookupTable]:
+        env.share("pipeline", None, lambda: None)  # the last one holds the tables before
+        left, found = memory // TABLES_SHARE, dict[int, LookupTable]()
+        for step in wanted:
+            found[step.side] = _read(sides[step.side], step, left, env)
+            left -= found[step.side].memory_bytes
+        return [found[side] for side in sorted(found)]
+
+    return env.share("tables", (tuple(wanted), sides), make)
+
+
+def _reader_of(source: RowSource) -> PairReader | RowReader | ParquetReader | FolderReader:
+    if isinstance(source.form, Pairs):
+        from mrcore.engine.scan.pair_rows import PairReader
+
+        return PairReader(source)
+    from mrcore.engine.scan.row_reader import MEMORY, reader_of
+
+    return reader_of(source, MEMORY)
+
+
+def _read(source: RowSource, step: Lookup, memory: int, env: TaskEnv) -> LookupTable:
+    names = [column.name for column in source.columns]
+    table = LookupTable([column.type for column in source.columns], [names.index(name) for _, name in step.on], memory)
+    reader = _reader_of(source)
+    try:
+        for span in source.spans:
+            for columns in reader.batches(msgspec.structs.replace(span, path=env.file(span.path))):
+                table.add(columns)
+    except MemoryError as error:
+        raise BudgetError(f"{error}: raise --memory, or lower -j") from error
+    table.close()
+    return table

@@ -1,0 +1,209 @@
+"""Steps on rows that native code takes in one pass over a batch: it leaves rows out, and computes columns.
+
+:class:`RowProgram` turns the steps into a program for :mod:`mrcore.kernels.compute`. Equal parts of expressions are
+computed once, and results share registers. :mod:`mrcore.engine.rows.row_pipeline` takes those steps that may make
+several batches of one.
+"""
+
+from __future__ import annotations
+
+import collections
+from typing import Any, NamedTuple
+
+from mrcore.engine.expr.conversions import may_fail_on, report_failures
+from mrcore.engine.expr.expression_types import type_of, type_of_leaf, typed, typed_call
+from mrcore.engine.expr.expressions import (
+    IS_IN,
+    Call,
+    Col,
+    Expression,
+    Lit,
+    entries_of,
+    fold,
+    kind_of_failures,
+    not_a_number,
+    out_of_range,
+)
+from mrcore.engine.row_spec import RowStep, Select, Where
+from mrcore.kernels.compute import Computer
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.formats.row_form import Column
+    from mrcore.kernels.columns import Columns
+
+CONSTANTS_KEPT = 64  # each takes a register for good; further ones are written anew for each batch
+
+
+class RowProgram:
+    """Takes steps on batches of rows.
+
+    Args:
+        columns: of the rows that are read.
+        numbered: the last of the new columns is the number of each row in its batch, before the steps.
+
+    Attributes:
+        may_fail: whether :meth:`run` raises for some values.
+    """
+
+    def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
+        made = _Compiler(columns, steps, numbered=numbered)
+        self._faults = [step.expression for step in made.steps]
+        self.may_fail = any(_may_fail(*step.operation.split()) for step in made.steps)
+        program = [step[:-1] for step in made.steps]
+        watched = [at for at, one in enumerate(made.steps) if may_fail_on(one.operation.split()[0], made.types[one.a])]
+        self._computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
+
+    def run(self, columns: Columns) -> Columns:
+        """Returns the new columns of a batch, which are valid until the next one.
+
+        Raises:
+            OverflowError: an int or a date left its range, or a text is no number; the text names the expression.
+        """
+        try:
+            made = self._computer.run(columns)
+        except OverflowError as error:
+            call: Any = self._faults[error.args[0]]
+            raise OverflowError(not_a_number(call, error.args[1]) if error.args[1:] else out_of_range(call)) from None
+        if self._computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
+            found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self._computer.failures)}
+            for kind, (_, count, first) in found.items():
+                report_failures(kind, count, first)
+        return made
+
+
+def _may_fail(operation: str, kind: str = "") -> bool:
+    is_arithmetic = operation in ("add", "subtract", "multiply", "floor", "absolute") and kind != "float"
+    return is_arithmetic or operation in ("days_after", "parse_int", "parse_float")
+
+
+class _Step(NamedTuple):
+    operation: str
+    out: int
+    a: int
+    b: int
+    c: int
+    expression: Expression  # that an error names
+
+
+class _Compiler:
+    """Gives each value a register, which is a column of the batch.
+
+    Attributes:
+        types: of the registers. The first ones are the columns that are read.
+        constants: registers that have the same value in all rows.
+        sets: registers that have a set of values instead of rows.
+        steps: what to compute, in order.
+        results: the registers of the columns that come out.
+    """
+
+    def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool) -> None:
+        self.types = [column.type for column in columns]
+        self.constants: list[tuple[int, bool | int | float | str | None]] = []
+        self.sets: list[tuple[int, list[Any]]] = []
+        self.steps: list[_Step] = []
+        self._known: dict[tuple[object, ...], int] = {}
+        self._places = {column.name: index for index, column in enumerate(columns)}
+        self._kinds = {column.name: column.type for column in columns}
+        numbers = [self._new("int")] if numbered else []
+        for register in numbers:
+            self._add("number", register, (register,), Lit(0))
+        for step in steps:
+            assert isinstance(step, Where | Select)
+            if isinstance(step, Where):
+                condition = self._register(step.condition, "bool")
+                self._add("keep", condition, (condition,), step.condition)
+                continue
+            made = {name: self._register(one, "") for name, one in step.columns}
+            if not step.keeps:
+                self._places, self._kinds = {}, {}
+            self._places |= made
+            self._kinds |= {name: self.types[register] for name, register in made.items()}
+        self.results = [*self._places.values(), *numbers]
+        self._take_kept()
+        self._reuse_registers(len(columns))
+
+    def _add(self, operation: str, out: int, registers: tuple[int, ...], expression: Expression) -> None:
+        a, b, c = (*registers, registers[0], registers[0])[:3]
+        self.steps.append(_Step(operation, out, a, b, c, expression))
+
+    def _register(self, expression: Expression, wanted: str) -> int:
+        """Returns the register of an expression; ``wanted`` is the type of a null, if the expression does not say."""
+        made = fold(typed(expression, self._kinds), self._of_leaf, self._of_call)
+        return made if isinstance(made, int) else self._constant(made, wanted or type_of(expression, self._kinds))
+
+    def _of_leaf(self, leaf: Col | Lit) -> int | Lit:
+        """Returns the register of a column. A literal gets one where it is used, which decides the type of a null."""
+        return self._places[leaf.name] if isinstance(leaf, Col) else leaf
+
+    def _of_call(self, call: Call, arguments: list[int | Lit]) -> int | Lit:
+        given = [self.types[one] if isinstance(one, int) else type_of_leaf(one, {}) for one in arguments]
+        kind = typed_call(call, list(zip(call.arguments, given, strict=True)))[1].replace("null", "string")
+        if call.operation == IS_IN:
+            given[1], arguments[1] = given[0], self._new(given[0])
+            self.sets.append((len(self.types) - 1, entries_of(call.arguments[1])))
+        known = next((found for found in reversed(given) if found != "null"), kind)
+        wanted = ["bool", kind, kind] if call.operation == "choose" else [known] * len(given)
+        pairs = zip(arguments, wanted, strict=True)
+        registers = tuple([one if isinstance(one, int) else self._constant(one, like) for one, like in pairs])
+        name = f"{call.operation} {self.types[registers[-1]]}"
+        if (name, *registers) not in self._known:
+            self._known[name, *registers] = out = self._new(kind)
+            self._add(name, out, registers, call)
+        return self._known[name, *registers]
+
+    def _constant(self, literal: Lit, wanted: str) -> int:
+        kind = type_of_leaf(literal, {}).replace("null", wanted).replace("null", "string")
+        value = literal.object if kind == "float" else literal.value
+        key = ("literal", kind, repr(value))
+        if key in self._known:
+            return self._known[key]
+        register = self._new(kind)
+        if len(self.constants) < CONSTANTS_KEPT or value is None:
+            self._known[key] = register
+            self.constants.append((register, value))
+        else:
+            self.sets.append((self._new(kind), [value]))
+            self._add("repeat", register, (register + 1,), literal)
+        return register
+
+    def _new(self, kind: str) -> int:
+        self.types.append(kind)
+        return len(self.types) - 1
+
+    def _take_kept(self) -> None:
+        """Has each register take the kept rows that is read behind a ``keep``."""
+        fixed = dict.fromkeys([register for register, _ in (*self.constants, *self.sets)])
+        live = dict.fromkeys([register for register in self.results if register not in fixed])
+        made = list[_Step]()
+        for step in reversed(self.steps):
+            if step.operation == "keep":
+                made += [_Step("take", one, one, one, one, step.expression) for one in live]
+            live |= {one: None for one in (step.a, step.b, step.c) if one not in fixed}
+            if step.operation != "keep":
+                live.pop(step.out, None)
+            made.append(step)
+        self.steps = made[::-1]
+
+    def _reuse_registers(self, read: int) -> None:
+        """Gives a result the register of one that nothing reads any more, so memory does not grow with the steps."""
+        fixed = [*range(read), *[register for register, _ in (*self.constants, *self.sets)]]
+        places, types = {old: new for new, old in enumerate(fixed)}, [self.types[one] for one in fixed]
+        last = {one: at for at, step in enumerate(self.steps) for one in step[1:-1]}
+        last |= dict.fromkeys([*fixed, *self.results], len(self.steps))
+        free = collections.defaultdict[str, list[int]](list)
+        for at, (operation, out, a, b, c, expression) in enumerate(self.steps):
+            if out not in places:
+                kind = self.types[out]
+                if not free[kind]:
+                    free[kind].append(len(types))
+                    types.append(kind)
+                places[out] = free[kind].pop()
+            self.steps[at] = _Step(operation, places[out], places[a], places[b], places[c], expression)
+            for one in (out, a, b, c):
+                if last[one] == at:
+                    last[one] = -1
+                    free[self.types[one]].append(places[one])
+        self.types, self.results = types, [places[one] for one in self.results]
+        self.constants = [(places[register], value) for register, value in self.constants]
+        self.sets = [(places[register], values) for register, values in self.sets]

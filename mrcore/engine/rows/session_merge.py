@@ -1,0 +1,103 @@
+"""A reduce task that makes sessions of merged pieces, and sorts them as the map tasks of the next stage would.
+
+A merge brings the pieces of one key after those of another, but rows are wanted by the ends of their sessions. So the
+groups of sessions go to run files, which the reduce tasks of the next stage merge.
+"""
+
+from __future__ import annotations
+
+from mrcore import resources
+from mrcore.engine.row_spec import PIECE_KEY
+from mrcore.engine.rows.group_layout import layout_of
+from mrcore.engine.shuffle import merging
+from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.spec import FindSessions, GroupRows, NumberOnly, ShuffleWrite, TaskResult
+from mrcore.engine.text.combiner import BUFFER_BYTES
+from mrcore.engine.text.reduce_task import DESCRIPTORS_KEPT, runs_of
+from mrcore.errors import BudgetError
+from mrcore.kernels.grouping import States
+from mrcore.kernels.radix import SortBuffer, bytes_min
+from mrcore.kernels.sessions import SessionWriter
+from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskSpec
+
+SHARES = 3  # of the memory: for the merge, for the sort buffer, and for rows of a key whose session is not decided
+RECORD_BYTES = 32  # approximate size of a session in the buffer
+
+
+def least_memory(partitions: int) -> int:
+    """Returns the bytes of memory that a task needs at least."""
+    return SHARES * max(bytes_min(partitions), merging.LEAST_BYTES)
+
+
+def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a reduce task that finds sessions; see :func:`mrcore.engine.task.run_task`."""
+    env.drop()
+    groups, find = spec.operators
+    assert isinstance(groups, GroupRows) and isinstance(find, FindSessions)
+    if isinstance(spec.target, NumberOnly):  # the map tasks run again, because they were wrong about quotes
+        return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
+    layout, share = layout_of(groups.grouping), spec.memory // SHARES
+    states = States(layout.states)
+    limits = Limits(share, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
+    by_count = len(groups.grouping.by) - len(PIECE_KEY)
+    writer = SessionWriter(by_count, states, find.gap, share, apart=bool(layout.series))
+    runs = runs_of(spec, env)
+    with Merging(runs, limits, env.output, kind="states", disk=env.disk, states=states) as merged:
+        merge = merged.final("records", None)
+        sessions = _SortedSessions(spec, env, writer, share)
+        with sessions.run as run:
+            try:
+                for block in merge:
+                    sessions.take(lambda buffer, block=block: writer.read(block, buffer))  # type: ignore[misc]
+                    env.progress(0)
+                sessions.take(writer.finish)
+            except MemoryError as error:
+                raise BudgetError(f"{error}: raise --memory, or lower -j") from error
+            sessions.write()
+    late = (("rows_late", writer.late),) if writer.late else ()
+    return TaskResult(
+        spec.task, env.output, sum(one.segment.size for one in runs), run.size, merge.records_in, run.records,
+        run.check, spills=sessions.spills, passes=merged.passes, merged_bytes=merged.merged_bytes,
+        memory=merged.memory_peak + writer.memory_bytes + sessions.memory_peak, counters=late,
+    )  # fmt: skip
+
+
+class _SortedSessions:
+    """A sort buffer for sessions, which is written as sorted runs when it is full."""
+
+    def __init__(self, spec: TaskSpec, env: TaskEnv, writer: SessionWriter, memory: int) -> None:
+        target = spec.target
+        assert isinstance(target, ShuffleWrite)
+        splitters = None if target.splitters is None else list(target.splitters)
+        self.run = RunWriter(env.output, target.partitions, kind="states", sync=spec.sync, disk=env.disk)
+        self.spills = self.memory_peak = 0
+        self._writer, self._has_ranges = writer, False
+        self._buffer_bytes = min(max(BUFFER_BYTES, bytes_min(target.partitions)), memory)
+        self._buffer = SortBuffer(self._buffer_bytes, target.partitions, splitters, kind="values")
+
+    def take(self, add: Callable[[SortBuffer], bool]) -> None:
+        """Calls a function that adds sessions, as often as the buffer becomes full."""
+        while not add(self._buffer):
+            self.spills += 1
+            self._buffer.choose_largest()
+            self.write()
+        if self._writer.sampled and not self._has_ranges:
+            self.write()
+            self._writer.choose_ranges(self._buffer, self._buffer_bytes // RECORD_BYTES)
+            self._has_ranges = True
+
+    def write(self) -> None:
+        """Writes what the buffer holds."""
+        buffer = self._buffer
+        self.memory_peak = max(self.memory_peak, buffer.memory_bytes)
+        while buffer.begin_run():
+            for partition in range(buffer.partitions):
+                self.run.segment(partition, buffer.blocks(partition, BLOCK_SIZE), lambda: buffer.records)
+        buffer.clear()

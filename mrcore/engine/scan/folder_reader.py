@@ -1,0 +1,146 @@
+"""Reads rows with the columns that the folders of their files stand for, as ``country=DE/part-00000.parquet``."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.expr.expressions import Call, Col, Expression, Lit, literal_of
+from mrcore.engine.row_spec import Select
+from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.errors import InputError, shown
+from mrcore.formats.folders import columns_in, value_of
+from mrcore.formats.row_form import Column, JsonLines
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.engine.scan.parquet_rows import ParquetReader
+    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.spec import RowSource, Span
+    from mrcore.kernels.columns import Columns
+
+_SOME = {"int": Lit(0), "float": Lit(0.0), "string": Lit(""), "bool": Lit(False)}
+PROGRAMS_MAX = 64  # that are kept; each has the buffers of a batch
+
+
+class FolderColumns:
+    """Adds the columns that folders stand for to batches of the others.
+
+    Attributes:
+        values: of these columns, for the last file.
+    """
+
+    def __init__(self, source: RowSource) -> None:
+        self._columns = source.columns
+        self._read = tuple([column for column in source.columns if not column.in_path])
+        self._has_rest = source.whole and isinstance(source.form, JsonLines)  # lines with other keys are a last column
+        self._programs: dict[tuple[str, ...], RowProgram] = {}
+        self.values: dict[str, Any] = {}
+
+    def program_of(self, path: bytes) -> RowProgram:
+        """Returns what adds the values that the folders of a file stand for."""
+        found = columns_in(path.split(b"/")[:-1])
+        self.values = {one.name: _value_of(one, found, path) for one in self._columns if one.in_path}
+        key = tuple(map(repr, self.values.values()))
+        if key not in self._programs:
+            if len(self._programs) == PROGRAMS_MAX:
+                self._programs.clear()
+            made, read = [(one.name, self._expression(one)) for one in self._columns], self._read
+            if self._has_rest:
+                made, read = [*made, ("", Col(""))], (*read, Column("", "json"))
+            self._programs[key] = RowProgram(read, (Select(tuple(made)),))
+        return self._programs[key]
+
+    def _expression(self, column: Column) -> Expression:
+        if not column.in_path:
+            return Col(column.name)
+        made = literal_of(self.values[column.name])
+        if made is None or made.value is None:  # a null has the type of what it is beside
+            return Call("choose", (Lit(False), _SOME.get(column.type, Lit(0, column.type)), Lit(None)))
+        return made
+
+
+class FolderReader:
+    """Adds the columns to the rows of another reader, whose members it has.
+
+    Args:
+        source: what to read, with these columns.
+        reader: reads the others.
+    """
+
+    def __init__(self, source: RowSource, reader: RowReader | ParquetReader) -> None:
+        self._reader, self._folders = reader, FolderColumns(source)
+
+    @property
+    def skipped(self) -> int:
+        """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
+        return self._reader.skipped
+
+    @property
+    def rows(self) -> int:
+        """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
+        return self._reader.rows
+
+    @property
+    def pruned(self) -> int:
+        """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
+        return self._reader.pruned
+
+    @property
+    def batch(self) -> None:
+        """See :class:`mrcore.engine.scan.parquet_rows.ParquetReader`: no batch of pyarrow's has all of the columns."""
+
+    @property
+    def begin(self) -> int:
+        """See :attr:`mrcore.engine.scan.row_reader.RowReader.begin`."""
+        return self._reader.begin
+
+    def has_odd_quotes(self, span: Span, *, all_of_it: bool = False) -> bool:
+        """See :meth:`mrcore.engine.scan.row_reader.RowReader.has_odd_quotes`."""
+        return self._reader.has_odd_quotes(span, all_of_it=all_of_it)
+
+    def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
+        """See :meth:`mrcore.engine.scan.row_reader.RowReader.rows_at`."""
+        rows, places = self._reader.rows_at()
+        for row in rows:
+            row.update(self._folders.values)
+        return rows, places
+
+    def places(self) -> Sequence[int]:
+        """See :meth:`mrcore.engine.scan.row_reader.RowReader.places`."""
+        return self._reader.places()
+
+    def batches(self, span: Span) -> Iterator[Columns]:
+        """See :meth:`mrcore.engine.scan.row_reader.RowReader.batches`."""
+        program = self._folders.program_of(span.path)
+        for columns in self._reader.batches(span):
+            yield program.run(columns)
+
+    def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
+        """See :meth:`mrcore.engine.scan.parquet_rows.ParquetReader.sample`."""
+        program = self._folders.program_of(path)
+        for columns in self._reader.sample(path, row_groups):
+            yield program.run(columns)
+
+
+def _value_of(column: Column, found: dict[str, str | None], path: bytes) -> Any:
+    """Returns the value of a column.
+
+    Raises:
+        InputError: there is no such folder, or its name has a value of another type.
+    """
+    if column.name not in found:
+        raise InputError(f"no folder for column {column.name!r}: {shown(path)}: read the file apart")
+    try:
+        return value_of(found[column.name], column.type)
+    except ValueError:
+        what = f"a folder whose value is not of type {column.type}: {shown(path)}, column {column.name}"
+        raise InputError(f"{what}: state its type as string") from None
+
+
+def without_folders(source: RowSource) -> RowSource:
+    """Returns what the files themselves have."""
+    return msgspec.structs.replace(source, columns=tuple([one for one in source.columns if not one.in_path]))

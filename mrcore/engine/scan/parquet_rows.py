@@ -1,0 +1,217 @@
+"""Reads the rows of Parquet and Arrow files, as :class:`mrcore.engine.scan.row_reader.RowReader` reads those of text.
+
+A span owns the row groups that begin in it.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.expr.expressions import columns_in
+from mrcore.engine.expr.pruning import may_be_true
+from mrcore.engine.spec import RowSource, Span
+from mrcore.errors import InputError, shown
+from mrcore.formats.arrow_arrays import native_type
+from mrcore.formats.arrow_ipc import open_table
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import STORED, has_own_type, output_type, type_of_array
+from mrcore.formats.row_form import PLAIN_TYPES, Arrow, Column, Columnar, Parquet
+from mrcore.kernels.arrow import ArrowReader
+from mrcore.kernels.columns import BATCH, Columns
+from mrcore.kernels.hash import drawn
+from mrcore.kernels.value import dicts_of
+from mrcore.storage.files import reading
+from mrcore.storage.mapped import open_input
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from mrcore.formats.arrow_arrays import Batch
+    from mrcore.formats.column_ranges import Range
+    from mrcore.formats.parquet import RowGroup, TableFile
+    from mrcore.formats.row_form import TableForm
+
+
+class BadValue(Exception):
+    """The cause of the error for a value that no column can hold: the number of its row, its column, and why."""
+
+    def __init__(self, row: int, column: str, reason: str) -> None:
+        super().__init__(row, column, reason)
+        self.row, self.column, self.reason = row, column, reason
+
+
+class _TableColumns(Columns):
+    """Columns whose rows have the objects that pyarrow makes. Native code has text of these, which lacks their types.
+
+    Attributes:
+        objects: returns the values of such columns in the present rows, by their indices.
+    """
+
+    objects: Callable[[], dict[int, list[Any]]]
+
+    def dicts(self, names: tuple[Any, ...], start: int = 0, stop: int | None = None) -> list[dict[Any, Any]]:
+        """See :meth:`mrcore.kernels.columns.Columns.dicts`."""
+        objects = self.objects()
+        values = [objects[index] if index in objects else self.values(index) for index in range(len(names))]
+        return dicts_of(names, values)[start:stop]
+
+
+class ParquetReader:
+    """Reads the spans of a source; see :class:`mrcore.engine.scan.row_reader.RowReader`, whose members it has.
+
+    Attributes:
+        pruned: number of row groups that were left out, because a condition on the rows is true for none of them.
+    """
+
+    def __init__(self, source: RowSource, progress: Callable[[int], None] = lambda count: None) -> None:
+        assert isinstance(source.form, Columnar)
+        self._wanted, self._progress, self._is_whole = source.columns, progress, source.whole
+        self._form, self._where, self._sample = source.form, source.where, source.sample
+        conditioned = {name for condition in source.where for name in columns_in(condition)}
+        self._conditioned = [column for column in source.columns if column.name in conditioned]
+        self._names = tuple([column.name for column in source.columns])
+        types = [native_type(column.type) for column in source.columns]
+        self.columns = _TableColumns(types) if "json" in types else Columns(types)
+        if isinstance(self.columns, _TableColumns):
+            self.columns.objects = self._objects
+        is_stored = any(column.type == "binary" and column.arrow.startswith(STORED) for column in source.columns)
+        self._is_encoded = not source.whole and (is_stored or "json" in types)  # value by value, so in few rows at once
+        self._reader = ArrowReader(self.columns)
+        self._file: TableFile
+        self._arrays = list[Any]()  # of the columns, in the last record batch
+        self._first_row = 0  # of the batch, in its file
+        self._numbers: Sequence[int] = ()  # of the rows of the batch, in their file
+        self.skipped = self.rows = self.pruned = 0
+
+    def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
+        """Returns the rows of the last batch, and the number of each in the file."""
+        if not self._is_whole:
+            return self.columns.dicts(self._names), list(self.places())
+        rows = dicts_of(self._names, list(map(self._file.objects_of, self._arrays, self._wanted)))
+        return rows if self._names else [{} for _ in self._numbers], list(self._numbers)
+
+    def _objects(self) -> dict[int, list[Any]]:
+        found, rows = {}, self.columns.rows
+        for index, (array, column) in enumerate(zip(self._arrays, self._wanted, strict=True)):
+            if column.type not in PLAIN_TYPES:
+                (stated,) = self._file.as_stated([array.slice(self._reader.at - rows, rows)], [column])
+                found[index] = self._file.objects_of(stated, column)
+        return found
+
+    def places(self) -> Sequence[int]:
+        """Returns the number of each row of the last batch in its file."""
+        return self._numbers[self._reader.at - self.columns.rows : self._reader.at]
+
+    @property
+    def batch(self) -> Batch | None:
+        """The last record batch, if whole rows are wanted."""
+        return import_pyarrow().RecordBatch.from_arrays(self._arrays, self._names) if self._is_whole else None
+
+    @property
+    def begin(self) -> int:
+        """The number of the first row of the last batch."""
+        return self._first_row
+
+    def has_odd_quotes(self, span: Span, *, all_of_it: bool = False) -> bool:
+        """Returns False: a row group begins with a row."""
+        return False
+
+    def batches(self, span: Span) -> Iterator[Columns]:
+        """Yields :attr:`columns` for each batch of a span's rows, or :meth:`rows_at` has them if whole rows are wanted.
+
+        Raises:
+            InputError: the file cannot be read or is damaged, has changed, or has text that is not UTF-8.
+        """
+        with open_input(span.original, span.state) as fd, reading(span.path):
+            file = open_table(self._form, fd, span.path)
+            file.check(self._wanted)
+            for group in file.row_groups:
+                if not span.start <= group.start < span.stop:
+                    continue
+                if self._where and not self._is_wanted(file.ranges(group, self._conditioned)):
+                    self.pruned += 1
+                else:
+                    yield from self._read(file, group, span.path)
+        self._progress(span.stop - span.start)
+
+    def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
+        """Yields the first rows of so many row groups at most, evenly over a file."""
+        with open_input(path) as fd, reading(path):
+            file = open_table(self._form, fd, path)
+            groups = file.row_groups
+            for group in groups[:: -(-len(groups) // row_groups) or 1]:
+                yield from itertools.islice(self._read(file, group, path), 2)
+
+    def _read(self, file: TableFile, group: RowGroup, path: bytes) -> Iterator[Columns]:
+        first_row = group.first_row
+        for batch in file.batches(group, file.paths_of(self._wanted), coded=not self._is_whole):
+            yield from self.take(file, batch, first_row, path)
+            first_row += batch.num_rows
+
+    def take(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
+        """Yields :attr:`columns` for the rows of a record batch, of which the first has this number in its file."""
+        if batch.num_rows > BATCH and self._is_encoded:
+            for start in range(0, batch.num_rows, BATCH):
+                yield from self.take(file, batch.slice(start, BATCH), first_row + start, path)
+            return
+        self._file, self._first_row, kept = file, first_row, None
+        self._numbers = range(first_row, first_row + batch.num_rows)
+        if self._sample is not None:
+            kept = drawn(self._numbers, self._sample.salt(path), self._sample.fraction)
+            self._numbers = [self._numbers[row] for row in kept]
+        self._arrays = file.columns_of(batch, self._wanted, kept)
+        if self._is_whole:
+            self._arrays = file.as_stated(self._arrays, self._wanted)
+            self.rows += len(self._numbers)
+            yield self.columns
+        else:
+            self._reader.begin(len(self._numbers), *file.buffers_of(self._arrays, self._wanted))
+            yield from self._columns(path)
+
+    def _is_wanted(self, ranges: dict[str, Range]) -> bool:
+        return all(may_be_true(condition, ranges) for condition in self._where)
+
+    def _columns(self, path: bytes) -> Iterator[Columns]:
+        try:
+            while rows := self._reader.read():
+                self.rows += rows
+                yield self.columns
+        except (ValueError, OverflowError) as error:
+            column, row = error.args
+            kind = self._wanted[column].type
+            place = f"{shown(path)}, row {self._numbers[row] + 1}, column {self._wanted[column].name}"
+            if kind == "string":
+                what = f"text that is not UTF-8: {place}: state the type binary for the column, in a schema"
+            elif kind in ("date", "timestamp"):
+                what = f"a time outside of the years 1 to 9999: {place}: leave the column out with select()"
+            else:
+                wide = kind.replace("(", "(38,")
+                what = f"a decimal of more than 18 digits: {place}: state its type as {wide} or float, in a schema"
+            raise InputError(what) from BadValue(self._numbers[row], self._wanted[column].name, what.partition(":")[0])
+
+
+def read_table_rows(path: bytes, table: TableForm) -> Iterator[dict[str, Any]]:
+    """Yields the rows of a file that a job wrote."""
+    size = os.path.getsize(path)
+    form = Arrow() if table.form == "arrow" else Parquet()
+    types = import_pyarrow().types
+    columns = tuple([Column(one.name, type_of_array(types, output_type(one))) for one in table.columns])
+    reader = ParquetReader(RowSource((), form, columns, whole=True))
+    objects = [one.name for one in table.columns if one.type == "json" and not has_own_type(one)]  # as text
+    for _ in reader.batches(Span(path, 0, size, size, raw=True)):
+        for row in reader.rows_at()[0]:
+            row.update({name: _value_of(row[name]) for name in objects if row[name] is not None})
+            yield row
+
+
+def _value_of(text: str) -> Any:
+    """Returns a value of type ``json``. Strings and times of day were written without quotes."""
+    try:
+        return msgspec.json.decode(text)
+    except msgspec.DecodeError:
+        return text

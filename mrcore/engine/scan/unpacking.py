@@ -1,0 +1,249 @@
+"""Gives tasks the text of compressed input as plain files, so that nothing else needs to know of compression.
+
+A small file is one task's, or one of several in a task, which decompresses it by itself. So is a part of a large file
+that can be read from the middle on (:mod:`mrcore.formats.packed_blocks`). The text of any other large file is cut into
+pieces (:mod:`mrcore.engine.scan.pieces`). The job's driver writes them into the job's folder while tasks read them
+(:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task is done, so if it is needed once more, the
+task makes it again, as it does when the driver could not. Then the task also meets the driver's error, and reports it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.spec import RowSource, TextSource
+from mrcore.engine.text.combiner import TokenTooLong
+from mrcore.engine.text.text_feed import check_window, feed_span, too_long
+from mrcore.errors import InputError
+from mrcore.formats.compressed import CompressedError
+from mrcore.formats.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of
+from mrcore.formats.inputs import STREAM
+from mrcore.storage.files import is_file_locked, open_apart, reading, writing
+from mrcore.storage.mapped import open_input
+from mrcore.storage.streams import read_before
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.scan.pieces import Piece
+    from mrcore.engine.spec import Span
+    from mrcore.engine.text.keys import KeyFeed
+    from mrcore.formats.decompression import Reading
+
+PREFIX = b"text-"
+TEXT = b".text"  # behind the name of the file that says where a piece is
+ASKED = b".asked"  # behind the same name: an empty file says that a task waits for the piece
+LOCK = PREFIX + b"lock"  # locked by the driver as long as it writes pieces
+_BUFFERS = 2 << 20  # bytes of memory beside those of the library that decompresses
+_SKIP_BYTES = 64 << 20  # text before a piece that is made again, written at a time
+_PAUSES_S = (0.001, 0.05)  # the first and the longest pause between two looks for a piece
+
+
+@contextlib.contextmanager
+def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[Span]:
+    """Yields a span whose text is in a plain file: the span itself, unless its file is compressed.
+
+    Raises:
+        InputError: the compressed data is damaged.
+        BudgetError: its text does not fit into the disk budget.
+    """
+    if not span.packing:
+        yield span
+        return
+    with contextlib.ExitStack() as stack:
+        found = None
+        if needs_unpacker(span):
+            found = _wait(env, env.file(name_of(span, source)), span.path)
+        if found is not None:
+            stack.callback(os.close, found[0])
+        fd, piece = found or _unpack(stack, span, source, env)
+        yield msgspec.structs.replace(
+            span, start=piece.start, stop=piece.stop, size=piece.stop, raw=True, state=None, piece=None,
+            file=b"/proc/self/fd/%d" % fd, rows=piece.rows, cut=piece.cut,
+        )  # fmt: skip
+
+
+def _unpack(
+    stack: contextlib.ExitStack, span: Span, source: TextSource | RowSource, env: TaskEnv
+) -> tuple[int, Piece]:  # fmt: skip
+    """Unpacks a span. If rows end too early, their reader says so when it gets there: a job may want only the first."""
+    rows = source.rows if isinstance(source, TextSource) else source
+    may_be_cut = rows is not None and not rows.form.encoding
+    if rows is not None and may_be_cut and not rows.skips:
+        try:
+            return stack.enter_context(_unpacked(span, source, env, may_be_cut=False))
+        except InputError as error:  # the quicker reader of gzip loses the last text before a cut
+            if not isinstance(error.__cause__, EOFError):
+                raise
+    return stack.enter_context(_unpacked(span, source, env, may_be_cut=may_be_cut))
+
+
+def feed_text(feed: KeyFeed, span: Span, source: TextSource, env: TaskEnv, *, copied: bool) -> int:
+    """Feeds the keys of a span, compressed or not; see :func:`mrcore.engine.text.text_feed.feed_span`."""
+    try:
+        with plain(span, source, env) as text:
+            if source.rows is not None:
+                return _feed_column(feed, text, source.rows, env, crosses=source.keys.cross_lines)
+            return feed_span(feed, text, env.progress, copied=copied)
+    except CompressedError as found:  # a small file, at which nobody has looked yet
+        if span.packing or span.stop - span.start < span.size:
+            raise
+        check_window(span.path, found.packing, feed)
+        packed = msgspec.structs.replace(span, packing=found.packing)
+    return feed_text(feed, packed, source, env, copied=copied)
+
+
+def _feed_column(feed: KeyFeed, span: Span, source: RowSource, env: TaskEnv, *, crosses: bool) -> int:
+    """Feeds the keys that the values of a column have, in the rows of a plain file."""
+    from mrcore.engine.scan.row_reader import reader_of
+
+    reader = reader_of(msgspec.structs.replace(source, spans=(span,)), feed.sink.memory, env.progress, env.left_out)
+    is_located = hasattr(feed.sink, "locate")
+    for columns in reader.batches(span):
+        if crosses:  # n-grams go on over the ends of lines, but not of values
+            for value in filter(None, columns.values(0)):
+                text = str(value).encode()
+                feed.feed(text, 0, len(text), True)
+            continue
+        if is_located:
+            feed.locate(reader.begin)
+        text, at = columns.text(0), 0
+        try:
+            while at < len(text):
+                at = feed.feed(text, at, len(text), True)
+        except TokenTooLong as error:
+            raise too_long(span.path, TokenTooLong(reader.begin, error.size), feed) from error
+    feed.skipped += reader.skipped
+    return span.stop - span.start
+
+
+def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:
+    """Returns how many of a task's bytes of memory it may need to make plain text of what it reads."""
+    most = max([held(span.packing) for span in source.spans], default=0)
+    if isinstance(source, TextSource) and source.rows is not None:
+        from mrcore.engine.scan.row_reader import held_by_reader
+
+        most += held_by_reader(source.rows.form, memory)
+    return most
+
+
+def held(packing: str) -> int:
+    """Returns the bytes of memory that it takes to decompress input of a format; 0 if that is none."""
+    return memory_of("zstd" if packing == STREAM else packing) + _BUFFERS if packing else 0
+
+
+def needs_unpacker(span: Span) -> bool:
+    """Whether the text of a span is a piece of a file that only one process can decompress."""
+    return span.piece is not None and span.entry is None
+
+
+def name_of(span: Span, source: TextSource | RowSource) -> bytes:
+    """Returns the name of the file, in the job's folder, that has a piece."""
+    import xxhash
+
+    rows = source.rows if isinstance(source, TextSource) else source
+    how: Any = source.keys if isinstance(source, TextSource) and rows is None else rows and rows.form
+    return PREFIX + xxhash.xxh3_128_hexdigest(msgspec.msgpack.encode((span.path, span.piece, how))).encode()
+
+
+def _wait(env: TaskEnv, path: bytes, source: bytes) -> tuple[int, Piece] | None:
+    """Returns a descriptor of a piece as soon as the driver has written it, or None if the driver will not."""
+    from mrcore.engine.scan.pieces import Piece
+
+    pause = _PAUSES_S[0]
+    while True:
+        is_written = is_file_locked(env.file(LOCK))  # asked first, because the last piece may come in between
+        try:
+            numbers = _read(path)
+            if not numbers:
+                return None  # the task was done before, but its output is lost
+            return open_apart(path + TEXT, os.O_RDONLY), Piece.decode(numbers, source)
+        except FileNotFoundError:
+            if not is_written:
+                return None
+            if pause == _PAUSES_S[0]:
+                os.close(open_apart(path + ASKED, os.O_WRONLY | os.O_CREAT))
+        env.progress(0)
+        time.sleep(pause)
+        pause = min(_PAUSES_S[1], 1.5 * pause)
+
+
+def _read(path: bytes) -> bytes:
+    fd = open_apart(path, os.O_RDONLY)
+    try:
+        return os.read(fd, os.fstat(fd).st_size)
+    finally:
+        os.close(fd)
+
+
+def _text_of(
+    packed: int, span: Span, rows: RowSource | None, *, may_be_cut: bool
+) -> tuple[Reading, Decompressor | None]:  # fmt: skip
+    """Returns what reads the text of a file, and what unpacks it, unless the user states its encoding."""
+    encoding = "" if rows is None else rows.form.encoding
+    if encoding or span.is_growing or is_followed_log(span) or not memory_of(span.packing):
+        return planned_text(packed, span, encoding), None
+    read = reader_of(packed, span.state)
+    is_start = span.entry is None or not span.entry[0]
+    unpacker = Decompressor(read, span.packing, span.path, may_grow=may_be_cut, looks=is_start)
+    return unpacker.readinto, unpacker
+
+
+@contextlib.contextmanager
+def _unpacked(
+    span: Span, source: TextSource | RowSource, env: TaskEnv, *, may_be_cut: bool
+) -> Iterator[tuple[int, Piece]]:  # fmt: skip
+    """Yields a descriptor of a file with the text of a span, and where that is. The file has no name."""
+    from mrcore.engine.scan.pieces import PieceCutter, borders_of
+
+    if span.packing == STREAM:
+        raise read_before(span.path)
+    taken = 0  # bytes of the disk budget
+
+    def take(size: int) -> None:
+        nonlocal taken
+        env.progress(0)
+        if env.disk is not None and size:
+            taken += env.disk.take(size, env.output)
+
+    def give() -> None:
+        nonlocal taken
+        if env.disk is not None and taken:
+            env.disk.give(taken)
+        taken = 0
+
+    first, until = span.piece or (0, -1)
+    entry = span.entry or (0, 0)
+    try:
+        path = env.file(PREFIX + os.urandom(16).hex().encode())
+        with writing(path):
+            fd = open_apart(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
+        try:
+            with contextlib.suppress(FileNotFoundError):  # the driver removes all such files when the step ends
+                os.unlink(path)
+            with open_input(span.original, span.state) as packed, reading(span.path):
+                if entry[0]:
+                    os.lseek(packed, entry[0], os.SEEK_SET)
+                rows = source.rows if isinstance(source, TextSource) else source
+                text, unpacker = _text_of(packed, span, rows, may_be_cut=may_be_cut)
+                cutter = PieceCutter(text, borders_of(source, span.path), take, entry[1])
+                for skipped in (*range(entry[1] + _SKIP_BYTES, first, _SKIP_BYTES), *([first] if first else [])):
+                    cutter.write(fd, skipped)
+                    os.ftruncate(fd, 0)
+                    give()
+                was_done = cutter.is_done
+                piece = cutter.write(fd, until)
+                if unpacker is not None and unpacker.is_cut and cutter.is_done and not was_done:
+                    piece = piece._replace(cut=str(unpacker.damaged(EOFError())))
+            yield fd, piece
+        finally:
+            os.close(fd)
+    finally:
+        give()

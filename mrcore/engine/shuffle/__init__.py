@@ -1,0 +1,1 @@
+"""The shuffle inside a task: range sampling, sorted runs on the map side, and their merge on the reduce side."""

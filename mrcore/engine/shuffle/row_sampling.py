@@ -1,0 +1,135 @@
+"""Chooses the splitters of range partitions for groups of rows, from a few samples of the input.
+
+As in :mod:`mrcore.engine.shuffle.sampling`, the splitters decide only how even the partitions are.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from typing import NamedTuple
+
+import msgspec
+
+from mrcore.engine.environment import TaskEnv
+from mrcore.engine.row_spec import Grouping
+from mrcore.engine.rows.group_layout import layout_of
+from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
+from mrcore.engine.scan.row_reader import Doubt, reader_of
+from mrcore.engine.shuffle.sampling import PLACE_BYTES, PLACES, KeyCollector, splitters_of
+from mrcore.engine.spec import KeyExtraction, RowSource, Span
+from mrcore.engine.text.keys import KeyFeed
+from mrcore.errors import BudgetError, InputError
+from mrcore.formats.decompression import open_head
+from mrcore.formats.inputs import Input
+from mrcore.formats.row_form import Columnar
+from mrcore.kernels.grouping import GroupTable, States
+from mrcore.storage.mapped import FileState
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from mrcore.kernels.columns import Columns
+
+MEMORY = 32 << 20
+ROW_GROUPS = 8  # least to look into, if files have so many; each costs some milliseconds
+_PASSED = (Doubt, InputError, BudgetError)  # of rows that are no sample; a task may have room for a longer one
+
+
+class SampledFile(NamedTuple):
+    """The fields of a :class:`mrcore.formats.inputs.Input`, in a form that msgspec decodes."""
+
+    path: bytes
+    size: int | None
+    raw: bool
+    state: FileState | None
+    packing: str
+    content: str
+    is_growing: bool = False
+
+
+class RowKeys(msgspec.Struct, frozen=True):
+    """Keys that are to be divided into ranges: those of groups, or those in the text of the only column.
+
+    Attributes:
+        files: that have the rows: each the values of an :class:`mrcore.formats.inputs.Input`.
+        partitions: at most so many ranges are wanted.
+        rows: how to read them; without spans.
+        grouping: the groups; None: the keys are those of a text.
+        text: which keys the text has.
+        memory: bytes that the rows may hold with which steps join others.
+        folder: of the job's files.
+    """
+
+    files: tuple[SampledFile, ...]
+    partitions: int
+    rows: RowSource
+    grouping: Grouping | None = None
+    text: KeyExtraction | None = None
+    memory: int = MEMORY
+    folder: bytes = b""
+
+
+def plan_row_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
+    """Returns at most ``partitions - 1`` ascending keys that divide the others about evenly.
+
+    Reads 24 places of 8 KiB, spread evenly over the bytes of the files, or the first rows of some row groups. Faulty
+    rows are left out.
+    """
+    inputs = [Input(*file) for file in wanted.files]
+    total = sum(source.bytes for source in inputs)
+    if wanted.partitions < 2 or not total:
+        return ()
+    batches = _sample(inputs, total, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
+    if wanted.grouping is not None:
+        return splitters_of(_group_keys(wanted, wanted.grouping, batches), wanted.partitions)
+    assert wanted.text is not None
+    return splitters_of(_text_keys(wanted.text, batches), wanted.partitions)
+
+
+def _group_keys(wanted: RowKeys, grouping: Grouping, batches: Iterator[Columns]) -> Iterable[bytes]:
+    env = TaskEnv()
+    env.folder = wanted.folder
+    tables = tables_of(wanted.rows.steps, wanted.rows.sides, wanted.memory, env)
+    pipeline = RowPipeline(wanted.rows.columns, wanted.rows.steps, tables)
+    by, layout = [grouping.index_of(name) for name in grouping.by], layout_of(grouping)
+    table = GroupTable(by, States(layout.states), MEMORY, apart=bool(layout.series))
+    for columns in batches:
+        pipeline.begin()  # batches come from all over the files
+        for made in pipeline.run(columns):
+            table.add(made)
+    return table.keys()
+
+
+def _text_keys(keys: KeyExtraction, batches: Iterator[Columns]) -> Iterable[bytes]:
+    sink = KeyCollector(keys)
+    feed = KeyFeed(keys, sink)
+    for columns in batches:
+        text = columns.text(0)
+        feed.feed(text, 0, len(text), True)
+    return sink.seen
+
+
+def _sample(inputs: list[Input], total: int, rows: RowSource, row_groups: int) -> Iterator[Columns]:
+    if isinstance(rows.form, Columnar):
+        chosen = inputs[:: -(-len(inputs) // PLACES)]
+        for source in chosen:
+            yield from reader_of(rows, MEMORY).sample(source.path, -(-row_groups // len(chosen)))
+        return
+    reader, before, step = reader_of(rows, MEMORY), 0, -(-total // PLACES)
+    for source in inputs:
+        first = -(-before // step) * step - before  # the first place in this input
+        if source.packing:  # only its beginning can be read: as much of it as there are places
+            count = len(range(first, source.bytes, step))
+            with contextlib.suppress(*_PASSED), open_head(source, count * PLACE_BYTES, rows.form.encoding) as text:
+                file = b"/proc/self/fd/%d" % text.fd
+                yield from reader.batches(Span(source.path, 0, text.size, text.size, raw=True, file=file))
+            before += source.bytes
+            continue
+        for place in range(first, source.bytes, step):
+            span = Span(source.path, place, min(place + PLACE_BYTES, source.bytes), source.bytes, raw=True)
+            try:
+                yield from reader.batches(span)
+            except _PASSED:  # a task will find the fault, if there is one
+                continue
+        before += source.bytes

@@ -1,0 +1,1 @@
+"""Native map and reduce tasks over text: tokenizing, counting and indexing."""

@@ -1,0 +1,142 @@
+"""Turns text into postings within a budget: finds which keys each document has, and how often.
+
+A small table counts the keys of one document. At the document's end they go to the sort buffer as (key, document,
+count). When the buffer is full, it is written as a sorted run. Documents arrive in ascending order, so the postings of
+a key ascend within a run, and from run to run.
+"""
+
+from __future__ import annotations
+
+from mrcore.engine.text.combiner import WINDOW, Scheme, TokenTooLong, partition_of
+from mrcore.kernels.merge import encode_bytes_record
+from mrcore.kernels.postings import encode
+from mrcore.kernels.radix import SortBuffer
+from mrcore.kernels.table import CountTable
+from mrcore.storage.runfile import BLOCK_SIZE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing_extensions import Buffer
+
+    from mrcore.storage.runfile import RunWriter
+
+TABLE_BYTES = 16 << 20
+BUFFER_BYTES = 144 << 20
+SAMPLE_BYTES = 1 << 20
+TOKENS_MAX = 1 << 31  # tokens of a document before its counts go to the buffer, which holds 32 bits for each
+KEY_SHARE = 12  # a key may take a twelfth of the memory: the merge holds it for two runs, and joins their postings
+RECORD_BYTES = 16  # approximate size of a posting in the buffer
+
+
+class Indexer:
+    """Collects postings, and writes them into a run file.
+
+    Args:
+        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.text.combiner.least_memory`.
+    """
+
+    window = WINDOW
+    key_share = KEY_SHARE
+
+    def __init__(self, scheme: Scheme) -> None:
+        self.scheme = scheme
+        self.memory = scheme.memory
+        self._table_bytes = min(TABLE_BYTES, scheme.memory * 2 // 5)
+        self._buffer_bytes = min(BUFFER_BYTES, scheme.memory - self._table_bytes - (scheme.memory >> 4))
+        splitters = None if scheme.splitters is None else list(scheme.splitters)
+        self._table = self._new_table(self._table_bytes)
+        self._buffer = SortBuffer(self._buffer_bytes, scheme.partitions, splitters, kind="posting")
+        self._run: RunWriter | None = None
+        self._document = 0
+        self._sampling = False
+        self.tokens = self.spills = self.memory_peak = 0
+
+    def _new_table(self, bytes_max: int) -> CountTable:
+        return CountTable(self.scheme.tokenizer, self.scheme.lower, bytes_max, small=True)
+
+    def begin(self, run: RunWriter) -> None:
+        """Starts a task whose runs go to ``run``."""
+        self._run = run
+        self.tokens = self.spills = 0
+
+    def begin_sample(self) -> None:
+        """Begins a sample: text that is fed until :meth:`end_sample` serves only to choose the sort's key ranges."""
+        self._sampling = True
+
+    def end_sample(self) -> None:
+        """Chooses the key ranges from the sample, and discards the sample."""
+        self._sampling = False
+        if self._table.distinct:
+            self._buffer.choose_ranges(self._table, self._buffer_bytes // RECORD_BYTES)
+        self._table.clear()
+
+    def begin_document(self, document: int) -> None:
+        """Begins a document, to which the text fed next belongs. Its number must not be below that of the last one."""
+        self._document = document
+
+    def end_document(self) -> None:
+        """Moves the keys counted so far to the sort buffer, at the end of a document or of a part of it."""
+        self.tokens += self._table.tokens
+        self._buffer.take(self._table, self._document)
+        while self._buffer.full:
+            self.spills += 1
+            self._write_runs()
+            self._buffer.take(self._table, self._document)
+        self._table.clear()
+
+    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+        """Counts keys, like :meth:`mrcore.engine.text.combiner.Combiner.feed`."""
+        at = start
+        while True:
+            at = self._table.feed(data, at, stop, final)
+            if not self._table.full:
+                if self._table.tokens > TOKENS_MAX:
+                    self.end_document()
+                return at
+            if self._sampling:
+                return stop
+            if self._table.distinct:
+                self.end_document()
+            elif (after := self._feed_giant(data, at, stop, final)) > at:
+                at = after
+            else:
+                return at
+
+    def finish(self) -> None:
+        """Writes what is left, after which the indexer is empty."""
+        self._write_runs()
+
+    def _feed_giant(self, data: Buffer, at: int, stop: int, final: bool) -> int:
+        """Writes one key, for which the empty table is too small, as a run of its own."""
+        end = min(self._table.align(data, at + 1), stop) if at + 1 < stop else stop
+        if end - at > self.scheme.memory // KEY_SHARE:
+            raise TokenTooLong(at, end - at)
+        if end == stop and not final:
+            return at
+        self.spills += 1
+        self._write_runs()
+        self._buffer.release()
+        # The key gets a table of its own, because a table grows by doubling, here up to four times the key's size.
+        self._table = self._new_table(self.scheme.memory)
+        self._table.feed(data, at, end, True)
+        if self._table.full:
+            raise TokenTooLong(at, end - at)
+        self.memory_peak = max(self.memory_peak, self._table.memory_bytes + self._buffer.memory_bytes)
+        self.tokens += self._table.tokens
+        assert self._run is not None
+        pairs = self._table.items()
+        self._table = self._new_table(self._table_bytes)
+        for key, count in pairs:
+            record = encode_bytes_record(key, encode([(self._document, count)]))
+            partition = partition_of(key, self.scheme.partitions, self.scheme.splitters)
+            self._run.segment(partition, [record], lambda: 1)
+        return end
+
+    def _write_runs(self) -> None:
+        run, buffer = self._run, self._buffer
+        assert run is not None
+        self.memory_peak = max(self.memory_peak, self._table.memory_bytes + buffer.memory_bytes)
+        while buffer.begin_run():
+            for p in range(buffer.partitions):
+                run.segment(p, buffer.blocks(p, BLOCK_SIZE), lambda: buffer.records)
+        buffer.clear()

@@ -1,0 +1,89 @@
+"""A native map task: counts or indexes the keys of some spans, and writes them as sorted runs of one run file.
+
+:mod:`mrcore.engine.text.text_feed` decides which keys belong to a span, and feeds its text.
+"""
+
+from __future__ import annotations
+
+import contextlib
+
+import msgspec
+
+from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
+from mrcore.engine.spec import IndexKeys, ShuffleWrite, SketchWrite, TaskResult, TextSource
+from mrcore.engine.text.combiner import Combiner, Scheme
+from mrcore.engine.text.indexer import SAMPLE_BYTES, Indexer
+from mrcore.engine.text.keys import KeyFeed, is_copied, is_plain, table_keys
+from mrcore.engine.text.text_feed import feed_span
+from mrcore.formats.compressed import CompressedError
+from mrcore.storage.partfile import PartWriter
+from mrcore.storage.runfile import RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskSpec
+
+EXPANDED_BYTES = 1 << 20  # for the buffers into which expanders write keys before they are counted
+
+
+def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a native map task; see :func:`mrcore.engine.task.run_task`."""
+    source, target = spec.source, spec.target
+    assert isinstance(source, TextSource)
+    if isinstance(target, SketchWrite):
+        return _run_sketch(spec, source, env)
+    assert isinstance(target, ShuffleWrite)
+    partitions = target.partitions if target.splitters is None else len(target.splitters) + 1
+    memory = spec.memory - held_by_unpacking(source, spec.memory) - (0 if is_plain(source.keys) else EXPANDED_BYTES)
+    scheme = Scheme(*table_keys(source.keys), partitions, target.splitters, memory, target.sample_splitters_online)
+    postings = isinstance(spec.operator, IndexKeys)
+    sink: Indexer | Combiner = env.take(Indexer, scheme) if postings else env.take(Combiner, scheme)
+    feed = KeyFeed(source.keys, sink)
+    kind = "posting" if postings else "sum"
+    with RunWriter(env.output, partitions, kind=kind, sync=spec.sync, disk=env.disk) as run:
+        sink.begin(run)
+        bytes_in = _index(source, sink, feed, env) if isinstance(sink, Indexer) else _feed_all(source, feed, env)
+        sink.finish()
+    splitters = sink.splitters if isinstance(sink, Combiner) and target.sample_splitters_online else None
+    result = TaskResult(
+        spec.task, env.output, bytes_in, run.size, sink.tokens, run.records, run.check, sink.tokens, sink.spills,
+        memory=sink.memory_peak, splitters=splitters, skipped=feed.skipped,
+    )  # fmt: skip
+    env.give(sink)
+    return result
+
+
+def _feed_all(source: TextSource, feed: KeyFeed, env: TaskEnv) -> int:
+    return sum(feed_text(feed, span, source, env, copied=is_copied(source.keys)) for span in source.spans)
+
+
+def _index(source: TextSource, sink: Indexer, feed: KeyFeed, env: TaskEnv) -> int:
+    left = SAMPLE_BYTES  # the first text is fed twice: before it is indexed, it is a sample for the sort's key ranges
+    sink.begin_sample()
+    for span in source.spans:
+        if span.size > 0 and left > 0:
+            with contextlib.suppress(CompressedError), plain(span, source, env) as text:  # a small file says it late
+                part = msgspec.structs.replace(text, stop=min(text.stop, text.start + left))
+                left -= feed_span(feed, part, lambda count: None, copied=is_copied(source.keys))
+    sink.end_sample()
+    bytes_in = 0
+    for span in source.spans:
+        sink.begin_document(span.document)
+        bytes_in += feed_text(feed, span, source, env, copied=is_copied(source.keys))
+        sink.end_document()
+    return bytes_in
+
+
+def _run_sketch(spec: TaskSpec, source: TextSource, env: TaskEnv) -> TaskResult:
+    from mrcore.engine.text.sketch import Sketch
+
+    sink = Sketch(*table_keys(source.keys), spec.memory)
+    feed = KeyFeed(source.keys, sink)
+    bytes_in = _feed_all(source, feed, env)
+    with PartWriter(env.output, sync=spec.sync) as part:
+        part.write(sink.registers)
+    return TaskResult(
+        spec.task, env.output, bytes_in, part.size, sink.tokens, 1, part.check, sink.tokens, memory=sink.memory_bytes,
+        skipped=feed.skipped,
+    )  # fmt: skip

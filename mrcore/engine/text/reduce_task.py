@@ -1,0 +1,104 @@
+"""A native reduce task: merges one partition of every run, combines the values of equal keys, and writes the result."""
+
+from __future__ import annotations
+
+import os
+
+from mrcore import resources
+from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
+from mrcore.engine.spec import CountKeys, IndexKeys, NumberOnly, PartWrite, RunSource, TaskResult
+from mrcore.formats.text_encoder import TextPart
+from mrcore.storage.documents import read_documents
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.shuffle.merging import RunSegment
+    from mrcore.engine.spec import TaskSpec
+    from mrcore.kernels.merge import Merge
+
+TOP_BUFFER = 64 << 10
+TOP_SPARE = 1000  # lines held beyond twice the wanted number before the smallest counts are dropped
+DOCUMENT_COPIES = 3  # copies of the file names in memory, as objects and as text
+DESCRIPTORS_KEPT = 24  # descriptors that are left for other things than run files
+
+
+def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a native reduce task; see :func:`mrcore.engine.task.run_task`."""
+    env.drop()
+    operator, target = spec.operator, spec.target
+    runs = runs_of(spec, env)
+    bytes_in = sum(run.segment.size for run in runs)
+    memory = spec.memory
+    if isinstance(operator, IndexKeys):
+        memory -= DOCUMENT_COPIES * os.path.getsize(env.file(operator.documents))
+    limits = Limits(memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
+    kind = "posting" if isinstance(operator, IndexKeys) else "sum"
+    with Merging(runs, limits, env.output, kind=kind, disk=env.disk) as merging:
+        merge, chunks = _plan_chunks(spec, env, merging)
+        if isinstance(target, NumberOnly):
+            for _ in chunks:  # the merge only counts its records
+                pass
+            size, check = 0, ""
+        else:
+            assert isinstance(target, PartWrite)
+            # The disk budget counts intermediate files, not the result of the job.
+            with TextPart(env.output, target.text, sync=spec.sync, disk=None if target.is_result else env.disk) as part:
+                for chunk in chunks:
+                    part.write(chunk)
+                    env.progress(0)
+            size, check = part.size, part.check
+    top = target.top if isinstance(target, PartWrite) else None
+    records_out = top if top and top < merge.records_out else merge.records_out
+    return TaskResult(
+        spec.task, env.output, bytes_in, size, merge.records_in, records_out, check,
+        passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
+    )  # fmt: skip
+
+
+def runs_of(spec: TaskSpec, env: TaskEnv) -> list[RunSegment]:
+    """Returns the runs that the task merges: the segments of its partition, or of all partitions."""
+    source = spec.source
+    assert isinstance(source, RunSource)
+    found = []
+    for number in range(source.whole) or (spec.task,):
+        before = tuple([env.run_file(name, number) for name in source.names])
+        behind = tuple([env.run_file(name, number) for name in source.behind])
+        found += find_runs(before + env.runs + behind, number)
+    return found
+
+
+def _plan_chunks(spec: TaskSpec, env: TaskEnv, merging: Merging) -> tuple[Merge, Iterable[bytes | memoryview]]:
+    """Returns the last merge, and an iterable that yields its output while it merges."""
+    operator, target = spec.operator, spec.target
+    if isinstance(operator, IndexKeys):
+        from mrcore.kernels.postings import PostingsText
+
+        merge = merging.final("records", None)
+        text = PostingsText(read_documents(env.file(operator.documents)), operator.counts, merging.limits.out_bytes)
+        return merge, text.lines(merge)
+    assert isinstance(operator, CountKeys)
+    if isinstance(target, PartWrite) and target.top:
+        merge = merging.final("lines", operator.least, TOP_BUFFER)
+        return merge, _top_lines(merge, target.top)
+    merge = merging.final(target.form if isinstance(target, PartWrite) else "nothing", operator.least)
+    return merge, merge
+
+
+def _top_lines(merge: Merge, top: int) -> Iterator[bytes]:
+    """Yields the lines of the ``top`` largest counts, largest first, and equal counts in ascending order of their keys.
+
+    Once ``top`` lines are known, the merge drops whatever cannot be among them: keys arrive in ascending order, so a
+    later key needs a larger count than the smallest that is kept.
+    """
+    best: list[tuple[int, bytes]] = []
+    for chunk in merge:
+        for line in bytes(chunk).split(b"\n")[:-1]:
+            key, _, count = line.rpartition(b"\t")
+            best.append((-int(count), key))
+        if len(best) >= 2 * top + TOP_SPARE:  # rare enough that sorting costs little per line
+            best = sorted(best)[:top]
+            merge.value_min = max(merge.value_min, 1 - best[-1][0])
+    yield b"".join(b"%s\t%d\n" % (key, -count) for count, key in sorted(best)[:top])

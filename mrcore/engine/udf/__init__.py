@@ -1,0 +1,1 @@
+"""User-defined functions: pickling, fingerprints, job files, and the guard around their calls."""

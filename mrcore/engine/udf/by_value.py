@@ -1,0 +1,289 @@
+"""Pickles by value, with cloudpickle's pickler and with code of its own for what must be reliable.
+
+Only :mod:`mrcore.engine.udf.pickling` calls this module, when a pickle by name is not possible; importing it loads
+cloudpickle. What cloudpickle writes for the following differs between its releases, is wrong, or is missing, so this
+module writes it:
+
+- code objects: release 3.1.3 leaves out the file's name, so tracebacks show no source.
+- functions defined inside those of JOB.py: their globals must be its module, which each worker has, and not a copy.
+- enums: aliases of members, names for several bits, and what a member's ``__init__`` set.
+- functions under ``functools.lru_cache`` and ``singledispatch``, and ``functools.cached_property``: each is made anew,
+  with an empty cache.
+- annotations, which are lazy from Python 3.14 on: cloudpickle fails at an undefined name, and drops those of classes.
+- open files: they are refused, because cloudpickle would send their content.
+"""
+
+from __future__ import annotations
+
+import builtins
+import dataclasses
+import enum
+import functools
+import io
+import marshal
+import pickle
+import sys
+import types
+from typing import Any
+
+import cloudpickle
+
+from mrcore.engine.udf.annotations import LAZY_TYPES, annotations_of, lazy_type_parts
+from mrcore.engine.udf.enum_parts import enum_parts
+from mrcore.engine.udf.job_file import job_modules
+from mrcore.engine.udf.user_main import (
+    define_class,
+    define_sentinel,
+    fill_class,
+    fill_function,
+    found,
+    is_of_main,
+    token_of,
+)
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+# Every function that singledispatch makes has this code.
+_DISPATCH_CODE = getattr(functools.singledispatch(len), "__code__")  # noqa: B009
+_NAMED = (type, types.FunctionType, functools._lru_cache_wrapper)
+_SENTINELS = {name: getattr(dataclasses, name) for name in ("MISSING", "KW_ONLY")}
+_LAZY_ANNOTATIONS = sys.version_info >= (3, 14)
+_LAZY_IMPORT, _SENTINEL = getattr(types, "LazyImportType", None), getattr(builtins, "sentinel", None)  # Python 3.15
+
+
+def dump_by_value(value: object, sent: dict[str, Any] | None = None) -> bytes:
+    """Returns the pickle of a value, with the code of what other processes cannot import. Raises what pickling raises.
+
+    Args:
+        value: anything.
+        sent: the classes and functions of ``__main__`` that the value uses are added, by their qualified names.
+    """
+    out = io.BytesIO()
+    _ValuePickler(out, {} if sent is None else sent).dump(value)
+    return out.getvalue()
+
+
+def dump_with_names(value: object, sent: dict[str, Any]) -> bytes:
+    """Returns the pickle of a value, with classes and functions of ``__main__`` by name, and adds these to ``sent``.
+
+    Raises what pickling raises, also for a class or function that has no name.
+    """
+    out = io.BytesIO()
+    _NamePickler(out, sent).dump(value)
+    return out.getvalue()
+
+
+class _NamePickler(pickle.Pickler):
+    def __init__(self, out: io.BytesIO, sent: dict[str, Any]) -> None:
+        super().__init__(out, 5)
+        self._sent = sent
+
+    def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, _NAMED):
+            if is_of_main(value):
+                self._sent[value.__qualname__] = value
+            elif not _is_found(value):
+                raise pickle.PicklingError(f"it has no name: {value!r}")
+        return NotImplemented
+
+
+class _ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no types
+    def __init__(self, out: io.BytesIO, sent: dict[str, Any]) -> None:
+        super().__init__(out, 5)
+        self._sent = sent
+        self._jobs = job_modules()
+
+    def reducer_override(self, value: Any) -> Any:
+        kind = type(value)
+        if kind is types.CodeType:
+            return _code_parts(value)
+        if kind is types.CellType:
+            return _cell_parts(value)
+        if isinstance(value, io.IOBase):
+            return _file_parts(value)
+        if kind is functools.cached_property:
+            return _make_cached_property, (value.func, value.attrname)
+        for name, sentinel in _SENTINELS.items():
+            if value is sentinel:
+                return name
+        if kind is _SENTINEL and value.__module__ == "__main__":
+            return define_sentinel, (value.__name__,)
+        if kind in LAZY_TYPES and (parts := lazy_type_parts(value)):
+            return parts
+        if kind is _LAZY_IMPORT:
+            return _itself, (value.resolve(),)
+        if isinstance(value, _NAMED):
+            return self._named_parts(value)
+        if isinstance(value, enum.Enum) and not _is_found(kind):
+            return _member_parts(value)
+        return super().reducer_override(value)
+
+    def _named_parts(self, value: Any) -> Any:
+        """Returns how a class or function is pickled: by name if another process can import it, else by value."""
+        if _is_found(value):
+            return NotImplemented
+        if isinstance(value, type):
+            parts = enum_parts(value) if isinstance(value, enum.EnumType) else super().reducer_override(value)
+        elif type(value) is not types.FunctionType:
+            parts = _cached_parts(value)
+        elif value.__code__ is _DISPATCH_CODE:
+            parts = _dispatch_parts(value)
+        elif jobs := [module.__name__ for module in self._jobs if vars(module) is value.__globals__]:
+            parts = _function_parts(value, jobs[0])
+        else:
+            parts = super().reducer_override(_with_evaluated_annotations(value) if _LAZY_ANNOTATIONS else value)
+        if not isinstance(parts, tuple) or len(parts) != 6:
+            return parts  # one of Python's own types that have no name
+        name = value.__qualname__ if is_of_main(value) else ""
+        if name:
+            self._sent[name] = value
+        make, arguments, state, _, _, fill = parts
+        if not isinstance(value, type):
+            return make, arguments, (name, fill, state), None, None, fill_function
+        if "__slots__" in vars(value) and not isinstance(value, enum.EnumType):
+            make, arguments = _make_slotted, _slotted(value)
+        if _LAZY_ANNOTATIONS and (annotations := annotations_of(value)):
+            fill, state = _fill_annotated_class, (fill, state, annotations)
+        owner = found("__main__", name.partition(".")[0]) if name else None
+        return define_class, (token_of(value), make, arguments), (name, fill, state, owner), None, None, fill_class
+
+
+def _is_found(value: Any) -> bool:
+    """Whether other processes can import a class or function by its name, as this one can."""
+    module = getattr(value, "__module__", None)
+    if not isinstance(module, str) or module == "__main__" or module in cloudpickle.list_registry_pickle_by_value():
+        return False
+    return found(module, value.__qualname__) is value
+
+
+# ---- code and functions ------------------------------------------------------------------------
+
+
+def _code_parts(code: types.CodeType) -> Any:
+    """Pickles all of a code object, in Python's own format, which only the same release of Python reads."""
+    try:
+        return marshal.loads, (marshal.dumps(code),)
+    except ValueError:  # it has a constant that no compiler makes
+        return NotImplemented
+
+
+def _cell_parts(cell: types.CellType) -> Any:
+    """Pickles a cell in two steps, because it may hold the function that it belongs to, and may belong to several."""
+    try:
+        return _make_cell, (), (cell.cell_contents,), None, None, _fill_cell  # a state of None would be ignored
+    except ValueError:  # it is empty
+        return _make_cell, ()
+
+
+def _make_cell() -> types.CellType:
+    return types.CellType()
+
+
+def _fill_cell(cell: types.CellType, content: tuple[object]) -> None:
+    (cell.cell_contents,) = content
+
+
+def _function_parts(function: types.FunctionType, module: str) -> Any:
+    made = function.__code__, module, function.__name__, function.__closure__
+    return _make_function, made, _function_state(function), None, None, _fill_function
+
+
+def _function_state(function: types.FunctionType) -> tuple[dict[str, Any], dict[str, Any]]:
+    names = ("__defaults__", "__kwdefaults__", "__qualname__", "__doc__", "__module__")
+    return vars(function), {name: getattr(function, name) for name in names} | {
+        "__annotations__": annotations_of(function)
+    }
+
+
+def _with_evaluated_annotations(function: types.FunctionType) -> types.FunctionType:
+    """Returns a copy of a function whose ``__annotations__`` can be read without an error."""
+    copy = types.FunctionType(function.__code__, function.__globals__, function.__name__, None, function.__closure__)
+    _fill_function(copy, _function_state(function))
+    return copy
+
+
+def _fill_annotated_class(kind: type, state: tuple[Callable[[type, Any], None], Any, dict[str, Any]]) -> None:
+    fill, inside, annotations = state
+    fill(kind, inside)
+    kind.__annotations__ = annotations
+
+
+def _itself(value: object) -> object:
+    return value
+
+
+def _make_function(code: types.CodeType, module: str, name: str, cells: Any) -> types.FunctionType:
+    return types.FunctionType(code, vars(sys.modules[module]), name, None, cells)
+
+
+def _fill_function(function: types.FunctionType, state: tuple[dict[str, Any], dict[str, Any]]) -> None:
+    vars(function).update(state[0])
+    for name, value in state[1].items():
+        setattr(function, name, value)
+
+
+def _cached_parts(wrapper: Any) -> Any:
+    parameters = wrapper.cache_parameters()
+    made = wrapper.__wrapped__, parameters["maxsize"], parameters["typed"]
+    return _make_cached, made, _attributes(wrapper), None, None, None
+
+
+def _make_cached(function: Callable[..., Any], maxsize: int | None, typed: bool) -> Any:
+    return functools.lru_cache(maxsize, typed)(function)
+
+
+def _make_cached_property(function: Callable[[Any], Any], name: str | None) -> Any:
+    made = functools.cached_property(function)
+    made.attrname = name
+    return made
+
+
+def _dispatch_parts(function: Any) -> Any:
+    kinds = dict(function.registry)
+    return _make_dispatch, (kinds.pop(object),), kinds, None, None, _fill_dispatch
+
+
+def _make_dispatch(function: Callable[..., Any]) -> Any:
+    return functools.singledispatch(function)
+
+
+def _fill_dispatch(function: Any, kinds: dict[type, Callable[..., Any]]) -> None:
+    for kind, implementation in kinds.items():
+        function.register(kind, implementation)
+
+
+def _attributes(wrapper: Any) -> dict[str, Any]:
+    made_anew = ("__annotate__", "__wrapped__", "cache_parameters")
+    return {name: value for name, value in vars(wrapper).items() if name not in made_anew}
+
+
+def _slotted(kind: type) -> tuple[Any, ...]:
+    """Returns the arguments of :func:`_make_slotted`; cloudpickle would give the class a ``__dict__`` and no slots."""
+    names = ("__module__", "__orig_bases__", "__qualname__", "__slots__")
+    return type(kind), kind.__name__, kind.__bases__, {name: vars(kind)[name] for name in names if name in vars(kind)}
+
+
+def _make_slotted(metaclass: Any, name: str, bases: tuple[Any, ...], inside: dict[str, Any]) -> type:
+    return types.new_class(name, bases, {"metaclass": metaclass}, lambda namespace: namespace.update(inside))
+
+
+def _member_parts(member: enum.Enum) -> Any:
+    name = member._name_
+    if name is not None and type(member).__members__.get(name) is member:
+        return getattr, (type(member), name)
+    return type(member), (member._value_,)
+
+
+# ---- files ---------------------------------------------------------------------------------------
+
+
+def _file_parts(file: io.IOBase) -> Any:
+    """Pickles in-memory files, and the three standard streams by name; refuses files that the system has open."""
+    for name in ("stdin", "stdout", "stderr"):
+        if file is getattr(sys, name) or file is getattr(sys, f"__{name}__"):
+            return getattr, (sys, name)
+    if isinstance(file, io.StringIO | io.BytesIO):
+        return NotImplemented
+    raise pickle.PicklingError("an open file does not travel")

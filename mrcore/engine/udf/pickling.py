@@ -1,0 +1,284 @@
+"""Pickles users' code and values, and finds the part to blame when something cannot be pickled.
+
+Functions travel by name if another process can import them, and by value if it cannot (lambdas, closures,
+``__main__``). Python's own pickler pickles values. :mod:`mrcore.engine.udf.by_value` does it only if that fails,
+because it is slower and loads cloudpickle.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import io
+import pickle
+import sys
+import types
+from typing import Any
+
+from mrcore.engine.udf.job_file import apply, changes, job_file_of, job_modules, load_job_file
+from mrcore.engine.udf.module_files import checks_of_modules, expect
+from mrcore.errors import SerializationError, UsageError, shown
+from mrcore.formats.typed_text import find_named
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+PARTS_MAX = 1000  # parts that are tried in search of the one to blame
+DEPTH_MAX = 12
+SETTLED_DEPTH = 20  # levels of nested containers whose sets are filled anew
+
+
+def surroundings() -> tuple[Any, Any]:
+    """Returns what a worker needs to load any program of this process: jobs' files, and checksums of users' modules.
+
+    Raises:
+        SerializationError: a global of a job's file cannot be pickled; the error names it.
+    """
+    return [(job_file_of(module), _changes(module)) for module in job_modules()], checks_of_modules()
+
+
+def dump_program(program: object, sent: dict[str, Any] | None = None, around: tuple[Any, Any] | None = None) -> bytes:
+    """Returns the pickle of a program, with all that a worker needs to load it.
+
+    Args:
+        program: the functions of a stage.
+        sent: classes and functions of ``__main__`` by name, which the stage's elements may use; those of this program
+            are added.
+        around: the present :func:`surroundings`, if they are known; they take some milliseconds.
+
+    Raises:
+        SerializationError: an attribute cannot be pickled; the error names it.
+    """
+    sent = {} if sent is None else sent
+    known = dict(sent)
+    around = around or surroundings()
+    data = _dump_by_value(program, "the job", sent, known)
+    return pickle.dumps((*around, data), 5)
+
+
+def dump_own_program(program: object) -> bytes:
+    """Returns the same as :func:`dump_program` for a program without users' functions: it refers to our own by name."""
+    return pickle.dumps(([], {}, pickle.dumps(({}, program), 5)), 5)
+
+
+def _changes(module: types.ModuleType) -> bytes:
+    found = changes(module)
+    for holder, name, value in found:
+        if not _can(value):
+            _dump_by_value(value, f"the global {holder + '.' if holder else ''}{name} of {module.__file__}")
+    return _dump_by_value(found, "the job") if found else b""
+
+
+def load_program(data: bytes) -> Any:
+    """Returns a fresh copy of a program.
+
+    Raises:
+        SerializationError: a module of the user's is missing here, has changed, or fails when it is imported.
+    """
+    try:
+        jobs, checks, program = pickle.loads(data)
+        expect(checks)
+        for file, changed in jobs:
+            module = load_job_file(file)
+            if changed:
+                apply(module, pickle.loads(changed))
+        return pickle.loads(program)[1]
+    except (SerializationError, UsageError):  # UsageError: a module starts a job when it is imported
+        raise
+    except ModuleNotFoundError as error:
+        raise SerializationError(
+            f"a module of the job is missing in the worker: {error.name}: put it beside the job's file, or install it"
+        ) from error
+    except Exception as error:
+        raise SerializationError(
+            f"the job does not load in the worker: {type(error).__name__}: {shown(str(error))}: "
+            "do at call time what an import or __setstate__ of it does"
+        ) from error
+
+
+def dump_item(value: object, sent: dict[str, Any]) -> bytes:
+    """Returns the pickle of a value from the program, which workers load after a stage's functions.
+
+    Args:
+        value: anything.
+        sent: the classes and functions of ``__main__`` that the value uses are added, because the pickle has only their
+            names.
+
+    Raises:
+        SerializationError: a part cannot be pickled; the error names it.
+    """
+    try:
+        data = pickle.dumps(value, 5)
+        if not any(module in data for module in _homeless()):  # mere text may match too, which only costs time
+            return data
+        from mrcore.engine.udf.by_value import dump_with_names
+
+        return dump_with_names(value, sent)
+    except Exception:
+        return _dump_by_value(value, f"a value of type {type(value).__name__}", sent)
+
+
+def dumps(value: object) -> bytes:
+    """Returns the pickle of a value that a user's function made.
+
+    Raises:
+        SerializationError: a part cannot be pickled; the error names it.
+    """
+    name = f"a value of type {type(value).__name__}"
+    try:
+        data = pickle.dumps(value, 5)
+    except Exception:  # a lambda, or a class that a function defined: by value
+        return _dump_by_value(value, name)
+    return data
+
+
+def _homeless() -> list[bytes]:
+    """Returns the names of modules that other processes cannot import."""
+    known = sys.modules.get("cloudpickle")  # a program may register modules there
+    registered = known.list_registry_pickle_by_value() if known is not None else ()
+    return [b"__main__", *(name.encode() for name in registered)]
+
+
+def loads(data: bytes) -> Any:
+    """Returns a pickle's value. Raises what its class raises, but no StopIteration: that would silently end a group."""
+    try:
+        return pickle.loads(data)
+    except StopIteration as error:
+        raise RuntimeError("a value raised StopIteration when it was loaded") from error
+
+
+def dump_by_name(value: object) -> bytes:
+    """Returns the pickle of a value for an output file: the same bytes in whatever process it is made.
+
+    The pickle refers to classes and functions by name. If one has no name, because it is a lambda or was defined in a
+    function, the result is that of :func:`dumps`, with all of the code and with names drawn at random. Sets are filled
+    anew, in lists, tuples and dicts too, because the order inside a set depends on how it was built, and that on how
+    the input was split.
+
+    Raises:
+        SerializationError: see :func:`dumps`.
+    """
+    out = io.BytesIO()
+    try:
+        _NamingPickler(out, 5).dump(_settled(value))
+    except Exception:
+        return dumps(value)
+    return out.getvalue()
+
+
+def _settled(value: Any, above: tuple[Any, ...] = ()) -> Any:
+    """Returns an equal value whose sets were filled in a fixed order; the value itself if it has no sets."""
+    kind = type(value)
+    if kind not in (set, frozenset, tuple, list, dict):
+        return value
+    if len(above) == SETTLED_DEPTH or any(value is one for one in above):  # a value that contains itself stays as it is
+        return value
+    above = (*above, value)
+    if kind is dict:
+        parts = {key: _settled(part, above) for key, part in value.items()}
+        return parts if any(parts[key] is not part for key, part in value.items()) else value
+    if kind in (set, frozenset):
+        return kind(sorted((_settled(part, above) for part in value), key=dump_by_name))
+    several = [_settled(part, above) for part in value]
+    return kind(several) if any(new is not old for new, old in zip(several, value, strict=True)) else value
+
+
+class _NamingPickler(pickle.Pickler):
+    """Writes classes and functions as calls of find_named(), whether this process finds them or not."""
+
+    def reducer_override(self, value: Any) -> Any:
+        if not isinstance(value, type | types.FunctionType) or value is find_named:
+            return NotImplemented
+        if value.__module__.partition(".")[0] in sys.stdlib_module_names:
+            return NotImplemented
+        if "<" in value.__qualname__:
+            raise pickle.PicklingError("it has no name")
+        return find_named, (value.__module__, value.__qualname__)
+
+
+def _dump_by_value(value: object, name: str, sent: dict[str, Any] | None = None, known: Any = None) -> bytes:
+    from mrcore.engine.udf.by_value import dump_by_value
+
+    try:
+        data = dump_by_value(value if known is None else (known, value), sent)
+    except Exception as error:
+        where, kind = _culprit(value)
+        what = f"{name}{where}" if where else name
+        raise SerializationError(
+            f"cannot be pickled: {what}, of type {kind}: {type(error).__name__}: {shown(str(error))}: "
+            "make it inside setup() or the function that uses it"
+        ) from error
+    return data
+
+
+def _culprit(value: object) -> tuple[str, str]:
+    """Returns path and type of the innermost part that cannot be pickled."""
+    left = [PARTS_MAX]
+    path, current = "", value
+    for _ in range(DEPTH_MAX):
+        for name, part in _found_parts(current):
+            left[0] -= 1
+            if left[0] < 0:
+                break
+            if not _can(part):
+                path, current = path + name, part
+                break
+        else:
+            break
+    return path, f"{type(current).__module__}.{type(current).__qualname__}".removeprefix("builtins.")
+
+
+def _can(value: object) -> bool:
+    from mrcore.engine.udf.by_value import dump_by_value
+
+    try:
+        dump_by_value(value)
+    except Exception:
+        return False
+    return True
+
+
+def _found_parts(value: object) -> list[tuple[str, object]]:
+    """Returns the parts that can be read, and ignores errors that a user's class raises when it is asked for them."""
+    found = []
+    with contextlib.suppress(Exception):
+        for part in _parts(value):
+            found.append(part)  # keeps the parts before one that fails
+            if len(found) == PARTS_MAX:
+                break
+    return found
+
+
+def _parts(value: object) -> Iterator[tuple[str, object]]:
+    """Yields the parts of a value, each with the text that leads to it in an error."""
+    if isinstance(value, dict):
+        yield from ((f"[{key!r}]", part) for key, part in value.items())
+    elif isinstance(value, tuple) and hasattr(value, "_fields"):
+        yield from ((f".{name}", getattr(value, name)) for name in value._fields)
+    elif isinstance(value, list | tuple | set | frozenset):
+        yield from ((f"[{index}]", part) for index, part in enumerate(value))
+    elif isinstance(value, functools.partial):
+        yield from ((f"'s {name}", getattr(value, name)) for name in ("func", "args", "keywords"))
+    elif isinstance(value, types.MethodType):
+        yield "", value.__self__
+        yield "", value.__func__
+    elif isinstance(value, types.FunctionType):
+        yield from _held_by_function(value)
+    elif not isinstance(value, type):
+        yield from ((f".{name}", part) for name, part in getattr(value, "__dict__", {}).items())
+        for kind in type(value).__mro__:
+            slots = kind.__dict__.get("__slots__", ())
+            names = (slots,) if isinstance(slots, str) else tuple(slots)
+            yield from ((f".{name}", getattr(value, name)) for name in names if hasattr(value, name))
+
+
+def _held_by_function(function: types.FunctionType) -> Iterator[tuple[str, object]]:
+    code = function.__code__
+    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
+        with contextlib.suppress(ValueError):  # an empty cell
+            yield f" -> {function.__qualname__}'s {name}", cell.cell_contents
+    known = function.__globals__
+    yield from ((f" -> global {name}", known[name]) for name in code.co_names if name in known)
+    yield from ((f" -> default {part!r}", part) for part in function.__defaults__ or ())
+    yield from ((f" -> default of {name}", part) for name, part in (function.__kwdefaults__ or {}).items())

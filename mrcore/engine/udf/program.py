@@ -1,0 +1,191 @@
+"""The part of a user's code that travels to workers: the functions of one stage, pickled by value where necessary.
+
+A stage has a chain of functions in its map tasks and, after a shuffle, a reducer and another chain in its reduce tasks.
+The coordinator's process writes the pickle into the job's own work directory. Each task loads it anew, so that nothing
+that a function keeps in its object passes from one task to the next, and a task gives the same result wherever and
+whenever it runs.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from typing import Any, NamedTuple
+
+import msgspec
+
+from mrcore.storage.partfile import PartWriter, read_part
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.engine.aggregates import Aggregation
+    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.spec import Code
+    from mrcore.formats.row_form import Column
+
+Step = tuple[str, "Callable[..., Any]"]  # kinds: mrcore.kernels.chain.STEPS
+
+
+class Shuffle(NamedTuple):
+    """How pairs are brought together by key."""
+
+    aggregate: Aggregation | None = None
+    combine: Callable[..., Any] | None = None  # combine(key, values, ctx): yields pairs of the same key
+    reduce: Callable[..., Any] | None = None  # reduce(key, values, ctx): yields elements
+    each: bool = False  # no groups: the chain gets every pair by itself, sorted by key
+    place: Callable[[Any, int], int] | None = None  # place(key, partitions): the partition, modulo their number
+
+
+class BatchFunction(NamedTuple):
+    """A user's function that gets rows in record batches of pyarrow, and returns such.
+
+    Attributes:
+        rows: most rows of a batch.
+        given, made: the columns that it gets, and those that it returns.
+        as_stored: it gets columns of type ``json`` as files of Parquet or Arrow have them, and not as text.
+    """
+
+    function: Callable[[Any], Any]
+    rows: int
+    given: tuple[Column, ...]
+    made: tuple[Column, ...]
+    as_stored: bool = False
+
+
+class RowWriting(NamedTuple):
+    """How native code writes rows, in place of the steps of a program.
+
+    Attributes:
+        columns: of the rows before the steps.
+        form: ``csv`` or ``jsonl``; of Parquet, ``csv``.
+        leaves_keys: keys that no column has are left out, once a function has noted the first one.
+    """
+
+    columns: tuple[Column, ...]
+    steps: tuple[RowStep, ...]
+    form: str
+    leaves_keys: bool = False
+
+
+class RowPairing(NamedTuple):
+    """How native code makes pairs of rows, in place of the steps of a program; see :mod:`mrcore.kernels.rows`.
+
+    Attributes:
+        order: as ``keys``, of the key by which rows are sorted in their groups.
+        first: of sorted rows, or of the rows of each group, how many are wanted, which are the first ones; 0: all.
+    """
+
+    columns: tuple[Column, ...]
+    steps: tuple[RowStep, ...]
+    use: str
+    keys: tuple[tuple[int, bool, bool], ...]
+    order: tuple[tuple[int, bool, bool], ...] = ()
+    first: int = 0
+
+
+class RowFeeding(NamedTuple):
+    """How native code takes the first steps of a program. The others get the rows that come out, one by one.
+
+    Attributes:
+        steps: one for each step of the program that native code takes.
+        inner: columns inside the values of others, which only these steps look at.
+    """
+
+    steps: tuple[RowStep, ...]
+    inner: tuple[Column, ...] = ()
+
+    @property
+    def hidden(self) -> list[Column]:
+        """The inner columns with names that no key of a file has, so that they can be read beside the others."""
+        return [msgspec.structs.replace(one, name=f"\0{one.name}") for one in self.inner]
+
+
+class RowMerging(NamedTuple):
+    """How native code makes rows of such pairs: the arguments of :class:`mrcore.kernels.rows.RowGroups`."""
+
+    left: tuple[str, ...]
+    right: tuple[str, ...] = ()
+    how: str = ""
+    taken: tuple[int, ...] = ()
+    keys: tuple[tuple[int, int], ...] = ()
+    best: int = 0
+
+
+class Program(NamedTuple):
+    """The functions of one stage."""
+
+    steps: tuple[Step, ...] = ()
+    batches: Callable[..., Any] | BatchFunction | None = None  # batches(data, offsets): called before the steps
+    shuffle: Shuffle | None = None
+    after: tuple[Step, ...] = ()  # steps after the shuffle
+    setup: Callable[[Any], Any] | None = None  # setup(ctx), teardown(ctx): called once per task
+    teardown: Callable[[Any], Any] | None = None
+    encoding: str | None = None  # encoding of the text; None: records are bytes
+    verify: bool = False
+    columns: int = 2  # number of columns in text output
+    rows: RowWriting | RowPairing | RowFeeding | None = None  # what native code can do of the steps; None: nothing
+    merging: tuple[RowMerging, RowWriting] | None = None  # the same of what follows the shuffle
+
+
+def write_program(
+    path: bytes, program: Program, sent: dict[str, Any] | None = None, around: tuple[Any, Any] | None = None,
+    *, has_users: bool = True,
+) -> Code:  # fmt: skip
+    """Pickles a program into a file, and returns what a task must know of it.
+
+    Args:
+        path: the path of the file.
+        program: the functions of a stage.
+        sent, around: see :func:`mrcore.engine.udf.pickling.dump_program`; pass the same for all stages, in their order.
+        has_users: whether any of the functions is a user's.
+
+    Raises:
+        SerializationError: something cannot be pickled; the error names it.
+    """
+    from mrcore.engine.spec import Code
+    from mrcore.engine.udf.pickling import dump_own_program, dump_program
+
+    data = dump_program(program, sent, around) if has_users else dump_own_program(program)
+    with PartWriter(path, sync=False) as part:
+        part.write(data)
+    return Code(path, part.size, part.check, places_of_modules() if has_users else ())
+
+
+def read_program(code: Code, path: bytes = b"") -> Program:
+    """Returns a fresh copy of a program, loaded from its file.
+
+    Args:
+        path: of the file; empty: the name in ``code`` is a path.
+
+    Raises:
+        SerializationError: a module of the user's is missing here.
+        CorruptionError: the file is damaged.
+    """
+    from mrcore.engine.udf.pickling import load_program
+
+    find_modules(code.places)
+    program = load_program(read_part(path or code.name, code.size, code.check))
+    assert isinstance(program, Program)
+    return program
+
+
+def places_of_modules() -> tuple[bytes, ...]:
+    """Returns this process's ``sys.path``, for :func:`find_modules` in another one."""
+    return tuple([os.fsencode(_absolute(place)) for place in sys.path])  # "": where we are
+
+
+def find_modules(places: tuple[bytes, ...]) -> None:
+    """Has this process import the modules that the caller's process would; no places: as it is."""
+    found = [os.fsdecode(place) for place in places]
+    if found and found not in (sys.path, [_absolute(place) for place in sys.path]):
+        sys.path[:] = found
+
+
+def _absolute(place: str) -> str:
+    """Returns the absolute path of an entry of ``sys.path``; the entry itself if the current directory is gone."""
+    try:
+        return os.path.abspath(place)
+    except FileNotFoundError:
+        return place

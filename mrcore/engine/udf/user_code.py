@@ -1,0 +1,253 @@
+"""Guards the calls of users' functions: turns what they raise into one error, with their traceback and the record.
+
+Only this module catches exceptions that are not mrcore's. An error that mrcore raised on purpose below the user's
+function, such as a full disk, passes unchanged.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import signal
+import sys
+import traceback
+import types
+from typing import Any
+
+from mrcore.engine.interruption import Interrupted, take_no_notice
+from mrcore.errors import BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
+from mrcore.kernels.chain import YieldError
+from mrcore.kernels.groups import ValuesReadError
+from mrcore.kernels.memory import others_limit
+from mrcore.kernels.pairs import RecordTooLarge
+from mrcore.storage.files import open_directory, return_to
+from mrcore.terminal import escape_controls
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import TracebackType
+
+    from mrcore.engine.context import Context
+    from mrcore.engine.udf.record_page import Record
+
+OURS = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
+TEXT_MAX = 500  # characters of an exception's text
+TRACEBACK_MAX = 20_000  # characters, of which the last ones are the exception's text
+
+
+class Enough(Exception):
+    """Raised when a task has made as many elements as are wanted."""
+
+
+def no_record() -> Record | None:
+    """Returns None, for functions that are not called for a record."""
+    return None
+
+
+class UserErrors:
+    """Turns what users' functions raise in the body into a UserCodeError that says ``where()`` and has ``record()``.
+
+    A class and no generator, because some bodies run for each key.
+
+    Raises:
+        UserCodeError: a function raised, called ``sys.exit``, or yielded something that mrcore cannot use.
+        BudgetError: a record that it made does not fit into ``memory``.
+    """
+
+    __slots__ = ("_memory", "_record", "_where")
+
+    def __init__(
+        self, where: Callable[[], str], memory: int = 0, record: Callable[[], Record | None] = no_record
+    ) -> None:
+        self._where, self._memory, self._record = where, memory, record
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
+        if error is not None:
+            self._raise_for(error)
+
+    def _raise_for(self, error: BaseException) -> None:
+        """Raises what the caller gets in place of an error; returns if that is the error itself."""
+        where, record = self._where, self._record
+        match error:
+            case Enough() | Interrupted():
+                return
+            case MrcoreError():
+                if type(error).__module__.partition(".")[0] != "mrcore":  # the user derived its class from ours
+                    raise _wrapped(error, _said(error), where, record) from error
+            case KeyboardInterrupt():
+                if not _is_to_stop(error):
+                    raise _wrapped(error, _said(error), where, record) from error
+            case YieldError():
+                place = "" if error.place is None else " at {} line {}, in {}".format(*error.place)
+                at = where()
+                if str(error).endswith("no place in an order"):  # a value alone is at fault, in whichever task
+                    at = re.sub(r"(?<=\d), map task \d+$", "", at)
+                unfit = UserCodeError(f"{shown(str(error))}{place}: {at}")
+                unfit.record = record()
+                raise unfit from None
+            case ValuesReadError():
+                raise _wrapped(error, str(error), where, record) from error
+            case RecordTooLarge():
+                raise BudgetError(
+                    f"a record of {error.size:,} bytes: {where()}: a task has {self._memory:,} bytes of memory: "
+                    "raise --memory, lower -j, or yield smaller values"
+                ) from None
+            case MemoryError():
+                text = "out of memory in the job's own code"
+                remedy = "say more in resources" if others_limit() else "lower -j"
+                raise _wrapped(error, text, where, record, f"{remedy}, or hold less at a time") from error
+            case OSError(errno=errno.ENOSPC | errno.EDQUOT):  # no fault of the record, and none to try again
+                raise DiskFullError(f"no space left for the job's own code: {_said(error)}: {where()}") from error
+            case SystemExit():
+                what = f"the job's own code called exit({shown_value(error.code)})"
+                raise _wrapped(error, what, where, record) from error
+            case _:
+                raise _wrapped(error, _said(error), where, record, _remedy(error)) from error
+
+
+class UserCode(UserErrors):
+    """Runs users' functions in the body, handles their errors as :class:`UserErrors` does, and cleans up after them.
+
+    The current directory becomes what it was before. If a function forks, and the child process returns from it, the
+    child ends here, because the task belongs to its parent.
+    """
+
+    __slots__ = ("_here", "_own")
+
+    def __enter__(self) -> None:
+        self._own, self._here = os.getpid(), open_directory()
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
+        try:
+            leave_if_forked(self._own, error)
+            if error is not None:
+                self._raise_for(error)
+        finally:
+            return_to(self._here)
+
+
+def set_up(setup: Callable[[Any], Any] | None, ctx: Context) -> None:
+    """Calls a user's ``setup(ctx)``, if there is one.
+
+    Raises:
+        YieldError: the function yields or awaits, so the call has run nothing of it.
+    """
+    made = None if setup is None else setup(ctx)
+    if isinstance(made, types.GeneratorType | types.CoroutineType | types.AsyncGeneratorType):
+        raise YieldError("setup() yields or awaits, which nothing here does for it: yield in map() or teardown()")
+
+
+def leave_if_forked(own: int, error: BaseException | None = None) -> None:
+    """Ends this process if its id is not ``own``, with the status that the error asks for."""
+    if os.getpid() == own:
+        return
+    status = 0 if error is None else 1
+    if isinstance(error, SystemExit):
+        status = error.code if isinstance(error.code, int) else int(error.code is not None)
+    elif error is not None and not isinstance(error, Enough):
+        sys.stderr.write(user_traceback(error) + "\n")
+    sys.stderr.flush()
+    os._exit(status & 0xFF)
+
+
+def shown_value(value: object) -> str:
+    """Returns a value's repr as one line of limited length, even if the repr fails."""
+    try:
+        text = repr(value[:TEXT_MAX] if isinstance(value, str | bytes) else value)
+    except Exception:
+        text = f"(a {type(value).__name__} without a repr)"
+    return shown(text[:TEXT_MAX])
+
+
+def _said(error: BaseException) -> str:
+    """Returns an exception's type and text; if it has no text, its type and where it was raised."""
+    name = type(error).__name__
+    try:
+        text = shown(str(error)[:TEXT_MAX])
+    except BaseException as raised:  # raised by its own __str__, perhaps SystemExit
+        if _is_to_stop(raised):
+            raise
+        text = "(it has no text)"
+    if text.strip():
+        return f"{name}: {text}"
+    last = _traceback_of(error)
+    while last is not None and last.tb_next is not None:
+        last = last.tb_next
+    if last is None or _is_ours(last):
+        return name
+    code = last.tb_frame.f_code
+    return f"{name} at {shown(code.co_filename)} line {last.tb_lineno}, in {shown(code.co_name)}"
+
+
+def _is_to_stop(error: BaseException) -> bool:
+    """Whether the exception asks this process to stop: the attempt is interrupted, or it is Ctrl-C outside a worker."""
+    is_ignored = signal.getsignal(signal.SIGINT) in (signal.SIG_IGN, take_no_notice)
+    return isinstance(error, Interrupted) or (isinstance(error, KeyboardInterrupt) and not is_ignored)
+
+
+_BYTES_FOR_STR = re.compile(
+    r"a bytes-like object is required, not 'str'|expected (a )?bytes-like object|not 'bytes' and 'str'"
+    r"|can't concat str to bytes|can't concat bytes|must be bytes or a tuple of bytes, not str"
+    r"|must be str, not bytes|can only concatenate str \(not .bytes.\)|expected str instance, bytes found"
+    r"|cannot use a string pattern on a bytes-like object|integer or bytes-like object, not 'str'"
+    r"|'bytes' object has no attribute '(format|encode|casefold|isdecimal|isnumeric|isidentifier|isprintable)'"
+)
+
+
+def _remedy(error: BaseException) -> str:
+    if isinstance(error, TypeError | AttributeError) and _BYTES_FOR_STR.search(_said(error)):
+        return "records are bytes without encoding='utf-8', in read_text() or in the job's class: see its traceback"
+    return "see its traceback"
+
+
+def _traceback_of(error: BaseException) -> TracebackType | None:
+    """Returns an exception's traceback, even if its class has an attribute of that name."""
+    found: TracebackType | None = BaseException.__dict__["__traceback__"].__get__(error)
+    return found
+
+
+def _wrapped(
+    error: BaseException, what: str, where: Callable[[], str], record: Callable[[], Record | None],
+    remedy: str = "see its traceback",
+) -> UserCodeError:  # fmt: skip
+    wrapped = UserCodeError(f"{what}: {where()}: {remedy}")
+    wrapped.record = record()
+    wrapped.user_traceback = user_traceback(error)
+    wrapped.add_note(wrapped.user_traceback)
+    return wrapped
+
+
+def user_traceback(error: BaseException) -> str:
+    """Returns an exception as Python prints it, without the frames of mrcore above those of the user."""
+    first = _traceback_of(error)
+    while first is not None and first.tb_next is not None and _is_ours(first):
+        first = first.tb_next
+    if first is not None and _is_ours(first):
+        first = None
+    try:
+        lines = traceback.format_exception(type(error), error, first)
+    except BaseException as raised:  # raised by the exception's own methods
+        if _is_to_stop(raised):
+            raise
+        lines = [*traceback.format_tb(first), type(error).__name__, "\n"]
+    text = escape_controls(plain_text("".join(lines).rstrip("\n")))  # it may quote data
+    half = TRACEBACK_MAX // 2
+    return text if len(text) <= TRACEBACK_MAX else f"{text[:half]}\n...\n{text[-half:]}"
+
+
+def raised_by_us(error: BaseException) -> bool:
+    """Whether mrcore's own code raised the exception, not a user's function that it had called."""
+    last = _traceback_of(error)
+    while last is not None and last.tb_next is not None:
+        last = last.tb_next
+    return last is not None and _is_ours(last)
+
+
+def _is_ours(frame: TracebackType) -> bool:
+    name = frame.tb_frame.f_code.co_filename
+    return name.startswith((OURS, "mrcore/")) or name.endswith(".pyx")

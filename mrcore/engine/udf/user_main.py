@@ -1,0 +1,121 @@
+"""Stands in for the program's ``__main__`` in a worker, and has the program's classes and functions under their names.
+
+A worker never runs the program's file. The classes and functions of ``__main__`` that a job's functions and items use
+travel by value with each stage's functions (:mod:`mrcore.engine.udf.by_value`), and the worker's ``__main__`` gets them
+as they load. So pickled values can refer to their classes by name, in each worker and in the program itself. In the
+program the name means its own class: values that come back are of that class, a member of an enum is the same member,
+and loading does not change the class.
+"""
+
+from __future__ import annotations
+
+import builtins
+import secrets
+import sys
+import types
+from typing import Any
+from weakref import WeakKeyDictionary, WeakValueDictionary
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_OWN: WeakKeyDictionary[type, str] = WeakKeyDictionary()
+"""Tokens of classes that this process defined and sent by value. A class that is defined anew gets a new token."""
+_MADE: WeakKeyDictionary[type, str] = WeakKeyDictionary()
+"""Tokens of classes that this process received by value."""
+_CLASSES: WeakValueDictionary[str, type] = WeakValueDictionary()
+"""The classes of both tables, by their tokens."""
+
+
+class WorkerMain(types.ModuleType):
+    """The module that replaces a worker's own ``__main__``."""
+
+    def __init__(self, own: types.ModuleType) -> None:
+        super().__init__("__main__")
+        self.__spec__ = own.__spec__
+        self.__file__ = getattr(own, "__file__", None)
+        self.mrcore_own = own  # kept, because a module is cleared with the last reference to it
+
+
+def stand_in() -> None:
+    """Replaces this worker's ``__main__`` with a :class:`WorkerMain`; a second call does nothing."""
+    own = sys.modules["__main__"]
+    if not isinstance(own, WorkerMain):
+        sys.modules["__main__"] = WorkerMain(own)
+
+
+def found(module: str | None, name: str) -> Any:
+    """Returns what a loaded module has under a qualified name, or None."""
+    at: Any = sys.modules.get(module or "")
+    for part in name.split("."):
+        try:
+            at = getattr(at, part, None)
+        except Exception:  # a property of a metaclass may raise anything
+            return None
+    return at
+
+
+def is_of_main(value: Any) -> bool:
+    """Whether ``__main__`` has this class or function under its own name."""
+    return getattr(value, "__module__", None) == "__main__" and found("__main__", value.__qualname__) is value
+
+
+def token_of(kind: type) -> str:
+    """Returns the token that identifies a class sent by value, in this process and in those that receive it."""
+    token = _MADE.get(kind)
+    if token is None:
+        token = _OWN.setdefault(kind, secrets.token_hex(16))
+        _CLASSES[token] = kind
+    return token
+
+
+def define_class(token: str, make: Callable[..., type], arguments: tuple[Any, ...]) -> type:
+    """Returns the class of a token, and makes it if this process does not have it yet."""
+    known = _CLASSES.get(token)
+    if known is None:
+        known = make(*arguments)
+        if known not in _OWN:  # cloudpickle, which has tokens of its own, may return one of these
+            _MADE[known] = token
+            _CLASSES[token] = known
+    return known
+
+
+def fill_class(kind: type, state: tuple[str, Callable[[type, Any], None], Any, type]) -> None:
+    """Sets the attributes of a class from :func:`define_class`, unless this process defined the class.
+
+    Args:
+        kind: the class.
+        state: its name in ``__main__``, or an empty one; a function that sets the attributes; the attributes; the
+            outermost class in which it is defined.
+    """
+    name, fill, inside, _ = state
+    if kind not in _OWN:
+        fill(kind, inside)
+        _put(name, kind)
+
+
+def fill_function(function: Any, state: tuple[str, Callable[[Any, Any], None] | None, Any]) -> None:
+    """Sets what a function has in addition to its code; a worker also adds a function of ``__main__`` to its own."""
+    name, fill, inside = state
+    if fill is not None:
+        fill(function, inside)
+    elif inside:
+        vars(function).update(inside)
+    _put(name, function)
+
+
+def define_sentinel(name: str) -> object:
+    """Returns the ``sentinel(name)`` of ``__main__`` (Python 3.15), and makes it in a worker that has none yet."""
+    known = found("__main__", name)
+    if known is None:
+        known = vars(builtins)["sentinel"](name)
+        known.__module__ = "__main__"
+        _put(name, known)
+    return known
+
+
+def _put(name: str, value: object) -> None:
+    main = sys.modules["__main__"]
+    if isinstance(main, WorkerMain) and name and "." not in name:  # else its class has it, which came with it
+        setattr(main, name, value)

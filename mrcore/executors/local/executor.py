@@ -1,0 +1,403 @@
+"""The executor ``process``: worker processes on this machine, driven by a coordinator with a journal.
+
+A job has one coordinator and one journal for all of its steps. The journal is in the work directory if that survives a
+crash, else in memory. After a crash the job's driver runs again and asks for the same steps in the same order: a task
+does not run again if the journal knows its output and the disk still has it (docs/internals/design/scheduling.md).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import queue
+import threading
+import time
+from typing import Any, NamedTuple, TypeVar
+
+from mrcore.errors import CorruptionError, InputError, MrcoreError, WorkerLostError
+from mrcore.executors.base import NOBODY
+from mrcore.executors.coordinator.file_log import FileLog
+from mrcore.executors.coordinator.settings import Settings
+from mrcore.executors.job_events import StageBegan, Watcher
+from mrcore.executors.local.job import LocalJob
+from mrcore.executors.local.outputs import SharedFolder
+from mrcore.executors.local.pool import ProcessEnvironment, worker_pool
+from mrcore.executors.local.step_tasks import StepTasks
+from mrcore.executors.local.worker_slot import RecordKeeper, WorkerSettings
+from mrcore.executors.worker_process import check_not_worker, environment
+from mrcore.ids import JOURNAL, LossReason
+from mrcore.net.process_clock import process_clock
+from mrcore.net.unix_socket import listen
+from mrcore.scheduler.config import SchedulerConfig
+from mrcore.scheduler.spec import JobOptions, StageSpec
+from mrcore.storage.disk import RealDisk
+from mrcore.storage.files import publish, writing
+from mrcore.storage.memory_disk import MemoryDisk
+from mrcore.storage.part_list import is_as_written
+from mrcore.storage.workdir import temporary
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+
+    from mrcore.engine.spec import TaskResult, TaskSpec
+    from mrcore.executors.base import Step
+    from mrcore.executors.job_events import JobEvent
+    from mrcore.ids import AttemptId
+    from mrcore.plan.options import RetryPolicy
+    from mrcore.storage.attachments import Attachments
+    from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.disk import Disk
+
+T = TypeVar("T")
+
+_MS = 1_000_000
+SCHEDULER = SchedulerConfig(
+    lease_ns=10_000 * _MS,
+    heartbeat_ns=500 * _MS,
+    speculation_interval_ns=250 * _MS,
+    speculation_started_ns=500 * _MS,
+)
+"""Settings for processes of one machine, whose messages arrive at once."""
+
+REPAIRS_MAX = 3
+"""How often a step is tried again because an output of an earlier step could not be read and was made again."""
+
+_STOP_S = 5.0
+_LOOK_S = 0.25
+"""Seconds after which a thread that waits for the event loop checks that the loop runs and nobody stops the job."""
+
+
+class JobFiles(NamedTuple):
+    """Where a job's files are.
+
+    Attributes:
+        folder: the directory of its outputs and, if ``durable``, of its journal; it exists.
+        tmp: a directory for the socket, if ``folder`` cannot have one.
+        disk: the budget of intermediate files.
+        durable: whether the files survive a crash, so that a later run can resume the job.
+        adopt: returns the path of a final output that an interrupted commit of the job had moved to its place, or
+            None; called with the name of the step and the task.
+        kept: numbers of the steps of an earlier run that this one resumes; None: all.
+        attachments: the variables and data files of the job.
+    """
+
+    folder: bytes
+    tmp: bytes
+    disk: DiskBudget | None = None
+    durable: bool = False
+    adopt: Callable[[str, int], bytes | None] = lambda step, task: None
+    kept: Collection[int] | None = None
+    attachments: Attachments | None = None
+
+
+class _Relay(Watcher):
+    """Passes events on to the watcher of the step at work."""
+
+    to: Watcher = NOBODY
+
+    def say(self, event: JobEvent) -> None:
+        self.to.say(event)
+
+
+class LocalExecutor:
+    """See :class:`mrcore.executors.base.Executor`.
+
+    Args:
+        workers: most processes at a time.
+        place: where the job's files are.
+        retries: what to do about failures.
+        memory_bytes: memory that an attempt may hold, by which the scheduler places attempts; 0: not known.
+        cpu: processors that an attempt takes.
+        record: the job's record in the history.
+    """
+
+    def __init__(
+        self, workers: int, place: JobFiles, retries: RetryPolicy, record: RecordKeeper | None = None, *,
+        memory_bytes: int = 0, cpu: float = 1,
+    ) -> None:  # fmt: skip
+        check_not_worker()
+        self.workers = workers
+        self._place, self._retries, self._record = place, retries, record or RecordKeeper()
+        self._memory_bytes, self._cpu = memory_bytes, cpu
+        self._variables = environment() | ({} if place.attachments is None else place.attachments.place(place.folder))
+        self._pool = worker_pool()
+        self._outputs = SharedFolder(place.folder, place.disk)
+        self._token = os.urandom(32)
+        self._stack = contextlib.ExitStack()
+        self._steps: list[Step] = []  # steps that are done
+        self._skipped: dict[int, int] = {}  # number of skipped records, by step
+        self._watcher = _Relay()
+        self._job: LocalJob | None = None
+        self._socket_folder = b""
+        self._listener: Any = None
+
+    def __enter__(self) -> LocalExecutor:
+        with contextlib.ExitStack() as undo:
+            try:
+                self._listener = listen(self._place.folder)
+                self._socket_folder = self._place.folder
+            except OSError:  # a file system without sockets
+                work = undo.enter_context(temporary(self._place.tmp))
+                with writing(work.path):
+                    self._listener = listen(work.path)
+                self._socket_folder = work.path
+            undo.callback(self._listener.close)
+            self._stack = undo.pop_all()
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        try:
+            self._leave(kill=error[0] is not None)
+        except Exception:
+            if error[0] is None:  # else the first error says more
+                raise
+        finally:
+            self._steps.clear()
+            self._stack.close()
+            with contextlib.suppress(OSError):
+                os.unlink(os.path.join(self._socket_folder, b"socket"))
+
+    def is_done(self, number: int) -> bool:
+        """See :meth:`mrcore.executors.base.Executor.is_done`."""
+        if not self._place.durable:
+            return False
+        job = self._open()
+        known = job.coordinator.scheduler.ledger.jobs.get(job.name_of(number))
+        return known is not None and all(attempt >= 0 for attempt in known.stages[-1].attempts)
+
+    def fetch(self, outputs: Iterable[bytes]) -> None:
+        """Does nothing, because workers on this machine write into the job's folder."""
+
+    def remove(self, outputs: Iterable[bytes]) -> None:
+        """See :meth:`mrcore.executors.base.Executor.remove`."""
+        self._outputs.remove(outputs)
+
+    def grow(self, workers: int) -> None:
+        """See :meth:`mrcore.executors.base.Executor.grow`."""
+        self.workers = max(self.workers, workers)
+
+    def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
+        """See :meth:`mrcore.executors.base.Executor.run`."""
+        number = len(self._steps)
+        told: set[tuple[int, int]] = set()
+        for repair in range(REPAIRS_MAX + 1):
+            try:
+                for stage, result in self._run(number, step, watcher):
+                    if (stage, result.task) not in told:
+                        told.add((stage, result.task))
+                        yield stage, result
+                self._steps.append(step)
+                return
+            except (CorruptionError, InputError):  # perhaps an output of an earlier step is damaged or gone
+                if repair == REPAIRS_MAX or not self._repair(step, watcher):
+                    raise
+
+    def _repair(self, reader: Step, watcher: Watcher) -> bool:
+        """Makes outputs again that a step reads and that cannot be read any more; returns whether there were any."""
+        found = False
+        for number in reader.reads:
+            tasks, outputs = self._open_step(number, self._steps[number], watcher)
+            self._end(tasks)
+            if self._lost(outputs):
+                found = True
+                self._make_again(number, watcher)
+        return found
+
+    def _make_again(self, number: int, watcher: Watcher) -> None:
+        """Runs the lost tasks of a step again, under the same name. Their own inputs may be lost, too."""
+        step = self._steps[number]._replace(is_read=True)
+        for repair in range(REPAIRS_MAX + 1):
+            try:
+                for _ in self._run(number, step, watcher):
+                    pass
+                return
+            except (CorruptionError, InputError):
+                if repair == REPAIRS_MAX or not self._repair(step, watcher):
+                    raise
+
+    # ---- one step ---------------------------------------------------------------------------
+
+    def _run(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
+        tasks, outputs = self._open_step(number, step, watcher)
+        ledger = self._open().coordinator.scheduler.ledger
+        is_done = tasks.is_done(ledger)
+        lost = self._lost(outputs) if step.is_read or not is_done else []
+        watcher.say(StageBegan(step.name, tasks.name, 0, len(step.tasks), tasks.done(ledger, 0)))
+        if step.merge is not None:
+            watcher.say(StageBegan(step.merge.name, tasks.name, 1, step.merge.tasks, tasks.done(ledger, 1)))
+        stages, options, processes = self._stages(step), self._options(tasks), self._processes(step)
+        wanted = ProcessEnvironment(self._variables, _places(step))
+        self._call(lambda job: job.begin(
+            tasks, lost, stages, options, self._listener, processes, wanted
+        ))  # fmt: skip
+        left = len(step.tasks) + (step.merge.tasks if step.merge is not None else 0)
+        if is_done and not lost:  # nothing runs again, and the journal may know only some of the first half
+            left = len(tasks.results)
+        try:
+            while left:
+                kind, what = self._hear(tasks, watcher)
+                if kind == "failed":
+                    raise what
+                left -= 1
+                yield what
+        except (CorruptionError, InputError):
+            self._call(lambda job: job.end(tasks, give_up=True))  # so that it can begin anew
+            raise
+        self._skipped[number] = ledger.jobs[tasks.name].skipped  # later steps may skip only what is left of the limit
+        self._end(tasks)
+        self._outputs.remove(tasks.inputs_left())
+
+    def _end(self, tasks: StepTasks) -> None:
+        """Ends a step on the other thread without waiting, because the next call there comes after it."""
+        job = self._open()
+        self._pool.loop.soon(lambda: job.end(tasks))
+
+    def _open_step(
+        self, number: int, step: Step, watcher: Watcher
+    ) -> tuple[StepTasks, list[tuple[AttemptId, bytes, int, int]]]:
+        """Returns the tasks of a step, with the results that the journal has, and the outputs that should be there."""
+        self._watcher.to = watcher
+        tasks = StepTasks(self._open().name_of(number), step, self._place.folder, self._place.disk, watcher)
+        outputs = self._call(lambda job: job.open(tasks))
+        self._outputs.sweep(tasks.name, {result.output for result in tasks.results.values()})
+        return tasks, outputs
+
+    def _open(self) -> LocalJob:
+        """Returns the job; the first call makes it and opens its journal."""
+        if self._job is not None:
+            return self._job
+        place, cpu = self._place, math.ceil(self._cpu)
+        workers = WorkerSettings(
+            place.folder, self._socket_folder, self._token, self._memory_bytes, cpu, self._watcher, self._record
+        )
+        settings = Settings(self._token, lambda: os.urandom(32), process_clock(), SCHEDULER, strangers_max=1024)
+        disk: Disk = MemoryDisk()
+        if place.durable:
+            folder = os.path.join(place.folder, JOURNAL.encode())
+            with writing(folder):
+                with contextlib.suppress(FileExistsError):
+                    os.mkdir(folder, 0o700)
+                disk = RealDisk(folder)
+        log = FileLog(disk, int.from_bytes(os.urandom(8)))
+        self._job = LocalJob(
+            self._pool, self._outputs, workers, place.disk, log, settings, place.kept, durable=place.durable
+        )
+        return self._job
+
+    def _call(self, work: Callable[[LocalJob], T]) -> T:
+        """Runs ``work`` on the thread of the event loop, and waits for its result.
+
+        Raises:
+            MrcoreError: ``work`` has raised it, or the thread has ended.
+        """
+        job, done = self._open(), threading.Event()
+        found: list[T] = []
+        wrong: list[Exception] = []
+
+        def run() -> None:
+            try:
+                found.append(work(job))
+            except Exception as error:  # it belongs to this job, not to others on the thread
+                wrong.append(error)
+            finally:
+                done.set()
+
+        self._pool.loop.soon(run)
+        while not done.wait(_LOOK_S):
+            if not self._pool.loop.is_alive:
+                raise MrcoreError("the thread that minds worker processes has ended: run the job again")
+        if wrong:
+            raise wrong[0]
+        return found[0]
+
+    def _processes(self, step: Step) -> int:
+        most = max(len(step.tasks), step.merge.tasks if step.merge is not None else 0)
+        return max(1, min(self.workers, most))
+
+    def _stages(self, step: Step) -> tuple[StageSpec, ...]:
+        memory, cpu = self._memory_bytes, int(self._cpu * 1000)
+        sizes = tuple([_bytes_of(spec) for spec in step.tasks])
+        stages = [StageSpec(len(step.tasks), (), memory, cpu, sizes)]
+        if step.merge is not None:
+            stages.append(StageSpec(step.merge.tasks, (0,), memory, cpu))
+        return tuple(stages)
+
+    def _options(self, tasks: StepTasks) -> JobOptions:
+        retries = self._retries
+        return JobOptions(
+            attempts_max=retries.attempts_max,
+            backoff_ns=200 * _MS,
+            backoff_ns_max=10_000 * _MS,
+            skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())),
+            speculate=retries.speculate and not tasks.is_stream,  # a second attempt would have nothing to read
+            timeout_ns=int(retries.timeout_s * 1e9),
+            hold=True,
+        )
+
+    def _lost(self, outputs: Sequence[tuple[AttemptId, bytes, int, int]]) -> list[tuple[AttemptId, LossReason]]:
+        """Returns the outputs that are missing or damaged. Reads all of them."""
+        lost = []
+        for attempt, path, size, check in outputs:
+            if not check and not size:
+                continue  # no file: the output is a number in the result
+            if not os.path.lexists(path):
+                moved = self._place.adopt(attempt.job, attempt.task)
+                if moved is not None and is_as_written(moved, size, check):
+                    publish(moved, path)
+            if not os.path.lexists(path):
+                lost.append((attempt, LossReason.MISSING))
+            elif not is_as_written(path, size, check):
+                lost.append((attempt, LossReason.CORRUPT))
+        return lost
+
+    def _leave(self, *, kill: bool) -> None:
+        """Ends the job's processes or gives them back to the pool, and waits for that."""
+        job = self._job
+        if job is None:
+            return
+        done = threading.Event()
+        wrong: list[Exception] = []
+
+        def stop() -> None:
+            try:
+                job.stop(kill=kill)
+            except Exception as error:  # a defect, but of this job and not of others on the thread
+                wrong.append(error)
+            finally:
+                done.set()
+
+        self._pool.loop.soon(stop)
+        until = time.monotonic() + _STOP_S
+        while not done.wait(_LOOK_S) and self._pool.loop.is_alive:  # a slow disk may take long, if nothing failed
+            if kill and time.monotonic() > until:
+                self._job = None
+                raise WorkerLostError("worker processes do not end: the system does not end them: see ps")
+        self._job = None  # only now: if a signal interrupts the wait, the next call has to wait again
+        if wrong:
+            raise wrong[0]
+
+    def _hear(self, tasks: StepTasks, watcher: Watcher) -> tuple[str, Any]:
+        """Waits for the next message from the tasks' inbox, and returns it.
+
+        Raises:
+            MrcoreError: the thread of the event loop has ended, or the watcher ends the job.
+        """
+        while True:
+            watcher.check()
+            is_alive = self._pool.loop.is_alive
+            try:
+                return tasks.inbox.get(timeout=_LOOK_S)
+            except queue.Empty:
+                if not is_alive:
+                    raise MrcoreError("the thread that minds worker processes has ended: run the job again") from None
+
+
+def _bytes_of(spec: TaskSpec) -> int:
+    return sum(max(0, span.stop - span.start) for span in spec.spans)
+
+
+def _places(step: Step) -> tuple[bytes, ...] | None:
+    """Returns where users' modules come from; None if the step calls no user function."""
+    return next((spec.code.places for spec in step.tasks if spec.code is not None), None) or None

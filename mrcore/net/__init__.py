@@ -1,0 +1,1 @@
+"""Networking: the event loop, TCP with TLS, Unix sockets, tokens and reconnection."""

@@ -1,0 +1,283 @@
+"""Accepts connections from other machines, and hands over those whose other side has proved who it is.
+
+Strangers cost little: there are ``strangers_max`` of them at most, each has :data:`mrcore.wire.handshake.TIMEOUT_NS`
+and few bytes, and none has a thread. When one more comes, the oldest goes, of those from the host that has the most. A
+worker proves itself within a few round trips, so a scanner that holds connections open, however many, does not keep it
+out.
+
+For the verbs ``coordinator`` and ``worker``:
+
+1. Make a :class:`Listener` on the thread of the poll(2) loop, with ``watch`` of
+   :class:`mrcore.net.event_loop.EventLoop`. Print its ``notes``. A worker registers the ``addresses``.
+2. Call ``look_after`` in each round of the loop, and after ``patience_s`` at the latest.
+3. ``admit`` gets each connection whose other side is known. Watch its descriptor with a handler of your own at once,
+   and handle ``known.rest`` before anything else that comes. What it may do depends on ``known.peer.role``.
+4. ``note`` gets lines for the log, about one a second at most, however many strangers there are.
+
+A coordinator's listener begins with :func:`coordinator_greeting`. The data port of a worker has proofs of its own, made
+with the keys of jobs: it gives a ``begin`` that returns an :class:`mrcore.net.greeting.Exchange`.
+"""
+
+from __future__ import annotations
+
+import collections
+import errno
+import functools
+import os
+import select
+import time
+from typing import NamedTuple
+
+from mrcore.errors import MrcoreError, UsageError, reason
+from mrcore.net.addresses import DATA_PORT, Address, Endpoint, listen_at, resolve
+from mrcore.net.greeting import Greeting
+from mrcore.net.tcp import LEASE_S, TcpConnection, set_options
+from mrcore.net.tls import TlsFilter
+from mrcore.resources import descriptors
+from mrcore.wire.greetings import NONCE_BYTES, Role
+from mrcore.wire.handshake import TIMEOUT_NS, Handshake
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import socket
+    from collections.abc import Callable, Sequence
+
+    from mrcore.net.certificates import Certificate
+    from mrcore.net.greeting import Exchange, Known
+    from mrcore.net.tokens import TokenSource
+
+STRANGERS_MAX = 256
+_ACCEPTS_MAX = 16  # in one round of the loop, so that those who are known are heard, too
+_PORTS_TRIED = 64
+_REST_NS = NOTE_NS = 1_000_000_000
+_NO_ROOM = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+_SPARE_FILES = 64
+"""Descriptors that connections leave to the rest of the process, which may end if it cannot write its journal."""
+
+
+def coordinator_greeting(identity: str, tokens: TokenSource) -> Callable[[bytes, int], Handshake]:
+    """Returns what begins a coordinator's side of a handshake, with the tokens that are valid at that moment.
+
+    Args:
+        identity: the name of the cluster.
+
+    Raises:
+        UsageError: there is no token for workers, or none for drivers.
+    """
+    tokens.for_listener()
+    return lambda binding, deadline_ns: Handshake(
+        Role.COORDINATOR, identity, tokens.for_listener(), os.urandom(NONCE_BYTES), deadline_ns, binding=binding
+    )
+
+
+class Security(NamedTuple):
+    """How a listener protects what goes over the network.
+
+    Attributes:
+        certificate: for TLS; None: there is none, and only this machine may connect.
+        is_plain_data: other machines may connect without TLS. It is meant for a worker's data port in a
+            closed network, and no verb asks for it yet. Proofs stay, but whoever hears the network reads the data.
+    """
+
+    certificate: Certificate | None
+    is_plain_data: bool = False
+
+
+class Listener:
+    """Sockets that listen, and the strangers at them.
+
+    Args:
+        addresses: where to listen; of a name with several addresses, at the first. 0.0.0.0 and [::] are all of this
+            machine's.
+        security: of all connections.
+        begin: returns our side of the handshake for the binding of a connection and a deadline.
+        watch: of the loop: a descriptor, poll(2) events, and what handles them.
+        admit: takes a connection whose other side is known.
+        note: takes a line for the log.
+        lease_s: how long another machine may be silent before the kernel ends its connection.
+
+    Attributes:
+        addresses: where it listens, with the ports that the system has chosen.
+        notes: what the log of the process should say at its start.
+        refused: how many strangers were refused, so far.
+
+    Raises:
+        UsageError: an address leads nowhere, or other machines could connect without TLS.
+        MrcoreError: another program has an address, or the system refuses.
+    """
+
+    def __init__(
+        self, addresses: Sequence[Address], security: Security, begin: Callable[[bytes, int], Exchange],
+        watch: Callable[..., None], admit: Callable[[Known], None], note: Callable[[str], None], *,
+        strangers_max: int = STRANGERS_MAX, lease_s: float = LEASE_S, or_next: bool | None = None,
+    ) -> None:  # fmt: skip
+        self._certificate = security.certificate
+        self._begin, self._watch, self._admit, self._note = begin, watch, admit, note
+        self._strangers_max, self._lease_s = strangers_max, lease_s
+        self._strangers: dict[int, Greeting] = {}  # by descriptor, the oldest first
+        self._sockets: list[socket.socket] = []
+        self._resting_until_ns = 0
+        self.refused = self._refused_noted = self._noted_ns = 0
+        endpoints = [_checked(address, security) for address in addresses]
+        try:
+            for endpoint in endpoints:
+                self._sockets.append(open_endpoint(endpoint, or_next=or_next))
+        except BaseException:
+            self.close()
+            raise
+        places = zip(endpoints, self._sockets, strict=True)
+        self.addresses = tuple([str(Endpoint(one.family, link.getsockname())) for one, link in places])
+        self.notes = self._starting_notes()
+        self._listen()
+
+    @property
+    def patience_s(self) -> float | None:
+        """Seconds until :meth:`look_after` has something to do; None: it has not."""
+        due = [stranger.deadline_ns for stranger in self._strangers.values()][:1]
+        due += [self._resting_until_ns] if self._resting_until_ns else []
+        return max(0.0, (min(due) - time.monotonic_ns()) / 1e9) if due else None
+
+    def look_after(self, now_ns: int) -> None:
+        """Ends strangers that have had their time, and listens again after a rest."""
+        for stranger in list(self._strangers.values()):
+            if now_ns < stranger.deadline_ns:
+                break
+            self._guarded(stranger, now_ns, functools.partial(stranger.check_patience, now_ns))
+        if self._resting_until_ns and now_ns >= self._resting_until_ns:
+            self._listen()
+
+    def close(self) -> None:
+        """Stops to listen, and ends all strangers. Connections that were handed over go on."""
+        for link in self._sockets:
+            self._watch(link.fileno(), 0)
+            link.close()
+        self._sockets.clear()
+        for stranger in list(self._strangers.values()):
+            self._drop(stranger)
+
+    def _starting_notes(self) -> tuple[str, ...]:
+        places = ", ".join(self.addresses)
+        if self._certificate is not None:
+            return (f"listens at {places}, certificate {self._certificate.pin}",)
+        return (f"listens at {places} without TLS: whoever hears the network reads what is sent",)
+
+    # ---- strangers ------------------------------------------------------------------------------
+
+    def _listen(self) -> None:
+        self._resting_until_ns = 0
+        for link in self._sockets:
+            self._watch(link.fileno(), select.POLLIN, lambda mask, link=link: self._accept(link))
+
+    def _rest(self) -> None:
+        """Listens no more for a second: the system has no room, and poll(2) would wake us at once."""
+        self._resting_until_ns = time.monotonic_ns() + _REST_NS
+        for link in self._sockets:
+            self._watch(link.fileno(), 0)
+
+    def _accept(self, listening: socket.socket) -> None:
+        for _ in range(_ACCEPTS_MAX):
+            try:
+                link, place = listening.accept()
+                files = descriptors()
+                if link.fileno() >= files - min(_SPARE_FILES, files // 4):  # the system gives the lowest free number
+                    link.close()
+                    raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+            except BlockingIOError:
+                return
+            except OSError as error:
+                if error.errno not in _NO_ROOM:
+                    continue  # the other side has gone again
+                if not self._strangers:
+                    self._note(f"cannot take a connection: {reason(error)}: raise the limit of open files (ulimit -n)")
+                    self._rest()
+                    return
+                self._refuse_oldest()
+                continue
+            self._greet(link, str(Address(*place[:2])))
+
+    def _greet(self, link: socket.socket, who: str) -> None:
+        if len(self._strangers) >= self._strangers_max:
+            self._refuse_oldest()
+        now_ns = time.monotonic_ns()
+        try:
+            set_options(link, self._lease_s)
+        except OSError:  # the other side has gone again
+            link.close()
+            return
+        certificate = self._certificate
+        tls = None if certificate is None else TlsFilter(certificate.context, certificate.binding)
+        connection = TcpConnection(link, self._watch, tls)
+        stranger = Greeting(connection, who, self._begin, now_ns + TIMEOUT_NS)
+        self._strangers[connection.fd] = stranger
+        self._watch(connection.fd, select.POLLIN, lambda mask: self._stir(stranger, mask))
+        self._guarded(stranger, now_ns, lambda: stranger.start(now_ns))
+
+    def _stir(self, stranger: Greeting, mask: int) -> None:
+        now_ns = time.monotonic_ns()
+        self._guarded(stranger, now_ns, lambda: stranger.handle(mask, now_ns))
+
+    def _guarded(self, stranger: Greeting, now_ns: int, call: Callable[[], Known | None]) -> None:
+        """Makes a call for a stranger. Hands it over if it is known then, and ends it if it made an error."""
+        try:
+            known = call()
+        except Exception as error:  # also of our own: the file of tokens was spoilt, or a stranger has found a defect
+            self._refuse(stranger, str(error) if isinstance(error, MrcoreError) else repr(error), now_ns)
+            return
+        if known is not None:
+            del self._strangers[known.connection.fd]
+            self._admit(known)
+
+    def _refuse_oldest(self) -> None:
+        """Ends the oldest stranger from the host that has the most of them, so that one scanner is in its own way."""
+        hosts = collections.Counter([stranger.host for stranger in self._strangers.values()])
+        most = max(hosts.values())
+        stranger = next(one for one in self._strangers.values() if hosts[one.host] == most)
+        self._refuse(stranger, "there were too many at a time that had not proved who they are", time.monotonic_ns())
+
+    def _refuse(self, stranger: Greeting, why: str, now_ns: int) -> None:
+        who = stranger.who
+        self._drop(stranger)
+        self.refused += 1
+        if now_ns - self._noted_ns >= NOTE_NS:
+            more = self.refused - self._refused_noted - 1
+            self._note(f"refused {who}: {why}" + (f" ({more} more were refused before)" if more else ""))
+            self._noted_ns, self._refused_noted = now_ns, self.refused
+
+    def _drop(self, stranger: Greeting) -> None:
+        del self._strangers[stranger.connection.fd]
+        stranger.connection.close()  # what was said last still arrives
+        stranger.connection.abort()
+
+
+def _checked(address: Address, security: Security) -> Endpoint:
+    """Returns the first endpoint of an address.
+
+    Raises:
+        UsageError: other machines could connect without TLS.
+    """
+    endpoint = resolve(address)[0]
+    if not (endpoint.is_loopback or security.certificate or security.is_plain_data):
+        raise UsageError(f"other machines can reach {address} without TLS: give the listener a certificate")
+    return endpoint
+
+
+def open_endpoint(endpoint: Endpoint, *, or_next: bool | None = None) -> socket.socket:
+    """Listens at an endpoint.
+
+    Args:
+        or_next: if its port is in use, take the next free one; None: only for the usual data port.
+    """
+    host, port, *more = endpoint.place
+    or_next = port == DATA_PORT if or_next is None else or_next
+    for number in range(port, min(port + (_PORTS_TRIED if or_next else 1), 1 << 16)):
+        try:
+            listening = listen_at(Endpoint(endpoint.family, (host, number, *more)))  # type: ignore[arg-type]
+        except OSError as error:
+            last = error
+            if error.errno != errno.EADDRINUSE:
+                break
+        else:
+            listening.setblocking(False)
+            return listening
+    what = "another program listens there" if last.errno == errno.EADDRINUSE else reason(last)
+    raise MrcoreError(f"cannot listen: {endpoint}: {what}: name another address") from last

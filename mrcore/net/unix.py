@@ -1,0 +1,83 @@
+"""A coordinator's connection over a Unix socket: it queues bytes and never blocks."""
+
+from __future__ import annotations
+
+import contextlib
+import select
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import socket
+    from collections.abc import Callable
+
+RECEIVE_BYTES = 1 << 18
+QUEUE_BYTES_MAX = 512 << 20
+"""Most bytes that wait for a worker that reads none: more than all messages to one worker together have."""
+
+
+class LocalConnection:
+    """One accepted connection.
+
+    Args:
+        peer: a non-blocking socket, which belongs to this object from now on.
+        watch: called with the descriptor and the poll(2) events to wait for from now on; 0: none, because the
+            descriptor is about to be closed.
+    """
+
+    def __init__(self, peer: socket.socket, watch: Callable[[int, int], None]) -> None:
+        self.fd = peer.fileno()
+        self._peer, self._watch = peer, watch
+        self._queue = bytearray()
+        self._open, self._ending = True, False
+        watch(self.fd, select.POLLIN)
+
+    def send(self, data: bytes) -> None:
+        """See :class:`mrcore.executors.coordinator.session.Connection`."""
+        if not self._open or self._ending:
+            raise BrokenPipeError
+        if not self._queue:
+            with contextlib.suppress(BlockingIOError):
+                data = data[self._peer.send(data) :]
+        if data:
+            if len(self._queue) + len(data) > QUEUE_BYTES_MAX:
+                raise OSError("a worker takes nothing")
+            self._queue += data
+            self._watch(self.fd, select.POLLIN | select.POLLOUT)
+
+    def receive(self) -> bytes | None:
+        """Returns the bytes that have come; empty at the end of the stream, None if there are none now."""
+        if not self._open:
+            return b""
+        try:
+            return self._peer.recv(RECEIVE_BYTES)
+        except BlockingIOError:
+            return None
+        except OSError:
+            return b""
+
+    def go_on(self) -> None:
+        """Sends queued bytes, because the other side takes some again."""
+        try:
+            while self._queue:
+                del self._queue[: self._peer.send(bytes(self._queue[:RECEIVE_BYTES]))]
+        except BlockingIOError:
+            return
+        except OSError:
+            self._queue.clear()
+        if self._open:
+            self._watch(self.fd, select.POLLIN)
+        if self._ending:
+            self.abort()
+
+    def close(self) -> None:
+        """See :class:`mrcore.executors.coordinator.session.Connection`."""
+        self._ending = True
+        if not self._queue:
+            self.abort()
+
+    def abort(self) -> None:
+        """Closes the connection at once; bytes in the queue are lost."""
+        if self._open:
+            self._open = False
+            self._watch(self.fd, 0)
+            self._peer.close()

@@ -1,0 +1,215 @@
+"""Python functions that do what native code does for text. Workers call them like a user's own functions.
+
+:func:`mrcore.plan.rewrite.python_tier.in_python` puts them into a plan. They and their objects are pickled by name, so
+this module must define them at its top level.
+"""
+
+from __future__ import annotations
+
+import heapq
+import os
+import re
+from collections import Counter
+from typing import Any
+
+from mrcore.engine.aggregates import Several
+from mrcore.engine.spec import KeyExtraction
+from mrcore.engine.text.keys import KeyFeed, is_plain
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from typing_extensions import Buffer
+
+    from mrcore.engine.context import Context
+
+_ASCII_WORDS = re.compile(rb"[A-Za-z0-9_]+").findall
+
+
+def same(element: Any) -> Any:
+    """Returns the element itself, as its key where elements are counted."""
+    return element
+
+
+def nothing(element: Any) -> int:
+    """Returns the same key for every element."""
+    return 0
+
+
+def nothing_of(element: Any) -> tuple[int, int]:
+    """Returns the same pair for every element, so that the elements themselves are not shuffled."""
+    return 0, 0
+
+
+def alone(element: Any) -> tuple[Any, int]:
+    """Returns a pair whose key is the element, and whose value says nothing."""
+    return element, 0
+
+
+def listed(group: tuple[Any, Iterable[Any]]) -> tuple[Any, list[Any]]:
+    """Returns a key with the list of its values, which can be kept."""
+    return group[0], list(group[1])
+
+
+def key_of(pair: tuple[Any, Any]) -> Any:
+    """Returns the first item of a pair."""
+    return pair[0]
+
+
+def value_of(pair: tuple[Any, Any]) -> Any:
+    """Returns the second item of a pair."""
+    return pair[1]
+
+
+def with_file(token: Any, ctx: Context) -> Iterable[tuple[Any, bytes]]:
+    """Returns one pair: a token, and the file that it was found in."""
+    assert ctx.input.file is not None
+    return ((token, os.fsencode(ctx.input.file)),)
+
+
+class AtLeast:
+    """Tests whether the number of a pair is ``least`` or more."""
+
+    def __init__(self, least: int) -> None:
+        self.least = least
+
+    def __call__(self, pair: tuple[Any, int]) -> bool:
+        return pair[1] >= self.least
+
+
+class TokensOf:
+    """Finds the words, n-grams or lines of an element, as native code finds them in a file.
+
+    Tokens of a str are str, tokens of bytes are bytes. Lines differ from those of a file in one way: an empty element
+    is one empty line, so that lines of lines are the same lines.
+    """
+
+    def __init__(self, keys: KeyExtraction) -> None:
+        self.keys = keys
+        self._split = _splitter(keys)
+
+    def __reduce__(self) -> tuple[type[TokensOf], tuple[KeyExtraction]]:
+        return TokensOf, (self.keys,)
+
+    def __call__(self, element: Any) -> Iterable[Any]:
+        if isinstance(element, str):
+            return [token.decode() for token in self._split(element.encode())]
+        if isinstance(element, bytes):
+            return self._split(element)
+        raise TypeError(f"words, n-grams and lines are of text, not of a {type(element).__name__}: make it str")
+
+
+def _splitter(keys: KeyExtraction) -> Callable[[bytes], list[bytes]]:
+    if not is_plain(keys):
+        return _Expanded(keys).split
+    plain: dict[str, Callable[[bytes], list[bytes]]] = {
+        "whitespace": bytes.split, "ascii": _ASCII_WORDS, "lines": _lines,
+    }  # fmt: skip
+    split = plain[keys.tokenizer]
+    return (lambda text: split(text.lower())) if keys.lower else split
+
+
+def _lines(text: bytes) -> list[bytes]:
+    found = text.split(b"\n")
+    return found if found[-1] or len(found) == 1 else found[:-1]
+
+
+class _Expanded:
+    """Collects the keys that the expanders of :mod:`mrcore.engine.text.keys` write, one per line."""
+
+    window, memory, key_share = 1 << 20, 1 << 40, 1
+
+    def __init__(self, keys: KeyExtraction) -> None:
+        self._lines: list[bytes] = []
+        self._feed = KeyFeed(keys, self)
+
+    def split(self, text: bytes) -> list[bytes]:
+        """Returns the keys of a text."""
+        self._lines = []
+        self._feed.feed(text, 0, len(text), True)
+        return b"".join(self._lines).split(b"\n")[:-1]
+
+    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+        """Takes whole lines."""
+        self._lines.append(bytes(memoryview(data)[start:stop]))
+        return stop
+
+
+class Largest(Several):
+    """Keeps the pairs with the largest numbers, largest first; pairs with equal numbers are sorted by key."""
+
+    def __init__(self, limit: int) -> None:
+        self.limit = limit
+
+    def fold(self, pairs: Iterable[tuple[Any, Any]]) -> list[tuple[Any, Any]]:
+        """Returns the best of some pairs; each of them is stored as a state."""
+        return heapq.nsmallest(self.limit, pairs, key=_rank)
+
+    result = fold
+
+    def __repr__(self) -> str:
+        return f"top {self.limit}"
+
+
+def _rank(pair: tuple[Any, Any]) -> tuple[Any, Any]:
+    key, number = pair
+    if not isinstance(number, int | float) or number != number:
+        what = "NaN" if isinstance(number, float) else f"a {type(number).__name__}"
+        raise TypeError(f"top() is by numbers, and {key!r} has {what}")
+    return -number, key
+
+
+class Files(Several):
+    """Lists the files of a token in path order; with ``counts``, also how often the token is in each."""
+
+    def __init__(self, counts: bool) -> None:
+        self.counts = counts
+
+    def fold(self, files: Iterable[bytes]) -> list[tuple[tuple[bytes, int], ...]]:
+        """Returns one state: pairs of a file and its count."""
+        return [tuple(sorted(Counter(files).items()))]
+
+    def result(self, states: Iterable[tuple[tuple[bytes, int], ...]]) -> list[Any]:
+        """Returns the files of all states."""
+        found: Counter[bytes] = Counter()
+        for state in states:
+            found.update(dict(state))
+        return sorted(found.items()) if self.counts else sorted(found)
+
+    def __repr__(self) -> str:
+        return "files" + (" with counts" if self.counts else "")
+
+
+class Estimate(Several):
+    """Estimates how many distinct keys there are, with the sketch of :mod:`mrcore.engine.text.sketch`."""
+
+    def fold(self, keys: Iterable[Any]) -> list[bytes]:
+        """Returns one state: the registers of the sketch."""
+        from mrcore.engine.text.sketch import PRECISION
+        from mrcore.kernels.codec import encode_key
+        from mrcore.kernels.hyperloglog import HyperLogLog
+
+        sketch = HyperLogLog(PRECISION)
+        for key in keys:
+            sketch.add(encode_key(key)[0])
+        return [sketch.registers]
+
+    def result(self, states: Iterable[bytes]) -> int:
+        """Returns the estimate for the keys of all states together."""
+        from mrcore.engine.text.sketch import PRECISION
+        from mrcore.kernels.hyperloglog import HyperLogLog
+
+        merged = HyperLogLog(PRECISION)
+        for registers in states:
+            merged.merge(registers)
+        return round(merged.estimate())
+
+    def __repr__(self) -> str:
+        return "estimate"
+
+
+def is_ours(code: Any) -> bool:
+    """Whether this is a function of ours that calls none of the user's."""
+    is_made_here = str(getattr(code, "__module__", "")).startswith(("mrcore.plan.", "mrcore.engine.rows.folder_parts"))
+    return is_made_here and not getattr(code, "calls_users", False)

@@ -1,0 +1,102 @@
+"""Columns that users' functions make of whole rows. Their types are known before any job runs."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from mrcore.engine.expr.expression_types import typed
+from mrcore.engine.expr.expressions import SHOWN_WHOLE, Expression, Lit, function_of, show
+from mrcore.formats.row_form import Column
+from mrcore.plan.functions.row_functions import value_of_column
+from mrcore.plan.functions.row_makers import Named, RowMaker
+from mrcore.plan.nodes import Apply, Node, Select
+from mrcore.plan.properties import columns_of, fields_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_NESTED = (dict, list)
+
+
+class Function(NamedTuple):
+    """A function of a row, and the type of the column that it makes."""
+
+    call: Callable[[dict[str, Any]], Any]
+    type: str
+
+    @property
+    def name(self) -> str:
+        """What the function is called."""
+        return str(getattr(self.call, "__name__", "") or repr(self.call))
+
+    def of_copy(self, row: dict[str, Any]) -> Any:
+        """Calls the function with a copy of the row, because it may change what other columns are made of."""
+        return self.call(_copied(row))
+
+
+def _copied(value: Any) -> Any:
+    if type(value) is dict:
+        return {key: _copied(one) if type(one) in _NESTED else one for key, one in value.items()}
+    return [_copied(one) for one in value] if type(value) is list else value
+
+
+class FunctionColumns(RowMaker):
+    """Returns a row of new columns; with ``keeps``, behind those that it has. Each is made of the row as it was.
+
+    Args:
+        made: a function or an expression by the name of each column; of the latter, the values have the right types.
+        columns: of the rows that come out; None: they are not known.
+        inner: columns inside the values of these.
+    """
+
+    calls_users = True
+
+    def __init__(
+        self, made: tuple[tuple[str, Function | Expression], ...], keeps: bool, columns: tuple[Column, ...] | None,
+        inner: tuple[Column, ...] = (),
+    ) -> None:  # fmt: skip
+        self.made, self.keeps, self.columns, self.inner = made, keeps, columns, inner
+        self._calls = [
+            (name, one.of_copy if isinstance(one, Function) else function_of(one, value_of_column))
+            for name, one in made
+        ]
+        self._returned = _Returned(tuple([Column(name, one.type) for name, one in made if isinstance(one, Function)]))
+
+    def __reduce__(self) -> tuple[type[FunctionColumns], tuple[Any, ...]]:
+        return FunctionColumns, (self.made, self.keeps, self.columns, self.inner)
+
+    @property
+    def step(self) -> str:
+        """The method that the user has called."""
+        return "with_columns" if self.keeps else "select"
+
+    def __repr__(self) -> str:
+        shown = [
+            f"{name}={one.name if isinstance(one, Function) else show(one, SHOWN_WHOLE)}" for name, one in self.made
+        ]
+        return f"{self.step}({', '.join(shown)})"
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        made = {name: call(row) for name, call in self._calls}
+        made |= self._returned(made)
+        return {**row, **made} if self.keeps else made
+
+
+class _Returned(Named):
+    """Checks what functions have returned."""
+
+    remedy = "have the function return such a value or None, or state another type behind its ->"
+
+
+def with_functions(rows: Node, made: tuple[tuple[str, Function | Expression], ...], keeps: bool) -> Node:
+    """Returns the node that makes columns, some of them by functions."""
+    fields = fields_of(rows)
+    if fields is None:
+        return Apply(rows, "map", FunctionColumns(made, keeps, None))
+    types = {column.name: column.type for column in fields}
+    made = tuple([(name, one if isinstance(one, Function) else typed(one, types)) for name, one in made])
+    alike = [(name, Lit(None, one.type) if isinstance(one, Function) else one) for name, one in made]
+    stated = Select(rows, tuple(alike), keeps)  # a step that makes columns of these types
+    columns, fields = columns_of(stated) or (), fields_of(stated) or ()
+    return Apply(rows, "map", FunctionColumns(made, keeps, columns, fields[len(columns) :]))

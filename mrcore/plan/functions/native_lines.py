@@ -1,0 +1,165 @@
+"""Turns lines that native code wrote back into elements: ``key TAB number``, or ``key TAB file,file,...``.
+
+A Python stage that reads a native one reads its output as text. Its first step is the function that :func:`reader_of`
+returns for the native stage.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import functools
+import itertools
+import json
+import re
+from decimal import Decimal
+from typing import Any, cast
+
+from mrcore.errors import BadRecordError
+from mrcore.kernels.value import DECIMALS, dicts_of, read_value
+from mrcore.plan.nodes import Postings
+from mrcore.plan.physical.stages import Different, Number
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from mrcore.plan.physical.stages import Stage
+
+    Columns = tuple[tuple[str, str], ...]  # names and types
+
+OTHER_ENCODING = "name another encoding, or leave it out and take bytes"
+NULL = rb"\N"
+LINES_AT_ONCE = 8192
+_NAMES = {b"t": b"\t", b"n": b"\n", b"r": b"\r"}
+_FILE = rb"(?s)(?:[^\\,]|\\.)+"
+
+
+def reader_of(stage: Stage) -> Callable[[bytes], Any]:
+    """Returns a function that makes an element of a line, without its LF, of a native stage. It can be pickled."""
+    if isinstance(stage.emit, Number):
+        return int
+    if stage.grouping is not None:
+        kinds = [(column.name, column.type) for column in stage.grouping.results]
+        for index, one in enumerate(stage.grouping.aggregates, len(stage.grouping.by)):
+            if kinds[index][1] == "json":
+                kinds[index] = (one.name, f"list of {stage.grouping.type_of(one.column)}")
+        return functools.partial(read_row, tuple(kinds))
+    aggregate, text = stage.fold and stage.fold.aggregate, stage.text
+    read: Callable[[bytes], Any] = read_count
+    if isinstance(aggregate, Different):
+        read = read_key
+    elif isinstance(aggregate, Postings):
+        read = read_counted_files if aggregate.counts else read_files
+    return read if text.encoding is None else functools.partial(decoded, read, text.encoding)
+
+
+def read_count(line: bytes) -> tuple[bytes, int]:
+    """Returns a key and its number."""
+    key, _, count = line.rpartition(b"\t")
+    return key, int(count)
+
+
+def read_row(columns: Columns, line: bytes) -> dict[str, Any]:
+    """Returns the row of a line of TSV, as :class:`mrcore.kernels.columns.LineWriter` writes it with escapes."""
+    fields = line.split(b"\t")
+    return {
+        name: _VALUES[kind](field) if kind in _VALUES else _read_other(kind, field)
+        for (name, kind), field in zip(columns, fields, strict=True)
+    }
+
+
+def read_lines(read: Callable[[bytes], Any], lines: Iterable[bytes]) -> list[Any]:
+    """Returns the element of each line, which may end with LF; ``read`` is that of :func:`reader_of`."""
+    if isinstance(read, functools.partial) and read.func is read_row:
+        found, lines, columns = list[Any](), iter(lines), cast("Columns", read.args[0])
+        while some := list(itertools.islice(lines, LINES_AT_ONCE)):
+            found += _read_rows(columns, some)
+        return found
+    return [read(line.removesuffix(b"\n")) for line in lines]
+
+
+def _read_rows(columns: Columns, lines: list[bytes]) -> list[dict[str, Any]]:
+    """Returns what :func:`read_row` does, a column after the other, which takes a fraction of the time."""
+    fields = b"\t".join([line.removesuffix(b"\n") for line in lines]).split(b"\t")
+    if len(fields) != len(lines) * len(columns):
+        return [read_row(columns, line.removesuffix(b"\n")) for line in lines]
+    values = [_column(kind, fields[index :: len(columns)]) for index, (_, kind) in enumerate(columns)]
+    return dicts_of(tuple([name for name, _ in columns]), values)
+
+
+def _column(kind: str, fields: list[bytes]) -> list[Any]:
+    if kind in ("int", "float"):
+        with contextlib.suppress(ValueError):  # nulls are no numbers
+            return list(map(int if kind == "int" else float, fields))
+    read = _VALUES.get(kind) or functools.partial(_read_other, kind)
+    return [read(field) for field in fields]
+
+
+def _read_other(kind: str, field: bytes) -> Any:
+    if not kind.startswith("list of "):
+        return None if field == NULL else read_value(kind, field)
+    of = kind.removeprefix("list of ")
+    if of in DECIMALS:
+        return json.loads(field, parse_int=Decimal, parse_float=Decimal)
+    found = json.loads(_unescape(field))
+    if of == "binary":
+        return [base64.b64decode(text) for text in found]
+    return [read_value(of, text.encode()) for text in found] if of in ("date", "timestamp") else found
+
+
+def _binary(field: bytes) -> bytes | None:
+    return None if field == NULL else _unescape(field)
+
+
+def _string(field: bytes) -> str | None:
+    return field.decode() if b"\\" not in field else None if field == NULL else _unescape(field).decode()
+
+
+_VALUES: dict[str, Callable[[bytes], Any]] = {
+    "int": lambda field: None if field == NULL else int(field),
+    "float": lambda field: None if field == NULL else float(field),
+    "string": _string,
+    "binary": _binary,
+}
+
+
+def read_key(line: bytes) -> bytes:
+    """Returns the key alone."""
+    return line.rpartition(b"\t")[0]
+
+
+def read_files(line: bytes) -> tuple[bytes, list[bytes]]:
+    """Returns a key and its files, whose names :func:`mrcore.kernels.postings.escape_path` wrote."""
+    key, _, files = line.rpartition(b"\t")
+    plain = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
+    return key, [_unescape(path) for path in plain]
+
+
+def read_counted_files(line: bytes) -> tuple[bytes, list[tuple[bytes, int]]]:
+    """Returns a key and its files, each with the number of times that the key is in it."""
+    key, _, files = line.rpartition(b"\t")
+    plain = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
+    pairs = (one.rpartition(b":") for one in plain)
+    return key, [(_unescape(path), int(count)) for path, _, count in pairs]
+
+
+def decoded(read: Callable[[bytes], Any], encoding: str, line: bytes) -> Any:
+    """Returns what ``read`` makes of a line, with its key decoded to str.
+
+    Raises:
+        BadRecordError: the key is not in this encoding, because native code takes the bytes of a text as they are.
+    """
+    found = read(line)
+    key = found[0] if isinstance(found, tuple) else found
+    try:
+        text = key.decode(encoding)
+    except UnicodeDecodeError as error:
+        raise BadRecordError(f"not {encoding}: {key!r}: {OTHER_ENCODING}") from error
+    return (text, found[1]) if isinstance(found, tuple) else text
+
+
+def _unescape(path: bytes) -> bytes:
+    if b"\\" not in path:
+        return path
+    return re.sub(rb"(?s)\\(.)", lambda match: _NAMES.get(match[1], match[1]), path)

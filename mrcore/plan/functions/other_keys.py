@@ -1,0 +1,65 @@
+"""Finds the distinct rows of JSON lines, which may differ only in keys that no column has.
+
+Groups know nothing but columns. So these keys stand in one more column, as a text, while the rows are grouped.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from mrcore.engine.expr.expressions import Call, Col
+from mrcore.formats.row_form import Column
+from mrcore.plan.functions.row_makers import RowMaker
+from mrcore.plan.nodes import Apply, GroupBy, Node, Select, Union, Where
+
+
+def distinct_rows(rows: Node, columns: tuple[Column, ...]) -> Node:
+    """Returns each distinct row once; those with other keys than the known columns come last."""
+    names = tuple([column.name for column in columns])
+    name = unused_name("other keys", names)
+    groups = GroupBy(Apply(rows, "map", KeysAsText((*columns, Column(name, "string")))), (*names, name), ())
+    # Most rows have no other keys. They get a branch of their own, so that native code goes on with them.
+    is_plain = Call("is_null", (Col(name),))
+    plain = Select(Where(groups, is_plain), tuple([(one, Col(one)) for one in names]))
+    others = Apply(Where(groups, Call("not", (is_plain,))), "map", KeysOfText(columns, name))
+    return Union((plain, others))
+
+
+def unused_name(name: str, names: tuple[str, ...]) -> str:
+    """Returns a name for one more column."""
+    while name in names:
+        name += "_"
+    return name
+
+
+class KeysAsText(RowMaker):
+    """Returns a row whose last column has its other keys, or null. A null equals a missing key, as in a column."""
+
+    columns: tuple[Column, ...]
+
+    def __init__(self, columns: tuple[Column, ...]) -> None:
+        self.columns = columns
+        *self.names, self.name = [column.name for column in columns]
+
+    def __repr__(self) -> str:
+        return "other keys as text"
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        made = {name: row[name] for name in self.names}
+        others = {key: value for key, value in row.items() if key not in made and value is not None}
+        return {**made, self.name: json.dumps(others, sort_keys=True) if others else None}
+
+
+class KeysOfText(RowMaker):
+    """Returns a row with the keys that :class:`KeysAsText` has put into the column ``name``."""
+
+    def __init__(self, columns: tuple[Column, ...], name: str) -> None:
+        self.columns, self.name = columns, name
+
+    def __repr__(self) -> str:
+        return "other keys of text"
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        text = row.pop(self.name)
+        return row if text is None else row | json.loads(text)

@@ -1,0 +1,433 @@
+"""Python functions that do what native code does for rows; see :mod:`mrcore.plan.functions`."""
+
+from __future__ import annotations
+
+import datetime
+import functools
+import heapq
+import itertools
+import json
+import pickle
+from decimal import Context, Decimal, localcontext
+from fractions import Fraction
+from typing import Any
+
+from mrcore.engine.aggregates import Count, First, Last, Mean, Several, Sum
+from mrcore.engine.aggregates.list_aggregates import Collect
+from mrcore.engine.aggregates.moments import Corr, Std, Var
+from mrcore.engine.aggregates.value_aggregates import Distinct, Quantile, plain, rank
+from mrcore.engine.expr.expressions import INT_MAX, Expression, function_of
+from mrcore.engine.expr.wide_values import key_of
+from mrcore.engine.python.python_output import literal
+from mrcore.engine.rows.group_layout import has_series
+from mrcore.engine.shuffle.least_keys import LeastKeys
+from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
+from mrcore.formats.csv_header import encode_row
+from mrcore.formats.json_text import json_encoder, text_in_json
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
+from mrcore.kernels.codec import decode_values, encode_values
+from mrcore.kernels.groups import Values
+from mrcore.kernels.output import escape
+from mrcore.kernels.value import counted
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from mrcore.engine.row_spec import RowAggregate
+    from mrcore.formats.row_form import Column
+
+_MAKERS: dict[str, Callable[[str], Any]] = {  # each takes the argument of the aggregate
+    "count": lambda _: Count(), "sum": lambda _: Total(Sum()), "mean": lambda _: Total(Mean()),
+    "first": lambda _: First(), "last": lambda _: Last(), "min": lambda _: Extreme(min), "max": lambda _: Extreme(max),
+    "var": lambda _: Var(), "std": lambda _: Std(), "corr": lambda _: Corr(),
+    "median": lambda _: Quantile(0.5, interpolate=True),
+    "quantile": lambda at: Quantile(float(at)), "quantile_cont": lambda at: Quantile(float(at), interpolate=True),
+    "approx_quantile": lambda at: Quantile(float(at), approx=True),
+    "distinct": lambda _: Distinct(), "approx_distinct": lambda _: Distinct(approx=True),
+    "top": lambda many: Largest(int(many)), "collect": lambda _: Collect(),
+}  # fmt: skip
+_NUMBERS_OF_VALUES, _LISTS = ("count", "distinct", "approx_distinct"), ("top", "collect")
+ROWS_A_STATE = 8192
+SHOWN_MAX = 60  # bytes of a value in a message
+_INVERTED = bytes(range(255, -1, -1))
+
+
+class KeyOfRow:
+    """Returns the key of a row, as native code makes it of these columns (``csrc/mr_ordered.h``).
+
+    With ``apart``, each column ends by itself, also the last one, as where series follow (``csrc/mr_series.h``). Both
+    tiers must have the same key, because it decides in which part a group is.
+    """
+
+    def __init__(self, by: tuple[str, ...], apart: bool = False) -> None:
+        self.by, self.apart = by, apart
+
+    def __call__(self, row: dict[str, Any]) -> bytes:
+        values = [value_of_column(row, name) for name in self.by]
+        return key_of([*values, None])[:-1] if self.apart else key_of(values)
+
+
+def value_of_column(row: dict[str, Any], name: str) -> Any:
+    """Returns the value of a column, which may be a path into objects, such as ``user.name``."""
+    if name in row or "." not in name:
+        return row[name]
+    found: Any = row
+    for key in name.split("."):
+        found = found.get(key) if isinstance(found, dict) else None
+    if isinstance(found, datetime.datetime):  # in a struct of Parquet; a column has it in UTC, without nanoseconds
+        found = found if found.tzinfo is None else found.astimezone(datetime.UTC)
+        return datetime.datetime.combine(found.date(), found.time())
+    return found
+
+
+class ColumnOf:
+    """Yields the value of a column, unless it is null."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    def __call__(self, row: dict[str, Any]) -> tuple[Any, ...]:
+        value = value_of_column(row, self.name)
+        return () if value is None else (value,)
+
+
+class PairOf:
+    """Yields the pair of a column's value and its number."""
+
+    def __init__(self, name: str, number: str) -> None:
+        self.name, self.number = name, number
+
+    def __call__(self, row: dict[str, Any]) -> tuple[tuple[Any, Any]]:
+        return ((row[self.name], row[self.number]),)
+
+
+class Condition:
+    """Tests a row."""
+
+    def __init__(self, expression: Expression) -> None:
+        self.expression = expression
+        self._compute = function_of(expression, value_of_column)
+
+    def __call__(self, row: dict[str, Any]) -> bool:
+        return self._compute(row) is True
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Condition, (self.expression,)
+
+
+class Computed:
+    """Returns a row of computed columns; with ``keeps``, behind those that it has."""
+
+    def __init__(self, columns: tuple[tuple[str, Expression], ...], keeps: bool) -> None:
+        self.columns, self.keeps = columns, keeps
+        self._computes = [(name, function_of(one, value_of_column)) for name, one in columns]
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        made = {name: compute(row) for name, compute in self._computes}
+        return {**row, **made} if self.keeps else made
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Computed, (self.columns, self.keeps)
+
+
+class Packed:
+    """Returns a row as the tuple of its values, which takes less time to write than a dict, and back.
+
+    A row with other columns than ``names`` stays as it is.
+    """
+
+    def __init__(self, names: tuple[str, ...]) -> None:
+        self.names = names
+
+    def pack(self, row: dict[str, Any]) -> Any:
+        """Returns the row's values."""
+        return tuple(row.values()) if tuple(row) == self.names else row
+
+    def unpack(self, packed: Any) -> dict[str, Any]:
+        """Returns the row."""
+        return dict(zip(self.names, packed, strict=True)) if type(packed) is tuple else packed
+
+
+class SortKey:
+    """Returns bytes that sort as a row does by its columns. Null is less than all values."""
+
+    def __init__(self, by: tuple[tuple[str, bool], ...]) -> None:
+        self.by = by
+
+    def __call__(self, row: dict[str, Any]) -> bytes:
+        # Behind each value stands a null, so that a text that begins like another one ends before it.
+        parts = [(key_of([value_of_column(row, name), None]), descends) for name, descends in self.by]
+        return b"".join([part.translate(_INVERTED) if descends else part for part, descends in parts])
+
+
+class SortedPair:
+    """Returns a pair of a row's sort key and the packed row. ``columns`` are those of rows that have no others."""
+
+    def __init__(
+        self, by: tuple[tuple[str, bool], ...], names: tuple[str, ...], columns: tuple[Column, ...] = ()
+    ) -> None:
+        self.key, self.packed, self.columns = SortKey(by), Packed(names), columns
+
+    def __call__(self, row: dict[str, Any]) -> tuple[bytes, Any]:
+        return self.key(row), self.packed.pack(row)
+
+
+class FirstPairs:
+    """Yields the pair of a row, unless the row cannot be among the first ``limit`` of the whole order."""
+
+    def __init__(self, pair: SortedPair, limit: int) -> None:
+        self.pair, self.limit, self.columns = pair, limit, pair.columns
+        self._least = LeastKeys(limit)
+
+    def __call__(self, row: dict[str, Any]) -> tuple[tuple[bytes, Any], ...]:
+        pair = self.pair(row)
+        return (pair,) if self._least.take(pair[0]) else ()
+
+
+class RowsOfKey:
+    """Yields the rows of a key, which were packed."""
+
+    def __init__(self, names: tuple[str, ...]) -> None:
+        self.packed = Packed(names)
+
+    def __call__(self, group: tuple[Any, Iterable[Any]]) -> Iterable[Any]:
+        return map(self.packed.unpack, group[1])
+
+
+class CsvLine:
+    """Returns a row as a line of CSV, as native code writes it (``csrc/mr_lines.h``)."""
+
+    def __init__(self, names: tuple[str, ...], delimiter: bytes = b",") -> None:
+        self.names, self.delimiter = names, delimiter
+
+    def __call__(self, row: dict[str, Any]) -> bytes:
+        if len(row) > len(self.names):
+            other = next(key for key in row if key not in self.names)
+            remedy = f"state its type when the files are read, as in --type {other}=string"
+            raise ValueError(f"a row has a key that is no column: {other!r}: {remedy}")
+        return encode_row([row[name] for name in self.names], self.delimiter)
+
+
+class TableLine(CsvLine):
+    """Returns a row as a line for a writer of Parquet or Arrow; see :mod:`mrcore.formats.stored_arrays`."""
+
+    def __init__(self, columns: tuple[Column, ...]) -> None:
+        super().__init__(tuple([column.name for column in columns]))
+        self.texts = [column.name for column in columns if column.arrow == TEXT]
+        typed = [one for one in columns if has_own_type(one) or (one.type != "json" and one.arrow != PLAIN)]
+        typed += [one for one in columns if one.arrow == PLAIN and not is_text_if_plain(one.type)]
+        self.pickled = [column.name for column in typed if column.type not in PLAIN_TYPES]
+
+    def __call__(self, row: dict[str, Any]) -> bytes:
+        cells = {name: pickle.dumps(row[name]) for name in self.pickled if row[name] is not None}
+        cells |= {name: _exact_text(row[name]).encode() for name in self.texts if row[name] is not None}
+        return super().__call__(row | cells if cells else row)
+
+
+_exact_text = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=text_in_json).encode
+
+
+def line_of(form: str, columns: tuple[Column, ...]) -> Callable[[Any], bytes]:
+    """Returns the function that makes a line of an element; ``columns`` are those of rows, if they are known.
+
+    ``elements`` and ``pairs`` are forms of :data:`mrcore.streaming.program.OF_OBJECTS`.
+    """
+    if form in ("elements", "pairs"):
+        return _line_of_pair if form == "pairs" else _line_of_object
+    if form in ("parquet", "arrow") and any(column.type not in PLAIN_TYPES for column in columns):
+        return TableLine(columns)
+    if form != "jsonl":
+        return CsvLine(tuple([column.name for column in columns]), b"\t" if form == "tabs" else b",")
+    return json_row if columns else json_line
+
+
+def wide_names(columns: Iterable[Column]) -> tuple[str, ...]:
+    """Returns the names of the columns of wide types, for :class:`RowOfGroup`."""
+    return tuple([column.name for column in columns if column.type in WIDE_TYPES])
+
+
+def _line_of_pair(pair: tuple[Any, Any]) -> bytes:
+    return b"\t".join([escape(one) if type(one) is bytes else literal(one, True) for one in pair]) + b"\n"
+
+
+def _line_of_object(element: Any) -> bytes:
+    return _line_of_pair((element, 0))
+
+
+def json_line(element: Any) -> bytes:
+    """Returns an element as a line of JSON. NaN and infinities are null, and bytes are text, as lines of files are."""
+    if type(element) is tuple and element and type(element[-1]) is Values:  # of a group, which can be read once
+        element = (*element[:-1], [*element[-1]])
+    return _json_text(element).encode() + b"\n"
+
+
+def json_row(row: dict[str, Any]) -> bytes:
+    """Returns a row of known columns as a line of JSON, as native code writes it: bytes are in base64."""
+    return _row_text(row).encode() + b"\n"
+
+
+def _decoded(value: bytes) -> str:
+    try:
+        return value.decode()
+    except UnicodeDecodeError:
+        remedy = "name the columns, as named(data=bytes), and they will be base64"
+        raise TypeError(f"JSON has no bytes that are not UTF-8: {value[:SHOWN_MAX]!r}: {remedy}") from None
+
+
+def _text_of(of_bytes: Callable[[bytes], str], value: Any) -> str:
+    if isinstance(value, bytes):
+        return of_bytes(value)
+    if type(value).__name__ == "UUID":
+        return str(value)
+    raise TypeError(f"JSON has no {type(value).__name__}: {value!r}: make it a str or a number")
+
+
+_json_text, _row_text = [json_encoder(functools.partial(_text_of, one)) for one in (_decoded, text_in_json)]
+
+
+class Total(Several):
+    """The sum or mean of a column, whose values may be decimals. These are stored as their sum and their number.
+
+    Args:
+        numbers: does it for ints and floats.
+    """
+
+    def __init__(self, numbers: Sum | Mean) -> None:
+        self._numbers = numbers
+
+    def fold(self, values: Iterable[Any]) -> Iterable[Any]:
+        """Returns the state of some values."""
+        held = list(values)
+        return [(_sum(held), len(held))] if type(held[0]) is Decimal else self._numbers.fold(held)
+
+    def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
+        """Returns the state of the values of both."""
+        held = [*state, *later]
+        if held and type(held[0]) is tuple:
+            return [(_sum([one for one, _ in held]), sum(count for _, count in held))]
+        return _merged(self._numbers, held)
+
+    def result(self, states: Iterable[Any]) -> Any:
+        """Returns the sum of decimals as a decimal, and their mean as the nearest float."""
+        held = list(states)
+        if type(held[0]) is not tuple:
+            return self._numbers.result(held)
+        total = _sum([one for one, _ in held])
+        return total if isinstance(self._numbers, Sum) else float(Fraction(total) / sum(count for _, count in held))
+
+
+def _merged(aggregate: Any, stored: list[Any]) -> list[Any]:
+    """Returns what an aggregate stores in the place of several stored values."""
+    return decode_values(aggregate.encode(aggregate.decode(encode_values(stored, dumps))), loads) if stored else stored
+
+
+def _sum(values: list[Decimal]) -> Decimal:
+    with localcontext(Context(prec=60)):  # more digits than such a sum can have
+        return sum(values[1:], values[0])
+
+
+class Extreme(Several):
+    """The least or the largest value of a column; NaN is above all others, as native code has it."""
+
+    def __init__(self, choose: Callable[..., Any]) -> None:
+        self._choose = choose
+
+    def fold(self, values: Iterable[Any]) -> list[Any]:
+        """Returns one value."""
+        return [self._choose(values, key=rank)]
+
+    def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
+        """Returns the value of both."""
+        return self.fold([*state, *later])
+
+    def result(self, states: Iterable[Any]) -> Any:
+        """Returns the value of all states."""
+        return plain(self.fold(states)[0])
+
+
+class Largest(Several):
+    """The largest values of a column; NaN is above all others."""
+
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
+
+    def fold(self, values: Iterable[Any]) -> list[Any]:
+        """Returns them, largest first."""
+        return [plain(value) for value in heapq.nlargest(self._limit, values, rank)]
+
+    def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
+        """Returns the largest values of both."""
+        return self.fold([*state, *later])
+
+    result = fold
+
+
+def result_of_nothing(function: str) -> Any:
+    """Returns what an aggregate of a column makes of no value."""
+    return 0 if function in _NUMBERS_OF_VALUES else [] if function in _LISTS else None
+
+
+class RowOfGroup(Several):
+    """Makes a row of a group: the columns of its key, and the aggregates. Nulls count as rows and nothing else.
+
+    Args:
+        wide: the columns whose sums may have more than 64 bits.
+    """
+
+    def __init__(
+        self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], shown: tuple[str, ...] = (),
+        wide: tuple[str, ...] = (),
+    ) -> None:  # fmt: skip
+        self.by, self.aggregates, self.shown, self.wide = by, aggregates, shown, wide
+        self._makers = [_MAKERS[one.function](one.argument) for one in aggregates]
+        self._keeps_values = has_series(tuple([one for one in aggregates if not one.function.startswith("approx_")]))
+
+    def __reduce__(self) -> tuple[type[RowOfGroup], tuple[Any, ...]]:
+        return RowOfGroup, (self.by, self.aggregates, self.shown, *[self.wide] * bool(self.wide))
+
+    def fold(self, rows: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
+        """Yields states, each with the values of the key and what each aggregate stores.
+
+        There is one state, unless an aggregate stores many values. Then there are several of limited size.
+        """
+        left, most = iter(rows), ROWS_A_STATE if self._keeps_values else None
+        while held := list(itertools.islice(left, most)):
+            yield self._state_of(held)
+
+    def _state_of(self, held: list[dict[str, Any]]) -> tuple[Any, ...]:
+        states = []
+        for one, maker in zip(self.aggregates, self._makers, strict=True):
+            values: list[Any] = [value_of_column(row, one.column) for row in held] if one.column else [1] * len(held)
+            if one.function == "corr":
+                others = [value_of_column(row, one.argument) for row in held]
+                values = [None if None in pair else pair for pair in zip(values, others, strict=True)]
+            values = [value for value in values if value is not None]
+            states.append(tuple(maker.fold(values)) if values else ())
+        return (tuple([value_of_column(held[0], name) for name in self.by]), *states)
+
+    def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
+        """Returns one state in the place of several, unless an aggregate stores many values."""
+        held = [*state, *later]
+        if len(held) < 2 or self._keeps_values:
+            return held
+        stored = [[value for one in held for value in one[index]] for index in range(1, len(self._makers) + 1)]
+        merged = [tuple(_merged(maker, values)) for maker, values in zip(self._makers, stored, strict=True)]
+        return [(held[0][0], *merged)]
+
+    def result(self, states: Iterable[tuple[Any, ...]]) -> dict[str, Any]:
+        """Returns the row of all states."""
+        held = list(states)
+        key = dict(zip(self.by, map(plain, held[0][0]), strict=True))
+        made = {name: key[name] for name in self.shown or self.by}
+        for index, (one, maker) in enumerate(zip(self.aggregates, self._makers, strict=True), 1):
+            stored = [value for state in held for value in state[index]]
+            made[one.name] = found = maker.result(stored) if stored else result_of_nothing(one.function)
+            is_large = (type(found) is int and abs(found) > INT_MAX) or (type(found) is Decimal and not counted(found))
+            if is_large and one.column not in self.wide:
+                raise OverflowError(f"a sum left the range of int64: {one.name}: read its column as floats")
+        return made
+
+    def __repr__(self) -> str:
+        return ", ".join(map(str, self.aggregates))

@@ -1,0 +1,237 @@
+"""Functions that make rows of other elements. They know the columns of these rows before any job runs."""
+
+from __future__ import annotations
+
+import datetime
+import functools
+import operator
+import re
+from decimal import Decimal
+from typing import Any
+
+from mrcore.engine.expr.conversions import failures_of_group, report_failures, unmatched_lines
+from mrcore.engine.expr.expressions import INT_MAX
+from mrcore.errors import UsageError, did_you_mean
+from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
+from mrcore.formats.time_formats import split_type
+from mrcore.kernels.number import parse_float, parse_int
+from mrcore.kernels.value import DECIMALS, counted, read_time, read_value
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+SHOWN_MAX = 60  # characters of a pattern, or of a value, in a message
+
+
+class RowMaker:
+    """A function whose results are rows of these columns, or lists of such rows.
+
+    Attributes:
+        columns: None if they are not known.
+        inner: columns inside the values of these.
+        calls_users: it calls functions of the user's.
+    """
+
+    columns: tuple[Column, ...] | None
+    inner: tuple[Column, ...] = ()
+    calls_users = False
+
+    def __call__(self, element: Any) -> Any:
+        raise NotImplementedError
+
+
+def _parsed(parse: Callable[[bytes], Any], kind: str) -> Callable[[str], Any]:
+    def read(text: str) -> Any:
+        try:
+            return parse(text.encode())
+        except ValueError:
+            return None
+        except OverflowError:
+            raise OverflowError(f"a number beyond the range of {kind}: {text[:SHOWN_MAX]}: read it as text") from None
+
+    return read
+
+
+def compiled_pattern(pattern: object) -> re.Pattern[str]:
+    """Returns a regular expression for str.
+
+    Raises:
+        UsageError: it is none.
+    """
+    try:
+        if isinstance(pattern, str):
+            return re.compile(pattern)
+    except re.error as error:
+        raise UsageError(f"extract({pattern!r}): no regular expression: {error}") from None
+    raise UsageError(f"extract({pattern!r}): a regular expression is a str")
+
+
+def _reader_of(kind: str) -> Callable[[str], Any]:
+    """Returns a function that reads a value as files have it, and returns None for other text."""
+    if kind in ("int", "float"):
+        return _parsed(parse_int if kind == "int" else parse_float, f"{kind}64")
+    kind, form = split_type(kind)
+    if form:
+        return lambda text: read_time(kind, text.encode(), form.encode())
+    return _parsed(functools.partial(read_value, kind), kind)
+
+
+class Extracted(RowMaker):
+    """Makes a row of a text: what the named groups of a pattern match. A text without a match makes none.
+
+    Args:
+        types: of columns that are not text; what is no such value is null there.
+
+    Raises:
+        UsageError: the pattern does not parse or names no group, or a type is unknown or of no group.
+    """
+
+    def __init__(self, pattern: str, types: Mapping[str, str]) -> None:
+        compiled = compiled_pattern(pattern)
+        names = compiled.groupindex
+        if not names:
+            raise UsageError(f"extract({pattern!r}): no group has a name: write (?P<name>...) for each column")
+        for name, kind in types.items():
+            if name not in names:
+                near = did_you_mean(name, names)
+                raise UsageError(f"a type for no group: {name!r}{near}: there are {', '.join(names)}")
+            check_type(split_type(kind)[0])
+        self.pattern, self.types, self._search = pattern, dict(types), compiled.search
+        self.columns = tuple([Column(name, split_type(types.get(name, "string"))[0]) for name in names])
+        self._reads = [
+            (name, _reader_of(kind), failures_of_group(name, kind)) for name, kind in types.items() if kind != "string"
+        ]
+        self._unmatched = unmatched_lines(repr(self))
+
+    def __reduce__(self) -> tuple[type[Extracted], tuple[Any, ...]]:
+        return Extracted, (self.pattern, self.types)
+
+    def __repr__(self) -> str:
+        return f"extract({self.pattern[:SHOWN_MAX]!r})"
+
+    def __call__(self, text: str | bytes) -> tuple[dict[str, Any], ...]:
+        found = self._search(text.decode() if isinstance(text, bytes) else text)
+        if found is None:
+            report_failures(self._unmatched, 1, text)
+            return ()
+        row = found.groupdict()
+        for name, read, failures in self._reads:
+            if (value := row[name]) is not None:
+                row[name] = read(value)
+                if row[name] is None:
+                    report_failures(failures, 1, value)
+        return (row,)
+
+
+class Named(RowMaker):
+    """Makes a row of an element: of its parts in their order, of a dict by name, or of one column the whole element."""
+
+    columns: tuple[Column, ...]
+    remedy = "say so with another type, or change it in a function before"
+
+    def __init__(self, columns: tuple[Column, ...]) -> None:
+        self.columns = columns
+        self._parts = [(column, *_taker_of(column.type)) for column in columns]
+
+    def __reduce__(self) -> tuple[type[Named], tuple[Any, ...]]:
+        return Named, (self.columns,)
+
+    def __repr__(self) -> str:
+        return f"named({', '.join(f'{column.name}={column.type}' for column in self.columns)})"
+
+    def __call__(self, element: Any) -> dict[str, Any]:
+        if isinstance(element, dict):
+            parts: Any = [element[column.name] for column in self.columns]
+        else:
+            parts = (element,) if len(self._parts) == 1 else element
+            if not isinstance(parts, tuple | list) or len(parts) != len(self._parts):
+                raise TypeError(f"{len(self._parts)} names, and an element of other parts: {_shown(element)}")
+        row = {}
+        for (column, kind, take), value in zip(self._parts, parts, strict=True):
+            if value is not None and type(value) is not kind:
+                value = self._taken(take, column, value)
+            if kind is int and value is not None and not -INT_MAX - 1 <= value <= INT_MAX:
+                raise OverflowError(f"{column.name!r} is an int beyond int64: {value}: let it be a float")
+            row[column.name] = value
+        return row
+
+    def _taken(self, take: Callable[[Any], Any], column: Column, value: Any) -> Any:
+        try:
+            return take(value)
+        except (TypeError, ValueError):
+            said = f"{column.name!r} is to be {column.type}, and is {_shown(value)}"
+            raise TypeError(f"{said}: {self.remedy}") from None
+
+
+def _shown(value: Any) -> str:
+    text = repr(value)
+    return f"{type(value).__name__}: {text[:SHOWN_MAX]}{'...' * (len(text) > SHOWN_MAX)}"
+
+
+def _refuse(value: Any) -> Any:
+    raise TypeError
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, bytes):
+        return value.decode()
+    if not isinstance(value, str):
+        raise TypeError
+    return str(value)
+
+
+def _bytes(value: Any) -> bytes:
+    if not isinstance(value, bytes | bytearray | memoryview):
+        raise TypeError
+    return bytes(value)
+
+
+def _whole(value: Any) -> int:
+    made = operator.index(value)
+    if isinstance(value, bool):
+        raise TypeError
+    return made
+
+
+def _real(value: Any) -> float:
+    if isinstance(value, bool | str | bytes):
+        raise TypeError
+    return float(value)
+
+
+def _truth(value: Any) -> bool:
+    if type(value).__name__ not in ("bool", "bool_"):  # Python's, or NumPy's
+        raise TypeError
+    return bool(value)
+
+
+def _time(value: Any) -> datetime.datetime:
+    if not isinstance(value, datetime.datetime):
+        raise TypeError
+    return value if value.tzinfo is None else value.astimezone(datetime.UTC).replace(tzinfo=None)
+
+
+def _decimal(kind: str, value: Any) -> Decimal:
+    places = DECIMALS.index(kind)
+    made = round(Decimal(_whole(value) if not isinstance(value, Decimal) else value), places)
+    if made != value or counted(made) is None:
+        raise ValueError
+    return made
+
+
+def _taker_of(kind: str) -> tuple[type, Callable[[Any], Any]]:
+    """Returns the class of a type's values in Python, and what makes one of other objects.
+
+    The class is ``object`` if not every value of it will do.
+    """
+    if kind in DECIMALS:
+        return object, functools.partial(_decimal, kind)
+    return _TAKES["json" if kind in WIDE_TYPES else kind]
+
+
+_TAKES: dict[str, tuple[type, Callable[[Any], Any]]] = {
+    "string": (str, _text), "int": (int, _whole), "float": (float, _real), "bool": (bool, _truth),
+    "date": (datetime.date, _refuse), "timestamp": (object, _time), "json": (object, lambda value: value),
+    "binary": (bytes, _bytes),
+}  # fmt: skip

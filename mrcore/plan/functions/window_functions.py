@@ -1,0 +1,221 @@
+"""Python functions that put rows into windows, as ``csrc/mr_windows.h`` does; and those that make sessions of them.
+
+They follow :mod:`mrcore.windowing`. A function with a clock is called with the rows of a file in their order.
+"""
+
+from __future__ import annotations
+
+import datetime
+import functools
+from operator import itemgetter
+from typing import Any
+
+from mrcore.engine.expr.conversions import failures_of, report_failures
+from mrcore.engine.expr.expressions import OPERATIONS, Col, show
+from mrcore.engine.expr.time_zones import days_of
+from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES, Clock, Windows
+from mrcore.engine.rows.row_pipeline import horizons_of
+from mrcore.engine.rows.untimed import report_timed, report_untimed
+from mrcore.findings import example_of
+from mrcore.kernels.columns import encode_key
+from mrcore.plan.functions.row_functions import KeyOfRow, Packed, value_of_column
+from mrcore.windowing.lattice import Lattice, Layout
+from mrcore.windowing.panes import place_of
+from mrcore.windowing.seen_ids import SeenIds
+from mrcore.windowing.sessions import Sessions
+from mrcore.windowing.times import DAY, EVENT_MAX, EVENT_MIN, TIME_MAX, TIME_MIN
+from mrcore.windowing.watermarks import PartitionClock
+from mrcore.windowing.windows import Window
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from mrcore.engine.context import Context
+
+    Row = dict[str, Any]
+
+_EPOCH = datetime.datetime(1970, 1, 1)
+_MICROSECOND = datetime.timedelta(microseconds=1)
+
+
+class ClockOfRows:
+    """Yields a row with its event time and the watermark before it, unless it has no time."""
+
+    def __init__(self, step: Clock) -> None:
+        self.step = step
+        self._input: object = None  # of the file at work
+        self._partition: object = None
+        self._clock, self._seen = PartitionClock(None), SeenIds(step.within)
+        self._has_time = False  # whether the file has had one
+
+    def __reduce__(self) -> tuple[type[ClockOfRows], tuple[Clock]]:
+        return ClockOfRows, (self.step,)
+
+    def __call__(self, row: Row, ctx: Context) -> tuple[Row, ...]:
+        if self._input is not ctx.input:
+            self._input = ctx.input
+            disorder, future = [None if one < 0 else one for one in (self.step.disorder, self.step.future)]
+            horizon, later = horizons_of(self.step, ctx.input.file)
+            times, self._has_time = self._clock.state[:3], False
+            self._clock = PartitionClock(disorder, future, TIME_MIN, horizon, later)
+            if self._partition is ctx.partition():
+                self._clock.state = (*times, *self._clock.state[3:])
+            else:
+                self._partition, self._seen = ctx.partition(), SeenIds(self.step.within, forgets=disorder is not None)
+        value = value_of_column(row, self.step.time)
+        time, watermark = time_of(value, self.step), self._clock.watermark
+        if time is None:
+            ctx.count("rows_untimed", 1)
+            report_untimed(self.step.time, lambda: "" if value is None else example_of(value))
+            return ()
+        if not self._has_time:
+            self._has_time = True
+            report_timed(self.step.time)
+        self._clock.take(time)
+        now = time if self.step.disorder < 0 else watermark
+        if self.step.ids and not (is_new := self._seen.take(id_of(row, self.step), time, now)):
+            ctx.count("rows_late" if is_new is None else "rows_repeated", 1)
+            return ()
+        return ({**row, **dict(zip(TIMES, (time, watermark), strict=True))},)
+
+
+def id_of(row: Row, step: Clock) -> bytes | None:
+    """Returns by what an event is known that comes again; None: a part of that is missing, or no column says it."""
+    found = [value_of_column(row, name) for name in step.ids]
+    return None if None in found or not found else encode_key(found)
+
+
+def time_of(value: Any, step: Clock) -> int | None:
+    """Returns the microseconds since 1970 of a column's value; None if it is no time."""
+    if isinstance(value, str) and step.multiply != step.divide and value.isascii() and value.isdigit():
+        value = int(value[:30])  # of rows whose types nobody knows, in the unit that the user states
+    if isinstance(value, str):
+        text, value = value, OPERATIONS["to_timestamp"].compute(value)
+        if value is None:
+            report_failures(failures_of("to_timestamp", [show(Col(step.time))]), 1, text)
+    if value is None:
+        return None
+    if isinstance(value, datetime.datetime):
+        time = (value - _EPOCH) // _MICROSECOND
+    elif isinstance(value, datetime.date):
+        time = (value - _EPOCH.date()).days * DAY
+    elif isinstance(value, float):
+        found = value * step.multiply / step.divide
+        time = round(found) if abs(found) < 1e18 else TIME_MAX
+    else:
+        time = value * step.multiply // step.divide
+    return time if EVENT_MIN <= time <= EVENT_MAX else None
+
+
+@functools.lru_cache(64)
+def layout_of(step: Windows) -> Layout:
+    """Returns where windows lie."""
+    return days_of(step) if step.zone else Lattice(step.size, step.every, step.offset)
+
+
+class RowsInWindows:
+    """Yields a row for each window that a row is in, with the window's start and end in the place of its times."""
+
+    def __init__(self, step: Windows) -> None:
+        self.step = step
+
+    def __call__(self, row: Row, ctx: Context) -> Iterator[Row]:
+        time, watermark = [row[name] for name in TIMES]
+        left = {name: value for name, value in row.items() if name not in (*TIMES, *BOUNDS)}
+        layout = layout_of(self.step)
+        place = place_of(layout, self.step.grace, time, watermark)
+        if place is None:
+            ctx.count("rows_late", 1)
+            return
+        end, last = place.kept, layout.last_end(place.pane)
+        yield {**left, **bounds_of(layout.window(end))}
+        while end < last:
+            end = layout.end_after(end)
+            yield {**left, **bounds_of(layout.window(end))}
+
+
+class IsLate:
+    """Whether a row comes too late for all of its windows."""
+
+    def __init__(self, step: Windows) -> None:
+        self.step = step
+
+    def __call__(self, row: Row) -> bool:
+        time, watermark = [row[name] for name in TIMES]
+        return place_of(layout_of(self.step), self.step.grace, time, watermark) is None
+
+
+class SessionPair:
+    """Returns a pair of the key of a row, and the packed row."""
+
+    def __init__(self, by: tuple[str, ...], names: tuple[str, ...]) -> None:
+        self._key, self._packed = KeyOfRow(by), Packed(names)
+
+    def __call__(self, row: Row) -> tuple[bytes, Any]:
+        return self._key(row), self._packed.pack(row)
+
+
+class RowsInSessions:
+    """Yields the rows of a key, session by session, with the start and the end of theirs in the place of their times.
+
+    The rows of the key are in memory, because a session may grow until it is closed.
+    """
+
+    def __init__(self, gap: int, grace: int, names: tuple[str, ...]) -> None:
+        self.gap, self.grace, self._packed = gap, grace, Packed(names)
+
+    def __call__(self, group: tuple[bytes, Iterable[Any]], ctx: Context) -> Iterator[Row]:
+        sessions = Sessions[None](self.gap, self.grace)
+        states: dict[Window, list[tuple[int, Row]]] = {}  # with the numbers of the rows in their files' order
+        rows = map(self._packed.unpack, group[1])
+        for number, row in sorted(enumerate(rows), key=lambda numbered: numbered[1][TIMES[1]]):
+            time, watermark = row.pop(TIMES[0]), row.pop(TIMES[1])
+            sessions.advance(watermark)
+            for _, gone in sessions.forget(watermark):
+                yield from _rows_of(gone, states.pop(gone))
+            change = sessions.take(None, time, watermark)
+            if change is None:
+                ctx.count("rows_late", 1)
+                continue
+            joined = sorted([states.pop(before) for before in change.before], key=len)
+            held = joined.pop() if joined else []
+            for others in joined:
+                held += others
+            held.append((number, row))
+            states[change.session] = held
+        for _, gone in sessions.forget(TIME_MAX):
+            yield from _rows_of(gone, states.pop(gone))
+
+
+class RowsTooLate:
+    """Yields those rows of a key that are too late for its sessions; arguments as of :class:`RowsInSessions`."""
+
+    def __init__(self, gap: int, grace: int, names: tuple[str, ...]) -> None:
+        self.gap, self.grace, self._packed = gap, grace, Packed(names)
+
+    def __call__(self, group: tuple[bytes, Iterable[Any]]) -> Iterator[Row]:
+        sessions = Sessions[None](self.gap, self.grace)
+        for row in sorted(map(self._packed.unpack, group[1]), key=itemgetter(TIMES[1])):
+            time, watermark = [row[name] for name in TIMES]
+            sessions.advance(watermark)
+            sessions.forget(watermark)
+            if sessions.take(None, time, watermark) is None:
+                yield visible(row)
+
+
+def visible(row: Row) -> Row:
+    """Returns a row without hidden columns."""
+    return {name: value for name, value in row.items() if not name.startswith(HIDDEN)}
+
+
+def _rows_of(session: Window, rows: list[tuple[int, Row]]) -> Iterator[Row]:
+    bounds = bounds_of(session)
+    for _, row in sorted(rows, key=itemgetter(0)):
+        yield {**row, **bounds}
+
+
+def bounds_of(window: Window) -> Row:
+    """Returns the start and the end of a window, which stay in the years 1 to 9999."""
+    times = [min(max(time, EVENT_MIN), EVENT_MAX) for time in window]
+    return {name: _EPOCH + time * _MICROSECOND for name, time in zip(BOUNDS, times, strict=True)}

@@ -1,0 +1,112 @@
+"""Describes how a graph will be run on this machine, as the text that ``--dry-run`` and ``explain()`` print."""
+
+from __future__ import annotations
+
+from mrcore.config import show_size
+from mrcore.plan.nodes import Counting, Postings
+from mrcore.plan.physical.stages import Files, Number, Objects, Runs, Shuffled, Text, Top
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.physical.sizing import Sizing
+    from mrcore.plan.physical.stages import Rows, Stage, StageGraph
+
+
+def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False) -> str:
+    """Returns lines of text about inputs and tasks, workers, memory and intermediate files.
+
+    Args:
+        is_elsewhere: whether the job runs on a cluster, whose workers have their own number and memory.
+    """
+    lines = [*_show_inputs(graph, sizing)]
+    for index, stage in enumerate(graph.stages):
+        if stage.is_native:
+            lines += _show_native(stage, index, sizing)
+    here = f"{sizing.workers or 'none: in this process'}"
+    lines.append(f"workers    {'those of the cluster' if is_elsewhere else here}")
+    beside = "" if sizing.tmp_estimate is not None else " beside what the functions hold"
+    lines.append(
+        f"memory     at most {show_size(sizing.memory)}{beside}, {show_size(sizing.share)} a task; "
+        f"it would run with {show_size(sizing.memory_least)}"
+    )
+    limit = "no limit" if sizing.tmp_limit is None else f"limit {show_size(sizing.tmp_limit)}"
+    most = "as many bytes of intermediate files as the functions make"
+    if sizing.tmp_estimate is not None:
+        unknown = " beside the streams" if sizing.has_streams else ""
+        most = f"at most {show_size(sizing.tmp_estimate)} of intermediate files{unknown}"
+    lines.append(f"tmp        {most}, {limit}")
+    return "\n".join(lines)
+
+
+def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
+    lines = []
+    files = sum(not source.is_stream for source in sizing.inputs)
+    streams = len(sizing.inputs) - files
+    if sizing.splits:
+        more = f", {streams} streams" if streams else ""
+        lines.append(f"input      {files:,} files, {sizing.input_bytes:,} bytes{more}")
+    items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
+    lines += [f"input      {len(found.items):,} items of the program" for found in items]
+    for (index, number), splits in sizing.splits.items():
+        read = graph.stages[index].sources[number].read
+        assert isinstance(read, Files)
+        size = f"{splits.split_bytes:,} bytes each at most" if splits.split_bytes else "one a file"
+        made = _show_made(graph.stages[index])
+        lines.append(f"map        {len(splits.tasks):,} tasks, {size}: {_show_files(read)}{made}")
+    return lines
+
+
+def _show_files(read: Text | Rows) -> str:
+    if isinstance(read, Text):
+        return _show_keys(read.keys) + ("" if read.column is None else f" of column {read.column.name}")
+    return "rows of " + (", ".join(f"{column.name} {column.type}" for column in read.columns) or "no column")
+
+
+def _show_made(stage: Stage) -> str:
+    if not stage.is_native:
+        return ""
+    if stage.grouping is not None:
+        return ", grouped"
+    if stage.exchange is None or stage.fold is None:
+        return ", how many"
+    if stage.is_sketched:
+        return ", sketched (HyperLogLog)"
+    return ", with the files they are in" if isinstance(stage.fold.aggregate, Postings) else ", counted"
+
+
+def _show_native(stage: Stage, index: int, sizing: Sizing) -> list[str]:
+    if stage.is_sketched:
+        return []
+    assert stage.exchange is not None
+    partitions = sizing.partitions[index]
+    how = "by key range" if stage.exchange.by == "range" else "by key hash"
+    shuffle = [f"shuffle    {partitions:,} partitions {how}: sorted runs on disk"]
+    if isinstance(stage.emit, Runs):
+        return shuffle
+    is_shuffled = isinstance(stage.sources[0].read, Shuffled)
+    return [*([] if is_shuffled else shuffle), f"reduce     {partitions:,} tasks: {_show_reduce(stage)}"]
+
+
+def _show_keys(keys: KeyExtraction) -> str:
+    if keys.tokenizer == "lines":
+        return "lines" + (" (lower)" if keys.lower else "")
+    about = f"({keys.tokenizer}{', lower' if keys.lower else ''})"
+    if not keys.ngrams and not keys.cross_lines:
+        return f"words {about}"
+    sizes = f"{keys.n_min}" if keys.n_min == keys.n_max else f"{keys.n_min}-{keys.n_max}"
+    return f"{sizes}-grams {about}{', across lines' if keys.cross_lines else ''}"
+
+
+def _show_reduce(stage: Stage) -> str:
+    aggregate = None if stage.fold is None else stage.fold.aggregate
+    if isinstance(stage.emit, Number):
+        return "merge, count keys"
+    if stage.grouping is not None:
+        return "merge, find sessions" if stage.grouping.is_of_pieces else "merge, fold states"
+    if isinstance(aggregate, Postings):
+        return "merge, join lists of files"
+    if isinstance(stage.emit, Top):
+        return f"merge, add, top {stage.emit.limit}"
+    least = aggregate.least if isinstance(aggregate, Counting) else 1
+    return f"merge, add, {f'count >= {least}' if least > 1 else 'all'}"

@@ -1,0 +1,42 @@
+"""Lets the reduce tasks of a stage group the rows that they make, if the next stage does nothing else with them.
+
+That stage then merges the groups of all these tasks. Rows that only two tasks know need not be written as text, read,
+and shuffled.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.spec import GroupRows
+from mrcore.plan.physical.stages import LeftRows, Lines, Shuffled, Source
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.physical.stages import Stage, StageGraph
+
+
+def group_where_made(graph: StageGraph) -> StageGraph:
+    """Returns the graph in which stages group the rows that they make for others."""
+    stages = list(graph.stages)
+    for index, stage in enumerate(stages):
+        read = stage.sources[0].read
+        if stage.grouping is None or not isinstance(read, LeftRows) or stage.sources[0].sides:
+            continue
+        maker = stages[read.stage]
+        if graph.readers[read.stage] != [index] or read.stage in graph.ends or not _can_group(maker):
+            continue
+        assert isinstance(maker.emit, Lines)
+        emit = msgspec.structs.replace(maker.emit, grouped=GroupRows(stage.grouping, read.columns, read.steps))
+        stages[read.stage] = msgspec.structs.replace(maker, emit=emit)
+        stages[index] = msgspec.structs.replace(stage, sources=(Source(Shuffled(read.stage)),))
+    return msgspec.structs.replace(graph, stages=tuple(stages))
+
+
+def _can_group(stage: Stage) -> bool:
+    """Whether native code makes the rows that the reduce tasks of a stage leave."""
+    if stage.is_native or stage.ordered or stage.kept or not isinstance(stage.emit, Lines) or stage.emit.grouped:
+        return False
+    from mrcore.plan.physical.native_rows import merging_of
+
+    return merging_of(stage) is not None

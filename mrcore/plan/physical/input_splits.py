@@ -1,0 +1,179 @@
+"""Decides which map task reads which bytes of a source: finds its inputs, and chooses the size of the splits."""
+
+from __future__ import annotations
+
+import codecs
+import itertools
+from typing import NamedTuple
+
+from mrcore import config
+from mrcore.engine.scan.splits import plan_splits
+from mrcore.engine.spec import Span
+from mrcore.errors import InputError, UsageError, shown
+from mrcore.formats.compressed import HEAD_BYTES, UNICODE
+from mrcore.formats.content import check_rows_are_text, packing_of_rows
+from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs
+from mrcore.formats.row_form import Columnar, Csv, Parquet
+from mrcore.plan.folder_columns import wanted_inputs
+from mrcore.plan.physical.stages import Rows, Text
+from mrcore.storage import streams
+from mrcore.storage.mapped import FileState, shown_name
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.formats.growing import Snapshots
+    from mrcore.formats.packed_blocks import Entry
+    from mrcore.plan.options import Options
+
+TASKS_MAX = 1 << 20
+SLOW_BYTES = 64 * config.MIB  # of a compressed file that takes seconds to unpack
+DENSITY = 2  # as many bytes of text take as long as one of a compressed column
+STREAM_BYTES = 256 * config.MIB  # what a stream of rows is taken for that does not end soon
+
+PYTHON_SPLIT_MIN, PYTHON_SPLIT_MAX = config.MIB, 64 * config.MIB
+"""Python takes about a hundred times as long per byte as native code, so its splits are smaller."""
+
+
+class Splits(NamedTuple):
+    """The map tasks of one source of text."""
+
+    inputs: list[Input]
+    tasks: list[tuple[Span, ...]]
+    split_bytes: int  # 0: one task per file
+    found: tuple[Input, ...] = ()  # all inputs, if a condition on the names of folders has left out some
+    slow: tuple[bytes, ...] = ()  # large files that one process unpacks; of bgzip's files, all workers unpack some
+    density: int = 1  # bytes of text for each byte of the inputs, about: Parquet is compressed inside
+
+    @property
+    def size(self) -> int:
+        """Bytes of the inputs whose size is known."""
+        return sum(source.bytes for source in self.inputs)
+
+    @property
+    def text_bytes(self) -> int:
+        """About as many bytes as the same rows have as text. It decides how many part files there are."""
+        return self.size * self.density
+
+    @property
+    def packings(self) -> dict[str, bytes]:
+        """The packings of the inputs, each with the path of one that has it. Of a stream, also that of its bytes."""
+        found = {source.packing: source.path for source in self.inputs}
+        for source in self.inputs if STREAM in found else ():
+            if source.packing == STREAM and not source.raw:
+                found[packing_of_rows(source.path, streams.first_bytes(source.path, HEAD_BYTES))] = source.path
+        return found
+
+    @property
+    def is_known(self) -> bool:
+        """Whether none of the inputs is a stream."""
+        return not any(source.is_stream for source in self.inputs)
+
+
+def python_split(input_bytes: int) -> int:
+    """Returns the default bytes of a split that Python functions read: an eighth of the input, from 1 MiB to 64 MiB."""
+    return min(PYTHON_SPLIT_MAX, max(PYTHON_SPLIT_MIN, -(-input_bytes // config.SPLITS_AIM)))
+
+
+def split_inputs(
+    files: Text | Rows, options: Options, *, is_native: bool, is_index: bool, where: tuple[Expression, ...] = (),
+    in_order: bool = False, snapshots: Snapshots | None = None,
+) -> Splits:  # fmt: skip
+    """Finds the inputs of a source, and divides them among map tasks.
+
+    Args:
+        is_native: native code reads them, so the splits are large.
+        is_index: the files are numbered by their names.
+        where: conditions on rows, without which nobody needs them.
+        in_order: one task reads each file, because rows depend on those before them.
+        snapshots: of the job's files, which may grow; None: the files must stay as they are.
+
+    Raises:
+        UsageError: the splits would be too many.
+        InputError: see :func:`mrcore.formats.inputs.find_inputs`.
+    """
+    is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut
+    logs = _files_of(files.cut) if files.cut else []
+    states = {path: state for log in logs for path, state in log.items()}
+    stated = files.encoding if isinstance(files, Text) and files.form is None else None
+    is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
+    look = files.form is not None or is_fine or is_foreign or bool(states)
+    inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)
+    if is_foreign and (marked := next((source for source in inputs if source.packing in UNICODE), None)):
+        how = "mrcore reads it as UTF-8: write encoding='utf-8'"
+        raise InputError(f"not {stated}, but {marked.packing} by its byte order mark: {shown(marked.path)}: {how}")
+    if files.form is not None and not isinstance(files.form, Columnar):
+        check_rows_are_text(inputs)
+    if states:
+        inputs = [_up_to(source, states[source.path]) for source in inputs]
+    if files.form is not None:
+        inputs = [_looked_at(source) if source.size is None else source for source in inputs]
+        if files.form.encoding:
+            inputs = [source if source.packing else source._replace(packing=RECODED) for source in inputs]
+    if snapshots is not None and not states and not isinstance(files.form, Columnar):
+        inputs = snapshots.pin(inputs, files.form)
+    found: tuple[Input, ...] = ()
+    if isinstance(files, Rows) and len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
+        found, inputs = tuple(inputs), wanted
+    if is_index:
+        inputs = sorted(inputs, key=lambda source: shown_name(source.path))
+    total = sum(source.bytes for source in inputs)
+    split = options.split
+    if split is None:
+        split = config.split_size(total) if is_native else python_split(total)
+        if is_native and isinstance(files.form, Columnar):
+            split //= DENSITY
+    if split and total // split > TASKS_MAX:
+        raise UsageError(f"too many map tasks: {total // split:,} splits of {split:,} bytes: write a larger --split")
+    whole = in_order or (isinstance(files, Text) and files.keys.cross_lines)
+    slow: list[bytes] = []
+
+    def entries_of(source: Input) -> Sequence[Entry]:
+        if isinstance(files.form, Csv) or (files.form is not None and files.form.encoding) or source.packing == RECODED:
+            return ()  # nobody who begins in the middle knows what is inside quotes
+        from mrcore.formats.packed_blocks import find_entries
+
+        found = find_entries(source)
+        if not found and source.packing not in UNICODE and source.size is not None and source.size >= SLOW_BYTES:
+            slow.append(source.path)
+        return found
+
+    tasks = plan_splits(
+        inputs, split or 1, per_file=split == 0, taper=options.split is None, whole=whole, entries_of=entries_of,
+        continuing=_continuing(inputs, logs) if in_order and logs and not is_index else (),
+    )  # fmt: skip
+    density = EXPANSION if isinstance(files.form, Parquet) else 1
+    return Splits(inputs, tasks, split, found, tuple(slow), density)
+
+
+def _files_of(cut: bytes) -> list[dict[bytes, FileState]]:
+    from mrcore.connectors.files.cut import Cut, find_logs
+
+    return find_logs(Cut.decode(cut))
+
+
+def _continuing(inputs: list[Input], logs: list[dict[bytes, FileState]]) -> set[bytes]:
+    """Returns the paths of the inputs with text that follow another such one of their log."""
+    numbers = {path: number for number, log in enumerate(logs) for path in log}
+    paths = [source.path for source in inputs if source.bytes]
+    return {path for last, path in itertools.pairwise(paths) if numbers[path] == numbers[last]}
+
+
+def _up_to(source: Input, state: FileState) -> Input:
+    """Returns the beginning of a file that may have more. Tasks get the text behind NUL padding in pieces."""
+    from mrcore.connectors.files.copies import padding_of
+
+    padding = 0 if source.raw else padding_of(source.path)
+    if source.packing:
+        return source._replace(state=state._replace(size=source.size or 0)) if padding else source
+    if padding:
+        return source._replace(size=max(0, state.size - padding), state=state, packing=RECODED)
+    return source._replace(size=state.size, state=state)
+
+
+def _looked_at(source: Input) -> Input:
+    """Returns a stream of rows as input that has a size: that of its text, if it was short, else a guess."""
+    stream = streams.looked_at(source.path, LOOK_BYTES)
+    return source._replace(size=len(stream.head) if stream.is_whole else STREAM_BYTES, packing=STREAM)

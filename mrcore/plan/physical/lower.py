@@ -1,0 +1,420 @@
+"""Cuts a rewritten plan into stages. A stage ends where equal keys come together, or where several nodes read it.
+
+Steps behind an exchange run in the reduce tasks of the same stage. Behind native code they begin a stage of their own
+instead, which reads the output of the native one, so that the longest native part of a chain stays native.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.row_spec import Grouping, columns_after, columns_used, prune
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import Column, Csv
+from mrcore.plan.nodes import (
+    Apply,
+    Batches,
+    Cache,
+    Cached,
+    Checkpoint,
+    Collect,
+    Counting,
+    Distinct,
+    End,
+    Ends,
+    Group,
+    GroupBy,
+    Hooks,
+    InOrder,
+    InParts,
+    Items,
+    Join,
+    Node,
+    Postings,
+    Repartition,
+    Scan,
+    Size,
+    Sort,
+    Table,
+    Tokens,
+    Total,
+    Union,
+    Verify,
+    Write,
+    walk,
+)
+from mrcore.plan.part_nodes import Limit, RowBatches, SampledTable
+from mrcore.plan.physical.bucket_steps import with_buckets
+from mrcore.plan.physical.grouped_stages import group_where_made
+from mrcore.plan.physical.open_stage import OpenStage, with_call
+from mrcore.plan.physical.orders import SHUFFLES, below_clocks, in_order, part_orders
+from mrcore.plan.physical.session_stages import find_sessions
+from mrcore.plan.physical.shared_shuffles import is_side, share_shuffles
+from mrcore.plan.physical.stages import (
+    Call,
+    Chain,
+    Different,
+    Elements,
+    Exchange,
+    Fold,
+    LeftRows,
+    Lines,
+    Number,
+    Objects,
+    Output,
+    Rows,
+    Source,
+    Stage,
+    StageGraph,
+    Text,
+    Top,
+)
+from mrcore.plan.properties import ROW_FORMATS, can_be_left, fields_of, is_native
+from mrcore.plan.rewrite import prepare
+from mrcore.plan.rewrite.caches import choose_cells
+from mrcore.plan.rewrite.rules import share
+from mrcore.plan.rewrite.tiers import choose_tiers
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.physical.stages import Emit
+    from mrcore.storage.attachments import Attachments
+
+
+def graph_of(
+    plan: Node, name: str = "", memory: int | None = None, workers: int | None = None,
+    attachments: Attachments | None = None,
+) -> StageGraph:  # fmt: skip
+    """Rewrites a plan and returns its stages.
+
+    Args:
+        plan: its last node is an end.
+        name: of the job, for people, if Python functions run in it; by default the names of its steps.
+        memory, workers: bytes and processes that the user allows the job; None: the user did not say.
+        attachments: the job's variables and data files, on which cached elements may depend.
+    """
+    graph = lower(prepare(choose_cells(plan, attachments), memory, workers))
+    if not name and (len(graph.stages) > 1 or not graph.stages[0].is_native):
+        from mrcore.plan.explain import show_steps
+
+        name = show_steps(plan.inputs[0] if isinstance(plan, Ends) else plan)
+    return msgspec.structs.replace(graph, name=name)
+
+
+def lower(plan: Node, *, native: bool = True) -> StageGraph:
+    """Returns the stages of a plan whose last node is an end.
+
+    Args:
+        plan: as :func:`mrcore.plan.rewrite.rewrite` returns it.
+        native: if False, all stages run Python functions, even where native code could do the work.
+    """
+    lowering = _Lowering(part_orders(share(choose_tiers(plan, native=native))))
+    graph = StageGraph(tuple(lowering.stages), tuple(lowering.ends), lowering.verify)
+    return group_where_made(share_shuffles(find_sessions(graph)))
+
+
+FLAT_MAPS_MAX = 5000  # in one chain: each takes some hundred bytes of the stack
+HELD_MAX = 32  # joins in one stage whose rows each process holds; each also takes a batch of all columns
+NESTED_MAX = 32  # unions with steps between them in one stage, whose size is the square of that
+_NOT_CLOSED = (Scan, Table, Items, Tokens, Cached, Limit)  # several stages can read these as they are
+
+
+class _Lowering:
+    """Goes through a plan, inputs first, and collects its stages."""
+
+    def __init__(self, plan: Node) -> None:
+        self.stages: list[Stage] = []
+        self.ends: list[int] = []
+        self.verify = False
+        nodes = walk(plan)
+        self._readers = Counter(one.digest for node in nodes for one in node.inputs)
+        self._ordered = in_order(nodes)
+        self._timed = below_clocks(nodes)
+        self._found: dict[bytes, OpenStage] = {}
+        self._closed: dict[tuple[bytes, bool, int | None], OpenStage] = {}
+        for node in nodes:
+            made = self._lower(node, [self._input(one, node) for one in node.inputs])
+            is_shared = self._readers[node.digest] > 1 and not isinstance(node, _NOT_CLOSED) and not is_side(node)
+            if is_shared and not made.native and node.digest not in self._timed:
+                made = self._close(made, ordered=node.digest in self._ordered)
+            self._found[node.digest] = made
+
+    def _input(self, node: Node, reader: Node) -> OpenStage:
+        """Returns the stage that a node reads.
+
+        A native stage with several readers stays open, because each native reader gets a stage of its own.
+        """
+        if self._readers[node.digest] == 1:
+            return self._found.pop(node.digest)  # so that a long chain does not hold all of its beginnings
+        found = self._found[node.digest]
+        if not found.native or is_native(reader):
+            return found
+        at = node.digest, self._takes_in_order(reader), reader.parts if isinstance(reader, InParts) else None
+        if at not in self._closed:
+            self._closed[at] = self._finish(found, ordered=at[1])
+        return self._closed[at]
+
+    def _takes_in_order(self, node: Node) -> bool:
+        return node.digest in self._ordered and not isinstance(node, SHUFFLES)
+
+    def _close(
+        self, stage: OpenStage, emit: Emit | None = None, *, ordered: bool, kept: bool = False, cell: Any = None
+    ) -> OpenStage:  # fmt: skip
+        """Completes a stage, and returns a new one that reads its output.
+
+        Args:
+            ordered: its parts, one after the other, must be in the order of their keys.
+        """
+        emit, exchange = emit or Elements(), stage.exchange
+        if stage.top is not None:
+            assert isinstance(emit, Elements | Lines)
+            emit = Top(stage.top, emit)
+        elif ordered and stage.native and exchange is not None:
+            exchange = Exchange("range")
+        made = Stage(stage.sources, exchange, stage.fold, stage.after, emit, ordered, kept, cell)
+        if not stage.native:
+            from mrcore.plan.physical.native_rows import why_python
+
+            _check_depth(made)
+            made = msgspec.structs.replace(made, why_python=why_python(made))
+        self.stages.append(made)
+        return OpenStage((Source(Output(len(self.stages) - 1)),))
+
+    def _lower(self, node: Node, inputs: list[OpenStage]) -> OpenStage:
+        if isinstance(node, Scan):
+            how = {"encoding": node.encoding, "raw": node.raw, "cut": node.cut}
+            text = Text(node.paths, form=node.form, column=node.column, **how)  # type: ignore[arg-type]
+            return OpenStage((Source(text),))
+        if isinstance(node, Table):
+            columns = (*node.columns, *node.inner) if node.steps else node.columns
+            sample = node.sample if isinstance(node, SampledTable) else None
+            inner = () if node.steps else node.inner
+            rows = Rows(node.paths, node.form, columns, node.raw, node.steps, sample, inner, node.cut)
+            return OpenStage((Source(rows),))
+        if isinstance(node, Items):
+            return OpenStage((Source(Objects(node.items)),))
+        if isinstance(node, Cached):
+            stored = OpenStage((Source(node.stored),))
+            columns = node.stored.columns
+            return self._leave(stored, columns, ordered=True, kept=True) if columns else stored
+        ordered = self._takes_in_order(node)
+        if isinstance(node, Union):
+            # A branch that ends in a shuffle becomes a stage of its own; the others become sources of this one.
+            is_open = [one.exchange is None and (node.digest in self._timed or not _is_nested(one)) for one in inputs]
+            pairs = zip(inputs, is_open, strict=True)
+            opened = [one if stays else self._finish(one, ordered=ordered) for one, stays in pairs]
+            return OpenStage(tuple(source for one in opened for source in one.sources))
+        stage = inputs[0]
+        if isinstance(node, Join):
+            return self._look_up(node, *inputs)
+        if isinstance(node, Tokens):
+            (source,) = stage.sources
+            return OpenStage((Source(msgspec.structs.replace(source.read, keys=node.keys)),))
+        if isinstance(node, Verify | Ends | InOrder | InParts):
+            self.verify |= isinstance(node, Verify)
+            return stage
+        if isinstance(node, Limit):
+            return self._close(stage, Elements(node.limit), ordered=True)
+        if isinstance(node, Checkpoint | Cache):
+            cell, ordered = (node.cell, True) if isinstance(node, Cache) else (None, ordered)
+            if node.columns and can_be_left(node.columns):
+                return self._left(stage, node.columns, ordered=ordered, kept=True, cell=cell)
+            return self._close(stage, ordered=ordered, kept=True, cell=cell)
+        if isinstance(node, End):
+            return self._end(node, stage, ordered=ordered)
+        if isinstance(node, RowBatches):
+            return self._batches(node, stage, ordered=ordered)
+        if isinstance(node, Apply | Batches):
+            if stage.native:  # it stays native, because the function gets a stage of its own
+                stage = self._finish(stage, ordered=ordered)
+            elif (stage.exchange is not None and not ordered) or isinstance(stage.sources[0].read, Output):
+                stage = self._cut(node.code, stage)
+            kind = node.kind if isinstance(node, Apply) else "batches"
+            return stage.add(Call(kind, node.code), node.hooks)
+        return self._shuffle(node, stage)
+
+    def _finish(self, stage: OpenStage, *, ordered: bool, kept: bool = False, cell: Any = None) -> OpenStage:
+        """Completes a stage, and returns a new one that reads its output: rows, if native code makes groups."""
+        columns = () if stage.grouping is None else stage.grouping.results
+        if columns and can_be_left(columns):
+            return self._leave(stage, columns, ordered=ordered, kept=kept, cell=cell)
+        return self._close(stage, ordered=ordered, kept=kept, cell=cell)
+
+    def _cut(self, code: Any, stage: OpenStage) -> OpenStage:
+        """Has a stage leave its rows before a function of ours makes pairs of them, so that native code does that."""
+        from mrcore.plan.functions.best_rows import GroupedPair
+        from mrcore.plan.functions.row_functions import CsvLine, FirstPairs, SortedPair
+        from mrcore.plan.joins import Side
+
+        is_pair = isinstance(code, Side | SortedPair | FirstPairs | GroupedPair)
+        if not is_pair or not code.columns or not can_be_left(code.columns):
+            return stage
+        line = CsvLine(tuple([column.name for column in code.columns]))
+        return self._leave(stage.add(Call("map", line), Hooks()), code.columns)
+
+    def _look_up(self, node: Join, stage: OpenStage, side: OpenStage) -> OpenStage:
+        """Joins rows with those of another stage, which each process holds."""
+        from mrcore.plan.joins import Looked, lookup_of
+        from mrcore.plan.physical.native_rows import is_taken
+
+        assert node.columns is not None
+        side = self._left(side, node.columns[1])
+        is_full = any(len(source.sides) >= HELD_MAX for source in stage.sources)
+        if stage.native or stage.exchange is not None or is_full or not all(map(is_taken, stage.sources)):
+            stage = self._left(stage, node.columns[0])
+        held = side.sources[0].read
+        assert isinstance(held, LeftRows)
+        made = []
+        for source in stage.sources:
+            call = Call("flat_map", Looked(lookup_of(node, len(source.sides))))
+            chain = with_call(source.chain, call, Hooks())
+            made.append(msgspec.structs.replace(source, chain=chain, sides=(*source.sides, held)))
+        return stage._replace(sources=tuple(made))
+
+    def _batches(self, node: RowBatches, stage: OpenStage, *, ordered: bool) -> OpenStage:
+        """Has a function take rows in batches where they are read: from files, or from what an earlier stage left."""
+        given = node.code.given
+        are_read = [isinstance(one.read, Rows | LeftRows) and not one.chain.calls for one in stage.sources]
+        if stage.exchange is not None or not all(are_read):
+            if can_be_left(given):
+                stage = self._left(stage, given, ordered=ordered)
+            else:
+                if stage.native:  # it leaves lines, of which another stage makes rows
+                    stage = self._close(stage, ordered=ordered)
+                stage = self._close(stage, ordered=ordered)
+        sources = []
+        for source in stage.sources:
+            read = source.read
+            if isinstance(read, Rows) and read.steps:
+                steps, needed = prune(read.steps, [column.name for column in given])
+                columns = tuple([column for column in read.columns if column.name in needed])
+                source = Source(msgspec.structs.replace(read, columns=columns, steps=steps))
+            sources.append(source)
+        return stage._replace(sources=tuple(sources)).add(Call("batches", node.code), Hooks())  # type: ignore[arg-type]
+
+    def _left(
+        self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
+        cell: Any = None,
+    ) -> OpenStage:  # fmt: skip
+        """Has a stage leave rows of these columns, and returns a new one that reads them."""
+        from mrcore.plan.functions.row_functions import Computed, CsvLine
+
+        names = tuple([column.name for column in columns])
+        if stage.native:
+            stage = self._finish(stage, ordered=ordered, kept=kept, cell=cell)
+            kept = False
+        read = stage.sources[0].read
+        if not kept and isinstance(read, LeftRows) and stage == OpenStage((Source(read),)):  # they are left already
+            return OpenStage((Source(msgspec.structs.replace(read, columns=columns)),))
+        stage = stage.add(Call("map", Computed(tuple([(name, Col(name)) for name in names]), keeps=False)), Hooks())
+        stage = stage.add(Call("map", CsvLine(names)), Hooks())
+        return self._leave(stage, columns, ordered=ordered, kept=kept, cell=cell)
+
+    def _leave(
+        self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
+        cell: Any = None,
+    ) -> OpenStage:  # fmt: skip
+        """Completes a stage that leaves lines of CSV, and returns a new one that reads their rows."""
+        columns = tuple([Column(column.name, column.type) for column in columns])  # not what is special in their files
+        self._close(stage, Lines("rows", columns=columns), ordered=ordered, kept=kept, cell=cell)
+        names = tuple([column.name for column in columns])
+        return OpenStage((Source(LeftRows(len(self.stages) - 1, Csv(names=names, is_left=True), columns)),))
+
+    def _rows_of(self, node: GroupBy, stage: OpenStage) -> OpenStage:
+        """Returns a stage that reads the rows of groups, with those steps that native code takes."""
+        used = columns_used(node.by, node.aggregates)
+        columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used])
+        (source, *others) = stage.sources
+        if not stage.native and stage.exchange is None and not others and isinstance(source.read, Rows | LeftRows):
+            from mrcore.plan.physical.native_rows import steps_of
+
+            found = steps_of(source) if source.chain.calls else None
+            if found is not None:
+                read = msgspec.structs.replace(source.read, columns=found[0], steps=found[1])
+                return OpenStage((Source(read, sides=source.sides),))
+        return self._left(stage, columns)
+
+    def _shuffle(self, node: Any, stage: OpenStage) -> OpenStage:
+        if isinstance(node, GroupBy) and not isinstance(node.input, Table):
+            stage = self._rows_of(node, stage)
+        if isinstance(node, Sort):
+            assert stage.native
+            return stage._replace(top=node.limit)
+        if stage.exchange is not None:
+            stage = self._close(stage, ordered=False)
+        if isinstance(node, Distinct):
+            return stage._replace(exchange=Exchange(), fold=Fold(Different(node.approx), early=True), native=True)
+        if isinstance(node, GroupBy):
+            return _grouped(node, stage)
+        exchange = Exchange("hash" if node.partitioner is None else "function", node.partitions, node.partitioner)
+        after = Chain(hooks=node.hooks)
+        if isinstance(node, Repartition):
+            return stage._replace(exchange=exchange, fold=Fold(each=True), after=after)
+        assert isinstance(node, Group)
+        fold = Fold(node.aggregate, node.combine, node.reduce, early=node.early)
+        native = isinstance(node.aggregate, Counting | Postings)  # these are left only where native code runs them
+        return stage._replace(exchange=exchange, fold=fold, after=after, native=native)
+
+    def _end(self, node: End, stage: OpenStage, *, ordered: bool) -> OpenStage:
+        emit: Emit = Number()
+        if isinstance(node, Size | Total):
+            stage = stage._replace(native=isinstance(node, Size))
+        elif isinstance(node, Collect):
+            emit = Elements(node.limit)
+            if node.limit is None and not stage.native and node.columns:
+                from mrcore.plan.physical.native_rows import leaves_merged
+
+                tried = Stage(stage.sources, stage.exchange, stage.fold, stage.after)
+                if leaves_merged(tried, node.columns):  # so that functions make nothing but objects
+                    stage = self._left(stage, node.columns, ordered=ordered)
+        else:
+            assert isinstance(node, Write)
+            emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
+            if node.format in ROW_FORMATS and not is_native(node):
+                from mrcore.plan.functions.row_functions import line_of
+
+                code = line_of(node.format, node.columns)
+                stage = self._finish(stage, ordered=ordered) if stage.native else stage
+                is_table = node.single and node.format in ("arrow", "parquet") and can_be_left(node.columns)
+                if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
+                    stage = self._left(stage, node.columns, ordered=ordered)
+                if node.folders:
+                    from mrcore.engine.rows.folder_parts import FolderRow
+
+                    stage = stage.add(Call("map", FolderRow(tuple([column.name for column in node.folders]))), Hooks())
+                stage = stage.add(Call("map", code), Hooks())
+            elif stage.native and not is_native(node):  # native code can only write keys with their numbers
+                stage = self._finish(stage, ordered=ordered)
+        made = self._close(stage, emit, ordered=ordered)
+        self.ends.append(len(self.stages) - 1)
+        return made
+
+
+def _check_depth(stage: Stage) -> None:
+    for chain in (stage.after, *[source.chain for source in stage.sources]):
+        if sum(call.kind in ("flat_map", "map_record") for call in chain.calls) > FLAT_MAPS_MAX:
+            raise UsageError(f"more than {FLAT_MAPS_MAX:,} flat_map() steps in a row: call checkpoint() between them")
+
+
+def _is_nested(stage: OpenStage) -> bool:
+    """Whether many unions with steps between them made a stage. Each of its sources has all the later steps."""
+    return len({len(source.chain.calls) for source in stage.sources}) > NESTED_MAX
+
+
+def _grouped(node: GroupBy, stage: OpenStage) -> OpenStage:
+    """Returns the stage that groups the rows of files, or of an earlier stage. It reads only the columns it needs."""
+    (source,) = stage.sources
+    read = source.read
+    assert isinstance(read, Rows | LeftRows)
+    is_table = isinstance(node.input, Table) and not read.steps
+    known = (fields_of(node.input) or ()) if is_table else read.columns
+    steps, needed = prune(*with_buckets(known, read.steps, node))
+    columns = tuple([column for column in known if column.name in needed])
+    source = msgspec.structs.replace(source, read=msgspec.structs.replace(read, columns=columns, steps=steps))
+    # The columns of a group are those of the batches that come out of the steps, in their order.
+    fold = Fold(Grouping(columns_after(columns, steps), node.by, node.aggregates, node.shown), early=True)
+    return stage._replace(sources=(source,), exchange=Exchange(), fold=fold, native=True)

@@ -1,0 +1,370 @@
+"""Finds out what native code can do of steps that are functions of ours on the rows of files.
+
+The functions remain what the steps mean. A task calls them wherever native code finds something that it does not know,
+such as a key of JSON that no column has; see :mod:`mrcore.engine.rows.row_output`.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from mrcore.engine import row_spec
+from mrcore.engine.expr import expressions
+from mrcore.engine.expr.expressions import SET, Col, Lit, columns_in, is_native, show
+from mrcore.engine.expr.pruning import conditions_of
+from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, take_step, with_last_named
+from mrcore.engine.rows.folder_parts import FolderRow
+from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
+from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines, Parquet
+from mrcore.plan.functions.best_rows import BestOf, GroupedPair, RowsOfBest
+from mrcore.plan.functions.known_columns import KnownColumns
+from mrcore.plan.functions.other_keys import KeysAsText
+from mrcore.plan.functions.row_functions import (
+    ColumnOf,
+    Computed,
+    Condition,
+    CsvLine,
+    FirstPairs,
+    RowsOfKey,
+    SortedPair,
+    json_row,
+)
+from mrcore.plan.joins import LEFT, JoinedRows, Looked, Side
+from mrcore.plan.nodes import Hooks
+from mrcore.plan.physical.stages import Call, Chain, Fold, LeftRows, Lines, Rows, Shuffled, Text
+from mrcore.plan.properties import can_be_left
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.physical.stages import Source, Stage
+
+Columns = tuple[Column, ...]
+COLUMN_BYTES = 17 << 10  # of a batch
+COLUMNS_FREE = 1000  # that a task may read before their batch counts
+CALL_BYTES, VALUE_BYTES = 2 << 10, 200  # objects for an operation and for a value of a set, in both tiers
+TEXT_COPIES = 8  # of a set, in messages, specs and programs
+LEFT_ROWS = "rows that native code does not know"
+"""Why a stage needs functions although native code does its work: :mod:`mrcore.engine.rows.row_output` has such rows.
+"""
+
+
+def batches_of(source: Source) -> BatchFunction | None:
+    """Returns the function that gets the rows of a source in batches, if there is one."""
+    code: Any = source.chain.calls[0].code if source.chain.calls else None
+    return code if isinstance(code, BatchFunction) else None
+
+
+def columns_read(source: Source) -> tuple[Columns, bool]:
+    """Returns the columns that the steps of a source look at, and whether they look at whole rows."""
+    read = source.read
+    assert isinstance(read, Rows | LeftRows)
+    if batches_of(source):  # pyarrow gives whole rows of Parquet, unless native code takes steps before
+        in_path = any(column.in_path for column in read.columns)
+        is_whole = isinstance(read.form, JsonLines) or (isinstance(read.form, Columnar) and not in_path)
+        return read.columns, is_whole and not read.steps  # whole lines of JSON show keys that no column has
+    used = dict[str, None]()
+    for call in source.chain.calls:
+        if isinstance(call.code, Condition):
+            used |= columns_in(call.code.expression)
+            continue
+        if isinstance(call.code, Looked):
+            used |= {name: None for name, _ in call.code.lookup.on}
+            continue
+        if isinstance(call.code, ColumnOf) and isinstance(read.form, JsonLines):
+            used[call.code.name] = None
+        elif not isinstance(call.code, Computed):
+            break
+        else:
+            for _, computed in call.code.columns:
+                used |= columns_in(computed)
+        if isinstance(call.code, ColumnOf) or not call.code.keeps:  # a value inside an object is in the object's column
+            outer = {name[:at] for name in used for at, character in enumerate(f"{name}.") if character == "."}
+            found = [one for one in read.columns if one.name in outer]
+            if isinstance(read, Rows) and isinstance(read.form, Columnar):  # which has fields as columns of their own
+                found = [one for one in (*read.columns, *read.inner) if one.name in used]
+            return tuple(found) or read.columns[:1], False
+    return read.columns, True
+
+
+def conditions_on(source: Source) -> tuple[Expression, ...]:
+    """Returns conditions that the rows of a source must fulfil, if its files may say which of them do not."""
+    read = source.read
+    if not isinstance(read, Rows) or not (isinstance(read.form, Parquet) or any(one.in_path for one in read.columns)):
+        return ()
+    steps, known = list(read.steps), _by_name(read.columns)
+    for call in source.chain.calls:
+        step = _step_of(call, known)
+        if step is None:
+            break
+        steps.append(step)
+        take_step(known, step)
+    return conditions_of(steps)
+
+
+def steps_of(source: Source) -> tuple[Columns, tuple[RowStep, ...]] | None:
+    """Returns the columns that native code reads of a source, and all of its steps; None: only functions take them."""
+    if any(isinstance(call.code, KeysAsText | KnownColumns) for call in source.chain.calls):
+        return None  # functions must get the rows with other keys
+    columns, _ = columns_read(source)
+    found = _steps(Chain((*source.chain.calls, *source.chain.calls[:1]), source.chain.hooks), columns)
+    return None if found is None else (columns, found[0])
+
+
+def bytes_of_steps(stage: Stage) -> int:
+    """Returns about how many bytes a task holds for computed columns, very wide rows and the values of ``is_in``."""
+    most = 0
+    for source in stage.sources:
+        steps = [*getattr(source.read, "steps", ()), *[call.code for call in (*source.chain.calls, *stage.after.calls)]]
+        named = [pair for step in steps if isinstance(step, row_spec.Select | Computed) for pair in step.columns]
+        made: list[Expression] = [one for _, one in named if not isinstance(one, Col)]
+        columns = min(len(made), len(dict(named)))
+        if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
+            columns += max(0, len(columns_read(source)[0]) - COLUMNS_FREE)
+        made += [step.condition for step in steps if isinstance(step, row_spec.Where)]
+        made += [step.expression for step in steps if isinstance(step, Condition)]
+        most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, made)))
+    return most
+
+
+def _bytes_of(expression: Expression) -> int:
+    if isinstance(expression, Lit) and expression.kind.startswith(SET) and isinstance(text := expression.value, str):
+        return VALUE_BYTES * text.count(",") + TEXT_COPIES * len(text)
+    return CALL_BYTES + sum(map(_bytes_of, expression.arguments)) if isinstance(expression, expressions.Call) else 0
+
+
+def is_taken(source: Source) -> bool:
+    """Whether native code reads the rows of a source and takes all of its steps."""
+    return isinstance(source.read, Rows | LeftRows) and (not source.chain.calls or steps_of(source) is not None)
+
+
+def doing_of(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
+    """Returns what native code does with the rows of a source; None: only functions can."""
+    chain = source.chain
+    if batches := batches_of(source):
+        columns, chain = batches.made, Chain(chain.calls[1:], chain.hooks)
+    elif isinstance(source.read, Rows | LeftRows):
+        columns, _ = columns_read(source)
+    if not chain.calls or not (batches or isinstance(source.read, Rows | LeftRows)):
+        return None
+    if stage.exchange is None:
+        return _writing(chain, columns, stage.emit)
+    found = _steps(chain, columns)
+    folds = stage.fold != Fold() and not (stage.fold and isinstance(stage.fold.aggregate, BestOf))
+    if found is None or folds or stage.exchange.partitioner is not None:
+        return None
+    steps, after = found
+    names, last, first = _indices(after), source.chain.calls[-1].code, 0
+    order = list[tuple[str, bool, bool]]()
+    if isinstance(last, FirstPairs):
+        first, last = last.limit, last.pair
+    if isinstance(last, SortedPair) and last.packed.names == tuple(names):
+        by = [(name, False, descends) for name, descends in last.key.by]
+        use = "sorted"
+    elif isinstance(last, Side) and last.packed.names == tuple(names):
+        floats = last.floats or (False,) * len(last.on)
+        by = [(name, as_float, False) for name, as_float in zip(last.on, floats, strict=True)]
+        use = "left" if last.side == LEFT else "right"
+    elif isinstance(last, GroupedPair) and last.packed.names == tuple(names):
+        by, use = [(name, False, False) for name in last.key.by], "grouped"
+        order = [(name, False, descends) for name, descends in last.order.by]
+        first = stage.fold.aggregate.limit if stage.fold and isinstance(stage.fold.aggregate, BestOf) else 0
+    else:
+        return None
+    if any(name not in names for name, _, _ in (*by, *order)):
+        return None
+    keys, within = [tuple([(names[name], *how) for name, *how in one]) for one in (by, order)]
+    return RowPairing(columns, steps, use, keys, within, first)  # type: ignore[arg-type]
+
+
+def feeding_of(source: Source) -> RowFeeding | None:
+    """Returns the first steps of a source that native code takes before functions get the rows; None: none."""
+    if not isinstance(source.read, Rows | LeftRows) or batches_of(source):
+        return None
+    columns, _ = columns_read(source)
+    if isinstance(source.read.form, Columnar) and any(column.type not in PLAIN_TYPES for column in columns):
+        return None  # native code has these values as text, which loses their types
+    steps, inner = list[RowStep](), _looked_into(source, columns)
+    after = _by_name((*columns, *inner))
+    for call in source.chain.calls:
+        step = _step_of(call, after)
+        if step is None or isinstance(step, row_spec.Lookup) or _replaces(call, inner):
+            break
+        steps.append(step)
+        take_step(after, step)
+    return RowFeeding(tuple(steps), inner) if steps and all(column.name for column in columns) else None
+
+
+def _looked_into(source: Source, columns: Columns) -> Columns:
+    """Returns the columns inside the values of others that the first steps of a source read."""
+    if not isinstance(source.read, Rows) or not source.read.inner:
+        return ()
+    used, names = dict[str, None](), _by_name(columns)
+    for call in source.chain.calls:
+        if isinstance(call.code, Condition):
+            used |= columns_in(call.code.expression)
+        elif isinstance(call.code, Computed):
+            used |= {name: None for _, one in call.code.columns for name in columns_in(one)}
+        else:
+            break
+    return tuple([one for one in source.read.inner if one.name in used and one.name not in names])
+
+
+def _replaces(call: Call, inner: Columns) -> bool:
+    """Whether a step makes a column anew into whose old values later steps could look, or one of that name."""
+    made = dict(call.code.columns) if isinstance(call.code, Computed) else {}
+    return any(one.path[0] in made or one.name in made for one in inner)
+
+
+def merging_of(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
+    """Returns how native code writes the rows that the shuffle of a stage gives; None: only functions can."""
+    if stage.exchange is None or not stage.after.calls:
+        return None
+    sides = list[Columns]()
+    for source in stage.sources:
+        shuffled = source.read.source if isinstance(source.read, Shuffled) else None
+        doing = doing_of(stage, shuffled or source)
+        if not isinstance(doing, RowPairing):
+            return None
+        sides.append(columns_after(doing.columns, doing.steps))
+    first, left = stage.after.calls[0].code, sides[-1]
+    if isinstance(first, RowsOfKey) and len(sides) == 1:
+        merging, columns = RowMerging(_types(left)), left
+    elif isinstance(first, RowsOfBest) and stage.fold is not None:
+        merging, columns = RowMerging(_types(left), best=stage.fold.aggregate.limit), left
+    elif isinstance(first, JoinedRows) and len(sides) == 2:
+        joined = _joined(first, sides[0], left)
+        if joined is None:
+            return None
+        merging, columns = joined
+    else:
+        return None
+    writing = _writing(Chain(stage.after.calls[1:], stage.after.hooks), columns, stage.emit)
+    return None if writing is None else (merging, writing)
+
+
+def leaves_merged(stage: Stage, columns: Columns) -> bool:
+    """Whether native code writes what the shuffle of a stage gives, if the stage leaves it as rows of these columns."""
+    if not can_be_left(columns):
+        return False
+    line = Call("map", CsvLine(tuple([column.name for column in columns])))
+    after = Chain((*stage.after.calls, line), stage.after.hooks)
+    return merging_of(msgspec.structs.replace(stage, after=after, emit=Lines("rows", columns=columns))) is not None
+
+
+def _joined(join: JoinedRows, right: Columns, left: Columns) -> tuple[RowMerging, Columns] | None:
+    names, others = _indices(left), _indices(right)
+    keys = [(names[a], others[b]) for a, b in join.on]
+    if join.how in ("right", "outer") and any(left[a].type != right[b].type for a, b in keys):
+        return None  # a value of the right type comes where the left one is expected
+    if len(dict(keys)) < len(keys) or len({b: a for a, b in keys}) < len(keys):
+        return None
+    taken = [] if join.how in ("semi", "anti") else [(others[old], new) for new, old in join.right]
+    columns = (*left, *[Column(new, right[index].type) for index, new in taken])
+    indices = tuple([index for index, _ in taken])
+    return RowMerging(_types(left), _types(right), join.how, indices, tuple(keys)), columns
+
+
+def _types(columns: Iterable[Column]) -> tuple[str, ...]:
+    return tuple([column.type for column in columns])
+
+
+def _writing(chain: Chain, columns: Columns, emit: object) -> RowWriting | None:
+    """Returns how native code takes steps that end with writing rows; None: only functions can."""
+    if not isinstance(emit, Lines) or not chain.calls:
+        return None
+    last = chain.calls[-1].code
+    found = _steps(chain, columns) if isinstance(last, CsvLine) or last is json_row else None
+    if found is None:
+        return None
+    steps, after = found
+    if emit.columns and [(one.name, one.type) for one in after] != [(one.name, one.type) for one in emit.columns]:
+        return None
+    leaves_keys = any(isinstance(call.code, KnownColumns) for call in chain.calls)
+    return RowWriting(columns, steps, emit.format if emit.format in ("jsonl", "tabs") else "csv", leaves_keys)
+
+
+def _steps(chain: Chain, columns: Columns) -> tuple[tuple[RowStep, ...], Columns] | None:
+    """Returns the steps that all functions but the last take, and the columns after them; None: not all are ours."""
+    steps, known = list[RowStep](), _by_name(columns)
+    for call in chain.calls[:-1]:
+        step = _step_of(call, known)
+        if step is None:
+            return None
+        steps.append(step)
+        take_step(known, step)
+    if chain.hooks != Hooks() or any(column.type not in PLAIN_TYPES or not column.name for column in known.values()):
+        return None
+    return with_last_named(columns, steps), tuple(known.values())
+
+
+def _indices(columns: Columns) -> dict[str, int]:
+    return {column.name: index for index, column in enumerate(columns)}
+
+
+def _by_name(columns: Columns) -> dict[str, Column]:
+    return {column.name: column for column in columns}
+
+
+def _step_of(call: Call, known: Mapping[str, Column]) -> RowStep | None:
+    """Returns the step that a function takes; None: it is a user's, or looks into objects."""
+    made: RowStep
+    if isinstance(call.code, Condition):
+        made, read = row_spec.Where(call.code.expression), columns_in(call.code.expression)
+    elif isinstance(call.code, Computed):
+        made = row_spec.Select(call.code.columns, call.code.keeps)
+        read = {name: None for _, one in made.columns for name in columns_in(one)}
+    elif isinstance(call.code, KnownColumns):
+        read = dict.fromkeys(call.code.names)
+        made = row_spec.Select(tuple([(name, Col(name)) for name in read]))
+    elif isinstance(call.code, KeysAsText):  # native code takes only rows without other keys
+        read = dict.fromkeys(call.code.names)
+        made = row_spec.Select((*[(name, Col(name)) for name in read], (call.code.name, Lit(None, "string"))))
+    elif isinstance(call.code, Looked):
+        made, read = call.code.lookup, {name: None for name, _ in call.code.lookup.on}
+    elif isinstance(call.code, FolderRow):
+        left = [name for name in known if name not in call.code.by]
+        made, read = row_spec.Select(tuple([(name, Col(name)) for name in left])), dict.fromkeys(call.code.by)
+    else:
+        return None
+    return made if all(name in known for name in read) and is_native_step(made) else None
+
+
+def why_python(stage: Stage) -> str:
+    """Returns why a stage runs Python functions: the first function of the user's, or what its elements are."""
+    from mrcore.plan.functions import is_ours
+    from mrcore.plan.functions.function_columns import FunctionColumns
+
+    chains = (*(source.chain for source in stage.sources), stage.after)
+    codes = [(call.code, call.kind) for chain in chains for call in chain.calls]
+    users = [code.step if isinstance(code, FunctionColumns) else kind for code, kind in codes if not is_ours(code)]
+    if users:
+        return f"{users[0].replace('map_record', 'map').replace('batches', 'map_batches')}() calls a Python function"
+    texts = [source.read for source in stage.sources if isinstance(source.read, Text)]
+    if texts and texts[0].encoding is not None:
+        return f"text in {texts[0].encoding} is decoded"
+    if all(doing_of(stage, source) for source in stage.sources):
+        is_taken_over = stage.exchange is None or merging_of(stage) is not None
+        return LEFT_ROWS if is_taken_over else "its reduce tasks make Python objects"
+    reasons = map(_why_left, stage.sources) if isinstance(stage.emit, Lines) else ()
+    return next(filter(None, reasons), "its elements are Python objects")
+
+
+def _why_left(source: Source) -> str:
+    """Returns what native code cannot do of the rows of a source, if it is a column or an expression."""
+    if not isinstance(source.read, Rows | LeftRows):
+        return ""
+    held = [column for column in columns_read(source)[0] if column.type not in PLAIN_TYPES]
+    if held:
+        return f"column {held[0].name!r} is of type {held[0].type}"
+    for call in source.chain.calls:
+        made = [call.code.expression] if isinstance(call.code, Condition) else []
+        made += [one for _, one in call.code.columns] if isinstance(call.code, Computed) else []
+        for expression in made:
+            if not is_native(expression):
+                return f"only Python computes {show(expression)}"
+    return ""

@@ -1,0 +1,103 @@
+"""Decides into how many partitions a shuffle divides its keys, from the bytes that are read and the plan alone."""
+
+from __future__ import annotations
+
+from mrcore import config
+from mrcore.plan.nodes import Postings
+from mrcore.plan.physical.stages import LeftRows, Number, Runs, Shuffled, Top
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.physical.input_splits import Splits
+    from mrcore.plan.physical.stages import Lines, Stage, StageGraph
+
+RANGE_BYTES = 32 * config.MIB  # input bytes per range partition: small enough to start writing early
+RANGES_MAX = 64
+STREAM_RANGES = 16
+PART_BYTES = 16 * config.MIB  # input bytes per partition that does not become a part file, for functions
+ROWS_PART_BYTES = 64 * config.MIB  # the same for native code
+FEW_PARTS, FEW_BYTES = 4, 4 * config.MIB  # the least number of these partitions, and the bytes from which it pays off
+
+
+def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
+    """Returns the number of partitions of a Python stage's exchange.
+
+    The number of part files follows from the bytes alone. Other partitions are as many as keep the workers busy.
+
+    Args:
+        read_bytes: that the stage reads; only valid if ``known``.
+        density: bytes of text for each of them, about.
+    """
+    stage = graph.stages[index]
+    assert stage.exchange is not None
+    if stage.exchange.partitions is not None:
+        return stage.exchange.partitions
+    if files := graph.files_of(index):
+        return parts_of(files) or config.reducers(read_bytes * density)
+    if stage.ordered and stage.exchange.partitioner is not None:
+        return 1  # the result must be sorted by key as a whole, not partition by partition
+    is_native = _merges_rows(stage)
+    if stage.ordered and stage.lines is not None and is_native:
+        return 1  # one task merges rows in native code, and functions would merge the lines of several
+    return _inner_parts(read_bytes, ROWS_PART_BYTES if is_native else PART_BYTES) if known else STREAM_RANGES
+
+
+def _merges_rows(stage: Stage) -> bool:
+    from mrcore.plan.physical.native_rows import merging_of
+
+    return merging_of(stage) is not None
+
+
+def native_partitions(graph: StageGraph, index: int, splits: Splits, *, in_process: bool) -> int:
+    """Returns the number of partitions of a native stage.
+
+    Args:
+        splits: of the text or the rows that it reads.
+        in_process: the job runs in this process, because its input is small.
+    """
+    stage, total = graph.stages[index], splits.size
+    if stage.is_sketched:
+        return 1
+    maps = graph.stages[graph.maps_of(index)]
+    assert stage.exchange is not None and maps.exchange is not None
+    if isinstance(maps.sources[0].read, LeftRows | Shuffled) and maps.exchange.by == "range":
+        return 1  # nobody can look at the rows before they are there
+    if maps.exchange.by == "range":
+        if not total:
+            return STREAM_RANGES if is_stream(splits) and not is_index(stage) else 1
+        return 1 if in_process and stage.cell is None else min(RANGES_MAX, max(1, total // RANGE_BYTES))
+    if stage.exchange.by == "range":
+        return 1  # the partitions are by hash, and the result is in order: one task merges them all
+    if maps is not stage:
+        return native_partitions(graph, graph.maps_of(index), splits, in_process=in_process)
+    if files := graph.files_of(index):
+        return parts_of(files) or config.reducers(splits.text_bytes)
+    emits = [graph.stages[reader].emit for reader in graph.readers[index]] if stage.emit == Runs() else [stage.emit]
+    if all(isinstance(emit, Number | Top) for emit in emits):  # no part files: as many as keep the workers busy
+        wished = stage.lines.parts if stage.lines is not None else None
+        return min(RANGES_MAX, wished or config.reducers(splits.text_bytes))
+    return _inner_parts(total, ROWS_PART_BYTES)
+
+
+def _inner_parts(size: int, part_bytes: int) -> int:
+    """Returns the number of partitions that do not become part files: as many as keep the workers busy."""
+    return min(RANGES_MAX, max(FEW_PARTS if size >= FEW_BYTES else 1, size // part_bytes))
+
+
+def parts_of(files: list[Lines]) -> int | None:
+    """Returns the number of part files that one of these ends asks for, if any does."""
+    return next((one.parts for one in files if one.parts is not None), None)
+
+
+def shuffle_of(stage: Stage, partitions: int) -> tuple[int, tuple[bytes, ...] | None]:
+    """Returns the partitions of a stage that merges groups, and their splitters if they are ranges: there is one."""
+    assert stage.exchange is not None
+    return (1, ()) if stage.exchange.by == "range" else (partitions, None)
+
+
+def is_stream(splits: Splits) -> bool:
+    return len(splits.tasks) == 1 and splits.tasks[0][0].is_stream
+
+
+def is_index(stage: Stage) -> bool:
+    return stage.fold is not None and isinstance(stage.fold.aggregate, Postings)

@@ -1,0 +1,60 @@
+"""Gives a stage that groups rows by their sessions another one before it, which finds these sessions.
+
+Its map tasks group rows into pieces of sessions, in any order, and its reduce tasks make groups of sessions of them.
+The stage itself merges these groups by the ends of the sessions. See ``csrc/mr_sessions.h``.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.row_spec import PIECE_KEY, Grouping, Pieces, Sessions, columns_after
+from mrcore.engine.spec import GroupRows
+from mrcore.plan.physical.stages import Earlier, Exchange, Fold, Lines, Rows, Shuffled, Source, Stage
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.plan.physical.stages import StageGraph
+
+
+def find_sessions(graph: StageGraph) -> StageGraph:
+    """Returns the graph in which stages of their own find sessions."""
+    if not any(map(_has_sessions, graph.stages)):
+        return graph
+    stages, moved = list[Stage](), list[int]()  # new index of each stage
+    for stage in graph.stages:
+        stage = msgspec.structs.replace(stage, sources=tuple([renumbered(source, moved) for source in stage.sources]))
+        if _has_sessions(stage):
+            stages.append(_finding(stage))
+            stage = msgspec.structs.replace(stage, sources=(Source(Shuffled(len(stages) - 1)),))
+        moved.append(len(stages))
+        stages.append(stage)
+    return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple([moved[end] for end in graph.ends]))
+
+
+def renumbered(source: Source, numbers: Sequence[int]) -> Source:
+    """Returns a source that reads earlier stages by their new numbers."""
+    replace, read = msgspec.structs.replace, source.read
+    if isinstance(read, Earlier):
+        read = replace(read, stage=numbers[read.stage])
+    return replace(source, read=read, sides=tuple([replace(side, stage=numbers[side.stage]) for side in source.sides]))
+
+
+def _has_sessions(stage: Stage) -> bool:
+    read = stage.sources[0].read
+    return isinstance(read, Rows) and bool(read.steps) and isinstance(read.steps[-1], Sessions)
+
+
+def _finding(stage: Stage) -> Stage:
+    """Returns the stage that finds the sessions by which this one groups rows."""
+    (source,) = stage.sources
+    read, groups = source.read, stage.grouping
+    assert isinstance(read, Rows) and groups is not None
+    wanted = read.steps[-1]
+    assert isinstance(wanted, Sessions)
+    steps = (*read.steps[:-1], Pieces(wanted.gap, wanted.grace))
+    pieces = Grouping(columns_after(read.columns, steps), (*wanted.by, *PIECE_KEY), groups.aggregates)
+    source = msgspec.structs.replace(source, read=msgspec.structs.replace(read, steps=steps))
+    return Stage((source,), Exchange(), Fold(pieces, early=True), emit=Lines("rows", grouped=GroupRows(groups)))

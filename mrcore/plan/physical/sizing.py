@@ -1,0 +1,372 @@
+"""Decides how a stage graph runs on this machine: splits, partitions, workers and memory, from names and sizes alone.
+
+Everything that determines the bytes of the answer follows from the inputs and the plan alone: how many part files there
+are, and which key is in which. Workers and memory follow from the machine and the user's options.
+
+The memory budget is divided before the job starts. The coordinator's list of inputs is taken off first. Each worker
+gets an equal share of the rest, and runs its tasks inside it, one at a time. A job that cannot run in these shares is
+refused here, and the error names the smallest budget with which it could.
+"""
+
+from __future__ import annotations
+
+import sys
+from typing import NamedTuple
+
+from mrcore import config, resources
+from mrcore.engine.scan import unpacking
+from mrcore.engine.shuffle import merging
+from mrcore.engine.text import combiner
+from mrcore.engine.text.keys import is_plain
+from mrcore.engine.text.map_task import EXPANDED_BYTES
+from mrcore.errors import BudgetError, UsageError, shown
+from mrcore.formats import parquet
+from mrcore.formats.compressed import large_window
+from mrcore.formats.decompression import window_error
+from mrcore.formats.inputs import Input
+from mrcore.formats.row_form import Columnar
+from mrcore.plan.key_checks import check_keys
+from mrcore.plan.nodes import Counting, Postings
+from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
+from mrcore.plan.physical.input_splits import Splits, split_inputs
+from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
+from mrcore.plan.physical.stages import Exchange, Files, Lines, Rows, Runs, Text, Top
+from mrcore.storage.budget import STEP
+from mrcore.storage.runfile import BLOCK_SIZE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.formats.growing import Snapshots
+    from mrcore.plan.options import Options
+    from mrcore.plan.physical.stages import Source, Stage, StageGraph
+
+COUNT_MAX = (1 << 63) - 1
+
+INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
+PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
+NAME_COPIES, NAME_BYTES = 3, 40  # copies of a file's name in an index task, and the overhead of each
+TOP_LINE_BYTES = 256  # memory for each line among the largest
+FILE_BYTES = 12 << 10  # overhead of an intermediate file: head, trailer, rounding up
+SEGMENT_BYTES = 64  # a run's entry for one partition
+
+
+class Sizing(NamedTuple):
+    """How a job will run, as decided before it starts."""
+
+    splits: dict[tuple[int, int], Splits]  # the map tasks of each text, by stage and source
+    partitions: dict[int, int]  # of native stages; Python stages choose theirs by the bytes that they find
+    samples_splitters: frozenset[int]  # stages of one stream, whose map task chooses key ranges by its first keys
+    workers: int  # 0: this process
+    memory: int  # bytes for all processes, besides what users' functions hold
+    share: int  # bytes for each running task
+    memory_least: int  # the smallest budget with which the job could run
+    tmp_limit: int | None
+    tmp_estimate: int | None  # upper bound for bytes of intermediate files; None: users' functions decide
+    ceiling: int  # bytes that a worker process with users' functions may map in all
+
+    @property
+    def inputs(self) -> list[Input]:
+        """All inputs that the job reads."""
+        return [source for splits in self.splits.values() for source in splits.inputs]
+
+    @property
+    def input_bytes(self) -> int:
+        """Bytes of the inputs whose size is known."""
+        return sum(splits.size for splits in self.splits.values())
+
+    @property
+    def has_streams(self) -> bool:
+        """Whether any input is a stream, whose size is unknown."""
+        return not all(splits.is_known for splits in self.splits.values())
+
+
+def size_graph(graph: StageGraph, options: Options, snapshots: Snapshots | None = None) -> Sizing:
+    """Decides how to run a graph.
+
+    Args:
+        snapshots: gets those of the inputs, or has them already.
+
+    Raises:
+        UsageError, InputError: see :func:`mrcore.plan.options.check_options`, :func:`check_graph` and
+            :func:`mrcore.formats.inputs.find_inputs`.
+        BudgetError: the memory is not enough.
+    """
+    check_graph(graph)
+    check_options(options)
+    splits = {
+        (index, number): split_inputs(
+            source.read, options, is_native=_is_read_natively(stage, source), is_index=is_index(stage),
+            where=_conditions_on(source), in_order=source.is_in_order, snapshots=snapshots,
+        )
+        for index, stage in enumerate(graph.stages)
+        for number, source in enumerate(stage.sources)
+        if isinstance(source.read, Files)
+    }
+    _check_streams(splits)
+    workers = _workers(graph, splits, options)
+    small = _is_small(splits)
+    partitions: dict[int, int] = {}
+    for index, stage in enumerate(graph.stages):
+        if stage.is_native:
+            found = _splits_of(graph, index, splits)
+            partitions[index] = native_partitions(graph, index, found, in_process=workers == 0 and small)
+    samples = frozenset(index for index in partitions if (index, 0) in splits and _samples(graph, index, splits))
+    made = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
+    return _divide(graph, options, made)
+
+
+def check_graph(graph: StageGraph) -> None:
+    """Refuses keys, counts and numbers of parts that make no sense.
+
+    Raises:
+        UsageError: the message names the value and what to write instead.
+    """
+    for stage in graph.stages:
+        for source in stage.sources:
+            if isinstance(source.read, Text):
+                check_keys(source.read.keys)
+        if stage.fold is not None and isinstance(stage.fold.aggregate, Counting):
+            check_number("minimum count", stage.fold.aggregate.least, 1, COUNT_MAX)
+        if isinstance(stage.emit, Top):
+            check_number("top", stage.emit.limit, 1, COUNT_MAX)
+        check_reducers(None if stage.lines is None else stage.lines.parts)
+
+
+def size_reduce(
+    graph: StageGraph, options: Options, sizing: Sizing, index: int, partitions: int, read_bytes: int
+) -> Sizing:
+    """Returns the sizing for the reduce half of a native stage, once the size of its stream is known.
+
+    The map tasks ran in this process. If the stream was long, the reduce tasks get workers, and these share the memory.
+
+    Args:
+        index: of the stage.
+        partitions: that the map task chose.
+        read_bytes: size of the stream.
+    """
+    if graph.stages[index].exchange == Exchange("range"):
+        chosen = {at: partitions for at in (index, *graph.readers[index]) if at in sizing.partitions}
+        sizing = sizing._replace(partitions=sizing.partitions | chosen)
+    if options.workers is not None or sizing.workers or partitions < 2 or read_bytes <= config.SMALL_INPUT:
+        return sizing
+    least = _native_least(graph.stages[index], sizing.splits[index, 0], partitions)
+    workers = min(resources.cores(), partitions, (sizing.share + 1) // least)
+    return sizing._replace(workers=workers, share=sizing.share // workers) if workers > 1 else sizing
+
+
+# ---- splits and partitions ------------------------------------------------------------------
+
+
+def _check_streams(splits: dict[tuple[int, int], Splits]) -> None:
+    """Refuses a stream that several stages would read."""
+    read: dict[bytes, tuple[int, int]] = {}
+    for at, found in splits.items():
+        for source in found.inputs:
+            if source.is_stream and read.setdefault(source.path, at) != at:
+                raise UsageError(
+                    f"a stream can be read once: {shown(source.path)}: give it as a file, "
+                    "or call checkpoint() on what several steps read"
+                )
+
+
+def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> int:
+    """Returns the number that the user asks for; else one per core, or none for a small native job."""
+    if options.workers is not None:
+        return options.workers
+    if all(stage.is_native for stage in graph.stages):
+        tasks = sum(len(found.tasks) for found in splits.values())
+        if _is_small(splits) or (tasks == 1 and not any(found.size for found in splits.values())):
+            return 1 if _needs_pyarrow(graph) else 0
+    return min(resources.cores(), WORKERS_MAX)
+
+
+def _needs_pyarrow(graph: StageGraph) -> bool:
+    """Whether this process would have to load pyarrow first. A worker has it already: it found the columns."""
+    return "pyarrow" not in sys.modules and any(isinstance(read.form, Columnar) for read in graph.inputs)
+
+
+def _is_small(splits: dict[tuple[int, int], Splits]) -> bool:
+    found = splits.values()
+    return sum(each.size for each in found) <= config.SMALL_INPUT and all(each.is_known for each in found)
+
+
+def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> Splits:
+    """Returns what a native stage reads; if functions leave it, that is as much as all inputs."""
+    found = splits.get((graph.maps_of(index), 0))
+    return _all_of(splits) if found is None else found
+
+
+def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
+    density = max([each.density for each in splits.values()], default=1)
+    return Splits([one for each in splits.values() for one in each.inputs], [], 0, density=density)
+
+
+def _samples(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> bool:
+    """Whether the input of the stage is one stream, whose keys are to be partitioned by ranges."""
+    stage = graph.stages[index]
+    by_range = stage.exchange is not None and stage.exchange.by == "range"
+    return by_range and is_stream(splits[index, 0]) and not is_index(stage)
+
+
+def _conditions_on(source: Source) -> tuple[Expression, ...]:
+    if not isinstance(source.read, Rows):
+        return ()
+    from mrcore.plan.physical.native_rows import conditions_on
+
+    return conditions_on(source)
+
+
+def _is_read_natively(stage: Stage, source: Source) -> bool:
+    if stage.is_native or not isinstance(source.read, Rows):
+        return stage.is_native
+    from mrcore.plan.physical.native_rows import batches_of, doing_of
+
+    return doing_of(stage, source) is not None and batches_of(source) is None
+
+
+# ---- workers and memory ---------------------------------------------------------------------
+
+
+def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
+    """Divides the memory among the workers, and uses fewer workers if the user left their number open."""
+    available = resources.available_memory()
+    memory = available // 2 if options.memory is None else options.memory
+    held = INPUT_BYTES * sum(len(splits.inputs) for splits in sizing.splits.values())
+    held += max(_read_bytes(graph, index, sizing) for index in range(len(graph.stages)))  # the driver reads files, too
+    steps, all_splits = _steps_bytes(graph), _all_of(sizing.splits)
+    parts = config.reducers(sum(splits.text_bytes for splits in sizing.splits.values()))
+    least = steps + max(_least(graph, index, sizing, all_splits, parts) for index in range(len(graph.stages)))
+    workers, is_native = sizing.workers, all(stage.is_native for stage in graph.stages)
+    if not workers and options.task.memory is not None and not is_native:
+        raise UsageError(
+            "memory of a task cannot be limited without a worker process: "
+            "run it with workers, or leave memory out of resources"
+        )
+    if workers:
+        workers = min(workers, most_workers(options, memory))
+    if options.workers is None and workers:  # fewer workers have larger shares, so a small budget may be enough
+        workers = max(1, min(workers, (memory - held) // least))
+    share = (memory - held) // max(1, workers)
+    memory_least = held + least * max(1, workers)
+    if share < least:
+        hint = f"give it {config.show_size(memory_least)} or more"
+        if workers > 1:
+            hint += f", or -j 1 and {config.show_size(held + least)}"
+        packings = {packing: path for splits in sizing.splits.values() for packing, path in splits.packings.items()}
+        if large_window(largest := max(packings, key=large_window, default="")):
+            hint = hint.replace("give it", "give the job --memory")
+            raise window_error(packings[largest], largest, f"{config.show_size(memory)} is too little: {hint}")
+        raise BudgetError(f"not enough memory for this job: {config.show_size(memory)}: {hint}")
+    ceiling = max(2 * config.GIB, available // max(1, workers)) + share + config.GIB // 2
+    share -= steps
+    sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
+    if not is_native:
+        return sizing
+    estimates = [_estimate_tmp(graph, index, sizing) for index in range(len(graph.stages))]
+    return sizing._replace(tmp_estimate=sum(estimates))
+
+
+def _steps_bytes(graph: StageGraph) -> int:
+    """Returns the bytes that each task holds for long chains and large expressions; 0 if they are few."""
+    if not any(isinstance(read, Rows) for read in graph.inputs):
+        return 0
+    from mrcore.plan.physical.native_rows import bytes_of_steps
+
+    most = max(map(bytes_of_steps, graph.stages))
+    return most if most > config.MIB else 0
+
+
+def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, parts: int) -> int:
+    """Returns the least memory, in bytes, with which a task of this stage can run.
+
+    Args:
+        all_splits, parts: all inputs of the job, and the part files that they make unless the user says how many.
+    """
+    stage, read = graph.stages[index], _read_bytes(graph, index, sizing)
+    if stage.is_native:
+        least = _native_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
+        if stage.lines is not None and stage.lines.grouped is not None:
+            from mrcore.engine.rows import session_merge
+
+            (reader,) = graph.readers[index]
+            least = max(least, session_merge.least_memory(sizing.partitions[reader]))
+        return read + least
+    files = graph.files_of(index)
+    most = parts_of(files) or parts
+    if stage.exchange is not None and stage.exchange.partitions is not None:
+        most = max(most, stage.exchange.partitions)
+    from mrcore.engine.shuffle.collector import SAMPLE_PAIRS
+
+    least = max(PYTHON_LEAST, combiner.least_memory(most), merging.LEAST_BYTES, SAMPLE_PAIRS)
+    if stage.lines is not None and stage.lines.grouped is not None:
+        from mrcore.engine.rows import grouped_merge
+
+        (reader,) = graph.readers[index]
+        least = max(least, grouped_merge.least_memory(sizing.partitions[reader]))
+    return read + least
+
+
+def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
+    """Returns the bytes that the libraries take which read or write the files of a stage."""
+    lines = graph.stages[index].lines
+    most = parquet.MEMORY if lines is not None and lines.table else 0
+    for number, source in enumerate(graph.stages[index].sources):
+        if isinstance(source.read, Files) and isinstance(source.read.form, Columnar):
+            most = max(most, parquet.MEMORY)
+        elif isinstance(source.read, Files):
+            held = max(map(unpacking.held, sizing.splits[index, number].packings), default=0)
+            if source.read.form is not None and held > 32 * config.MIB:
+                from mrcore.engine.scan.row_reader import ROW_SHARE
+
+                held += held // (ROW_SHARE - 1)  # the reader of rows takes its share of this memory, too
+            most = max(most, held)
+    return most + graph.stages[index].writer_bytes
+
+
+def _native_least(stage: Stage, splits: Splits, partitions: int) -> int:
+    by_range = stage.exchange is not None and stage.exchange.by == "range"
+    if stage.grouping is not None:
+        from mrcore.engine.rows import grouper
+
+        return max(grouper.least_memory(1 if by_range else partitions), merging.LEAST_BYTES)
+    least = combiner.least_memory(1 if by_range else partitions) + (0 if is_plain(stage.text.keys) else EXPANDED_BYTES)
+    if is_index(stage):
+        # Every reduce task holds the names of all files.
+        least += NAME_COPIES * sum(len(source.path) + NAME_BYTES for source in splits.inputs)
+    words = splits.size // 2 + 1 if splits.is_known else COUNT_MAX
+    most_lines = 2 * min(stage.emit.limit if isinstance(stage.emit, Top) else 0, words)
+    return max(least, merging.LEAST_BYTES + TOP_LINE_BYTES * most_lines)
+
+
+def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
+    """Returns an upper bound for the bytes of intermediate files, as if each key were a record and nothing compressed.
+
+    A token of n bytes and a separator becomes a record of n + 2 bytes; the shortest tokens are few. N-grams hold each
+    token once more for each n. If there are too many runs for one merge, a pass writes them anew before it removes
+    them. Disk space is taken in steps, and files have heads and footers.
+    """
+    stage, maps = graph.stages[index], graph.maps_of(index)
+    splits, partitions = _splits_of(graph, index, sizing.splits), sizing.partitions[index]
+    fixed = 2 * STEP * max(1, sizing.workers) + FILE_BYTES * (len(splits.tasks) + partitions + 2)
+    if stage.is_sketched:
+        return fixed + (len(splits.tasks) << 14)
+    if stage.grouping is not None:
+        records = splits.size * 2  # a short number takes less space in a row than its sum in a state
+    else:
+        tokens = sum(range(stage.text.keys.n_min, stage.text.keys.n_max + 1))
+        records = splits.size * tokens * 5 // 4
+    runs = len(splits.tasks) + records // max(1, sizing.share // 8)
+    estimate = fixed + (records + SEGMENT_BYTES * runs * partitions if maps == index else 0)
+    if runs * (BLOCK_SIZE + merging.RUN_BYTES) > sizing.share // 2 or runs > merging.FAN_IN_MAX:
+        estimate += 2 * records
+    is_left = isinstance(stage.emit, Lines) and stage.emit.format == "rows"
+    if (stage.exchange != Exchange("range") and not is_left) or isinstance(stage.emit, Runs):
+        return estimate
+    if stage.fold is not None and isinstance(stage.fold.aggregate, Postings):
+        counts = stage.fold.aggregate.counts  # the parts are intermediate too: each word with its files' names
+        return estimate + sum(
+            source.bytes * 5 // 4 + (source.bytes // 2 + 1) * (len(source.path) + 2 + 20 * counts)
+            for source in splits.inputs
+        )
+    return estimate + records

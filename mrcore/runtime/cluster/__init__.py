@@ -1,1 +1,0 @@
-"""What coordinators, workers and drivers on different machines need of each other."""

@@ -1,1 +1,0 @@
-"""Runs the steps of a job in worker processes of this machine."""

@@ -1,1 +1,0 @@
-"""Connections between a coordinator and its workers."""

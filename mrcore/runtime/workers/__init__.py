@@ -1,1 +1,0 @@
-"""Starts worker processes, watches them, and keeps idle ones for the next job."""

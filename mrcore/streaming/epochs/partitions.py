@@ -1,0 +1,169 @@
+"""The partitions of a stream: who reads each of them, how far it was read, and how far event time has come."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.storage.epoch_records import PartitionCut
+from mrcore.streaming.epochs.events import Assign
+from mrcore.windowing.times import TIME_MAX, TIME_MIN
+from mrcore.windowing.watermarks import Watermarks
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.storage.epoch_records import Epoch, Snapshot
+    from mrcore.streaming.epochs.events import Progress
+
+FUTURE_MAX = 1000
+"""How many runs of future-dated rows are remembered. A file has one, until the wall clock reaches its rows."""
+
+
+class Partitions:
+    """All partitions that workers read, or have read since the last snapshot.
+
+    Args:
+        snapshot: where to begin.
+        workers: how many there are.
+
+    Attributes:
+        cuts: how far each was read at the last cut.
+        next_number: of the next partition that is found.
+        future: the future-dated rows up to the last cut, oldest first.
+    """
+
+    def __init__(self, snapshot: Snapshot, workers: int) -> None:
+        self._workers, self.next_number = workers, snapshot.next_number
+        self._marks = Watermarks(is_open=True)
+        self.cuts = dict[str, PartitionCut]()
+        self._found = dict[str, None]()  # those that nobody reads yet
+        self.future = list(snapshot.future)
+        self._take(snapshot.partitions)
+        self._marks.resume(snapshot.watermark)
+
+    @property
+    def watermark(self) -> int:
+        """The watermark of all, at the last cut."""
+        return self._marks.combined
+
+    def ahead(self, silence_us: int) -> int:
+        """Returns what the watermark of all would be after a cut now."""
+        return self._marks.ahead(silence_us)
+
+    def owner(self, cut: PartitionCut) -> int:
+        """Returns the worker that reads a partition."""
+        return cut.number % self._workers
+
+    def assign_all(self) -> list[Assign]:
+        """Returns who goes on with the partitions of the snapshot."""
+        return [Assign(self.owner(cut), cut) for cut in self.cuts.values() if cut.state != "finished"]
+
+    # ---- between two cuts ---------------------------------------------------------------------------
+
+    def note(self, progress: Iterable[Progress]) -> None:
+        """Takes note of how far workers have come since the last cut."""
+        for one in progress:
+            self._marks.put(one.partition, one.state, one.watermark, one.filtered)
+
+    def find(self, names: Iterable[str]) -> None:
+        """Takes note of partitions that have something to read. Those that are being read need nobody else."""
+        for name in names:
+            if name not in self.cuts or self._marks.state(name) == "finished":
+                self._found[name] = None
+
+    @property
+    def has_found(self) -> bool:
+        """Whether there are partitions that nobody reads yet."""
+        return bool(self._found)
+
+    def assign_found(self) -> list[Assign]:
+        """Returns who begins to read those that were found.
+
+        One that has finished and is found again waits until an epoch has its end, where it cannot have two places.
+        """
+        ready = [name for name in self._found if name not in self.cuts or self.cuts[name].state == "finished"]
+        for name in ready:
+            del self._found[name]
+        return [self._begin(name, self.next_number) for name in ready]
+
+    def assign_again(self, record: Epoch) -> list[Assign]:
+        """Returns who begins to read the partitions that were found before an epoch of the journal."""
+        new = [cut for cut in record.partitions if cut.number >= self.next_number]
+        new.sort(key=lambda cut: cut.number)
+        return [self._begin(cut.name, cut.number)._replace(reached=cut.position) for cut in new]
+
+    def _begin(self, name: str, number: int) -> Assign:
+        self.next_number = number + 1
+        watermark, greatest, ahead = self.watermark, TIME_MIN, TIME_MIN
+        before = self.cuts.get(name)
+        if before is not None and before.watermark > watermark:  # else it says nothing, and may be forgotten by now
+            watermark, (greatest, ahead, _) = before.watermark, before.times
+        cut = PartitionCut(name, number, b"", (greatest, ahead, self.watermark), 0, "waiting", watermark)
+        self._take([cut])
+        return Assign(self.owner(cut), cut)
+
+    # ---- at a cut -----------------------------------------------------------------------------------
+
+    def advance(self, cuts: Sequence[PartitionCut], silence_us: int, *, holds_found: bool = False) -> None:
+        """Takes how far workers have read, and moves the watermark of all on.
+
+        Args:
+            silence_us: for how long by the clock no row has come; time goes on with it if all partitions are idle.
+            holds_found: partitions that were found again hold windows, although nobody reads them yet.
+        """
+        self._take(cuts)
+        self._note_future(cuts)
+        for name in self._found if holds_found else ():
+            if name in self.cuts and self.cuts[name].watermark > self.watermark:  # else it might hold them for ever
+                self._marks.put(name, "waiting", self.cuts[name].watermark)
+        self._marks.combine(silence_us)
+
+    def repeat(self, record: Epoch) -> None:
+        """Takes how far workers have read an epoch of the journal again."""
+        self._take(record.partitions)
+        self._note_future(record.partitions)
+        self._marks.resume(record.watermark)
+
+    def _note_future(self, cuts: Iterable[PartitionCut]) -> None:
+        """Adds future-dated rows to the last run of their file, if one horizon tells all of them from the others."""
+        for new in [one for cut in cuts for one in cut.future]:
+            at = next((at for at in reversed(range(len(self.future))) if self.future[at].file == new.file), None)
+            if at is not None:
+                last = self.future[at]
+                least, horizon = min(last.least, new.least), max(last.horizon, new.horizon)
+                if horizon < least:
+                    del self.future[at]
+                    new = msgspec.structs.replace(new, rows=last.rows + new.rows, least=least, horizon=horizon)
+            self.future.append(new)
+            del self.future[:-FUTURE_MAX]
+
+    def close(self) -> None:
+        """Moves the watermark of all to the end of time."""
+        self._marks.resume(TIME_MAX)
+
+    def idle(self, worker: int) -> tuple[str, ...]:
+        """Returns the idle partitions of a worker."""
+        return tuple([one.name for one in self.cuts.values() if one.state == "idle" and self.owner(one) == worker])
+
+    def forget_finished(self) -> tuple[PartitionCut, ...]:
+        """Forgets the partitions that have finished, and returns the others as a snapshot has them.
+
+        One that is ahead of the others is kept, because it still says how far time goes when these have finished, too.
+        """
+        past = [cut.name for cut in self.cuts.values() if cut.state == "finished" and cut.watermark <= self.watermark]
+        for name in past:
+            del self.cuts[name]
+            self._marks.forget(name)
+        return tuple([self._floored(cut) if cut.state == "idle" else cut for cut in self.cuts.values()])
+
+    def _floored(self, cut: PartitionCut) -> PartitionCut:
+        """Returns the cut of an idle partition with the floor that it has got since."""
+        greatest, ahead, _ = cut.times
+        watermark = max(cut.watermark, self.watermark)
+        return msgspec.structs.replace(cut, times=(greatest, ahead, self.watermark), watermark=watermark)
+
+    def _take(self, cuts: Iterable[PartitionCut]) -> None:
+        for cut in cuts:
+            self.cuts[cut.name] = cut
+            self._marks.put(cut.name, cut.state, cut.watermark, cut.filtered)

@@ -1,0 +1,91 @@
+"""Sessions and their groups, in native code; see :class:`mrcore.streaming.operators.base.Operator`."""
+
+from __future__ import annotations
+
+from mrcore.engine.row_spec import PIECE_KEY
+from mrcore.engine.rows.row_pipeline import RowPipeline
+from mrcore.errors import MrcoreError
+from mrcore.storage.runfile import RunWriter
+from mrcore.streaming.operators.event_clock import ByEventTime
+from mrcore.streaming.operators.group_functions import text_of
+from mrcore.streaming.state.session_state import SessionState
+from mrcore.streaming.state.sorted_runs import run_of, runs_in, spill_path
+from mrcore.streaming.worker.pace import Pace
+from mrcore.windowing.times import TIME_MAX, TIME_MIN
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from typing_extensions import Buffer
+
+    from mrcore.kernels.columns import Columns
+    from mrcore.storage.epoch_records import StateRun
+    from mrcore.streaming.operators.group_functions import FunctionsBehind
+    from mrcore.streaming.program import SessionProgram
+
+
+class NativeSessions(ByEventTime):
+    """The operator of a program with sessions whose steps native code can all take.
+
+    Args:
+        memory: bytes that it may hold.
+        folder: takes what does not fit.
+        functions: get the rows of groups; None: there are none.
+    """
+
+    keeps_keys = True
+
+    def __init__(
+        self, program: SessionProgram, memory: int, folder: bytes, functions: FunctionsBehind | None = None
+    ) -> None:  # fmt: skip
+        self._pipeline = RowPipeline(program.source.columns, program.source.steps)
+        super().__init__(self._pipeline.clock)
+        self._pieces = self._pipeline.pieces
+        self._state = SessionState(program, memory, spill_path(folder))
+        self._text = text_of(program, functions)
+        self.key_columns = len(program.pieces.by) - len(PIECE_KEY)
+        self._watermark, self._is_early = TIME_MIN, False  # of the last close
+        self._pace = Pace()
+
+    @property
+    def due(self) -> int:
+        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods.
+
+        A look takes as long as there are open sessions, so there is a rest behind it.
+        """
+        return TIME_MAX if self._pace.rests else min(self._pieces.due, self._state.due)
+
+    def take(self, batch: Columns, partition: int, first: int) -> None:
+        self._pieces.begin(partition, first)
+        try:
+            for made in self._pipeline.run(batch):
+                self._state.add(made)
+        except OverflowError as error:
+            raise MrcoreError(str(error)) from error
+
+    def counters(self) -> dict[str, int]:
+        late = self._state.take_late()
+        return dict((*self._pipeline.counters(), *([("rows_late", late)] if late else [])))
+
+    def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
+        self._watermark, self._is_early, self._pieces.due = watermark, is_early, TIME_MAX
+        return (self._state.close(),)
+
+    def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        with self._pace:
+            yield from self._text.write(self._state.look(closed[0], self._watermark, early=self._is_early))
+
+    def write(self, path: bytes) -> Sequence[StateRun]:
+        if self._state.is_empty:
+            return ()
+        due = self._state.due
+        with RunWriter(path, 1, kind="states", sync=False) as run:
+            count = self._state.write(run)
+        for segment in range(count):
+            self.restore(path, segment, self._watermark)
+        self._state.due = due
+        return runs_in(path, count)
+
+    def restore(self, path: bytes, segment: int, watermark: int) -> None:
+        self._state.restore(run_of(path, segment), watermark)

@@ -1,0 +1,175 @@
+"""Groups without windows by Python functions; see :class:`mrcore.streaming.operators.base.Operator`.
+
+It does what native code does not: functions of the user, and aggregates that need all values of a group, such as a
+median. A group keeps the states of its aggregates for each partition, because the order of values may matter.
+"""
+
+from __future__ import annotations
+
+import itertools
+import pickle
+from typing import Any, NamedTuple
+
+from mrcore.engine.row_spec import columns_after
+from mrcore.engine.rows.row_pipeline import RowPipeline
+from mrcore.engine.udf.user_code import UserCode, UserErrors
+from mrcore.errors import UserCodeError
+from mrcore.kernels.columns import Columns
+from mrcore.kernels.groups import read_groups
+from mrcore.streaming.operators.event_clock import Timeless
+from mrcore.streaming.state.changes import Changes
+from mrcore.streaming.state.running_values import VALUES, RunningValues, record_of
+from mrcore.streaming.state.state_file import read_state
+from mrcore.streaming.worker import bad_rows
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from typing_extensions import Buffer
+
+    from mrcore.engine.aggregates import Several
+    from mrcore.engine.spec import RowSource
+    from mrcore.kernels.windows import Clock
+    from mrcore.storage.epoch_records import StateRun
+
+
+class GroupFunctions(NamedTuple):
+    """What becomes of rows.
+
+    Attributes:
+        before: makes rows of what is read.
+        key_of: returns the key of a row.
+        kept: returns what a group keeps of a row.
+        aggregate: makes a row of what a group has kept.
+        after: makes the rows that come out of that one.
+        line: makes the text of one of them.
+    """
+
+    before: Callable[[Any], Iterable[Any]]
+    key_of: Callable[[Any], bytes]
+    kept: Callable[[Any], Any]
+    aggregate: Several
+    after: Callable[[Any], Iterable[Any]]
+    line: Callable[[Any], bytes]
+
+
+class PythonGroups(Timeless):
+    """The operator of any such program.
+
+    Args:
+        source: has the columns that are read, and steps of native code before the functions.
+        memory: bytes that it may hold.
+        folder: takes what does not fit.
+    """
+
+    def __init__(self, functions: GroupFunctions, source: RowSource, memory: int, folder: bytes) -> None:
+        super().__init__()
+        self._functions, self._pipeline = functions, RowPipeline(source.columns, source.steps)
+        self._names = tuple([column.name for column in columns_after(source.columns, source.steps)])
+        self._changes, self._groups = Changes(memory // 4, folder, kind="values"), RunningValues(memory // 2, folder)
+        self._has_steps = bool(source.steps)
+        self._states: dict[int, list[Any]] = {}  # of the group at work, by partition
+
+    @property
+    def clock(self) -> Clock:
+        """Leaves out rows that come again. There must be one."""
+        return self._pipeline.clock
+
+    def take(self, batch: Columns, partition: int, first: int) -> None:
+        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        functions, groups = self._functions, dict[bytes, list[Any]]()
+        number = first
+        with UserCode(lambda: f"{self.source}, row {number + 1:,}"):
+            if (bad := bad_rows.current()).is_careful:
+                self._group_carefully(batch, first, groups, bad)
+            else:
+                for number, read in enumerate(self._rows_of(batch), first):  # noqa: B007 - errors name the number
+                    for row in functions.before(read):
+                        groups.setdefault(functions.key_of(row), []).append(functions.kept(row))
+            records = [record_of(key, pickle.dumps({partition: self._fold(groups[key])})) for key in sorted(groups)]
+        self._changes.add(b"".join(records))
+
+    def _group_carefully(
+        self, batch: Columns, first: int, groups: dict[bytes, list[Any]], bad: bad_rows.BadRows
+    ) -> None:  # fmt: skip
+        """Groups the rows on which no function fails; see :mod:`mrcore.streaming.worker.bad_rows`."""
+        functions, number = self._functions, first
+        guard = UserErrors(lambda: f"{self.source}, row {number + 1:,}")
+        for number, rows in enumerate(self._each_row(batch), first):
+            try:
+                with guard:
+                    wanted = () if number in bad.history.known else itertools.chain(*map(functions.before, rows))
+                    made = [(functions.key_of(row), functions.kept(row)) for row in wanted]
+                    self._fold([kept for _, kept in made])  # an aggregate may refuse a value
+            except UserCodeError as error:
+                reason = bad_rows.reason_of(error, f"{self.source}, row ")
+                if not bad_rows.is_of_row(error):
+                    raise
+                if not bad.skip_failed(number - bad.first, error, reason):
+                    return
+            else:
+                for key, kept in made:
+                    groups.setdefault(key, []).append(kept)
+
+    def _each_row(self, batch: Columns) -> Iterator[list[dict[str, Any]]]:
+        """Yields for each row of a batch what the native steps leave of it."""
+        if not self._has_steps:
+            yield from ([row] for row in batch.dicts(self._names))
+            return
+        part = Columns(batch.types)
+        for at in range(batch.rows):
+            part.copy_rows(batch, at, at + 1)
+            yield list(self._rows_of(part))
+
+    def _rows_of(self, batch: Columns) -> Iterator[dict[str, Any]]:
+        for made in self._pipeline.run(batch):
+            yield from made.dicts(self._names)
+
+    def _fold(self, rows: list[Any]) -> list[Any]:
+        return list(self._functions.aggregate.fold(rows))
+
+    def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
+        return (self._changes.take(),)
+
+    def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        functions, bad = self._functions, bad_rows.current()
+        for _ in self._groups.update(read_groups(closed[0][0]), self._with):
+            bad.results, result = bad.results + 1, None
+            try:
+                with UserErrors(_of_a_group):
+                    states = [state for partition in sorted(self._states) for state in self._states[partition]]
+                    result = functions.aggregate.result(states)
+                    lines = [functions.line(row) for row in functions.after(result)]
+            except UserCodeError as error:
+                bad.skip_result(result, error, bad_rows.reason_of(error, _of_a_group()))
+                continue
+            if lines:
+                yield len(lines), b"".join(lines)
+
+    def _with(self, key: bytes, before: Any, new: list[bytes]) -> bytes:
+        """Returns the states of a group that has got rows, and leaves them in ``_states``."""
+        states: dict[int, list[Any]] = {} if before is None else pickle.loads(before)
+        for part in new:
+            for partition, later in pickle.loads(part).items():
+                states.setdefault(partition, []).extend(later)
+        with UserErrors(_of_a_group):
+            self._states = {partition: self._functions.aggregate.merge(one, []) for partition, one in states.items()}
+        return pickle.dumps(self._states)
+
+    def write(self, path: bytes) -> Iterator[StateRun | None]:
+        return self._groups.write(path)
+
+    def restore(self, path: bytes, segment: int, watermark: int) -> None:
+        if path.endswith(VALUES):
+            self._groups.restore(path, segment)
+        else:  # up to version 3, a snapshot has all rows, each with its partition and its number there
+            self._groups.migrate(pickle.loads(read_state(path)), self._of_rows)  # the file is ours
+
+    def _of_rows(self, rows: list[tuple[tuple[int, int], Any]]) -> bytes:
+        by_partition = itertools.groupby(sorted(rows, key=lambda placed: placed[0]), lambda placed: placed[0][0])
+        return pickle.dumps({partition: self._fold([row for _, row in placed]) for partition, placed in by_partition})
+
+
+def _of_a_group() -> str:
+    return "the rows of a group"

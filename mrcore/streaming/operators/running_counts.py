@@ -1,0 +1,66 @@
+"""Counts words of a stream that has no windows: each epoch gives the words whose numbers have changed."""
+
+from __future__ import annotations
+
+from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong, least_memory
+from mrcore.engine.text.keys import KeyFeed, table_keys
+from mrcore.errors import BudgetError
+from mrcore.streaming.operators.event_clock import Timeless
+from mrcore.streaming.state.changes import Changes
+from mrcore.streaming.state.running_totals import RunningTotals
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from typing_extensions import Buffer
+
+    from mrcore.engine.spec import KeyExtraction
+    from mrcore.storage.epoch_records import StateRun
+
+
+class RunningCounts(Timeless):
+    """The operator of a word count; see :class:`mrcore.streaming.operators.base.Operator`.
+
+    The words of an epoch are counted as a map task counts them. So text costs as much as in a batch job, and each
+    different word of an epoch is looked up once.
+
+    Args:
+        least: words that occur fewer times give no rows.
+        memory: bytes that it may hold.
+        folder: takes what does not fit.
+    """
+
+    keeps_keys = True
+    record_kind = "sum"
+
+    def __init__(self, keys: KeyExtraction, least: int, memory: int, folder: bytes) -> None:
+        super().__init__()
+        share = max(memory // 4, least_memory(1))
+        combiner = Combiner(Scheme(*table_keys(keys), 1, None, share))
+        self._changes = Changes(memory // 8, folder)
+        combiner.begin(self._changes, keeps_ranges=True)
+        self._combiner, self._feed = combiner, KeyFeed(keys, combiner)
+        self._totals = RunningTotals(memory * 5 // 8, folder, least=least)
+
+    def take(self, batch: memoryview, partition: int, first: int) -> None:
+        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        try:
+            self._feed.feed(batch, 0, len(batch), True)
+        except TokenTooLong as error:
+            raise BudgetError(f"a word of {error.size:,} bytes or more: does the input have no white space?") from error
+        self._changes.fit()
+
+    def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
+        self._combiner.finish()
+        return (self._changes.take(),)
+
+    def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        for block in self._changes.merged(closed[0]):
+            yield from self._totals.add(block)
+
+    def write(self, path: bytes) -> Iterator[StateRun | None]:
+        return self._totals.write(path)
+
+    def restore(self, path: bytes, segment: int, watermark: int) -> None:
+        self._totals.restore(path, segment)

@@ -1,0 +1,101 @@
+"""Groups rows of a stream that has no windows: each epoch gives the groups to which rows have come, as they are now."""
+
+from __future__ import annotations
+
+from mrcore.engine.row_spec import NUMBER, columns_after
+from mrcore.engine.rows.group_layout import layout_of
+from mrcore.engine.rows.grouper import Grouper, GroupScheme, least_memory
+from mrcore.engine.rows.row_pipeline import RowPipeline
+from mrcore.errors import MrcoreError
+from mrcore.kernels.columns import LineWriter
+from mrcore.kernels.gather import GroupReader
+from mrcore.kernels.grouping import States
+from mrcore.kernels.windows import Numbers
+from mrcore.streaming.operators.event_clock import Timeless
+from mrcore.streaming.operators.row_text import ResultSteps
+from mrcore.streaming.state.changes import Changes
+from mrcore.streaming.state.running_totals import RunningTotals
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from typing_extensions import Buffer
+
+    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.windows import Clock
+    from mrcore.storage.epoch_records import StateRun
+    from mrcore.streaming.program import GroupProgram
+
+
+class RunningGroups(Timeless):
+    """The operator of groups whose aggregates have states; see :class:`mrcore.streaming.operators.base.Operator`.
+
+    The rows of an epoch are grouped as a map task groups them.
+
+    Args:
+        memory: bytes that it may hold.
+        folder: takes what does not fit.
+    """
+
+    keeps_keys = True
+
+    def __init__(self, program: GroupProgram, memory: int, folder: bytes) -> None:
+        super().__init__()
+        source, grouping, layout = program.source, program.grouping, layout_of(program.grouping)
+        assert not layout.series, "series have no states that can be folded"
+        self._pipeline, states = RowPipeline(source.columns, source.steps), States(layout.states)
+        self._numbers = None
+        if any(column.name == NUMBER for column in grouping.columns):
+            self._numbers = Numbers([column.type for column in columns_after(source.columns, source.steps)])
+        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory // 4, least_memory(1))))
+        self._changes = Changes(memory // 8, folder, states)
+        self._grouper.begin(self._changes, 0)
+        self._totals = RunningTotals(memory * 5 // 8, folder, states=states)
+        self._reader = GroupReader([grouping.type_of(name) for name in grouping.by], states, layout.results)
+        self._after = ResultSteps(grouping.results, program.after)
+        self._output, self._has_results = program.output, bool(grouping.aggregates)
+
+    @property
+    def clock(self) -> Clock:
+        """Leaves out rows that come again. There must be one."""
+        return self._pipeline.clock
+
+    def take(self, batch: Columns, partition: int, first: int) -> None:
+        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        try:
+            for made in self._pipeline.run(batch):
+                rows = made.rows
+                self._grouper.add(made if self._numbers is None else self._numbers.run(made, partition, first))
+                first += rows
+        except OverflowError as error:
+            raise MrcoreError(str(error)) from error
+        self._changes.fit()
+
+    def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
+        self._grouper.finish()
+        return (self._changes.take(),)
+
+    def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        lines = LineWriter(self._output.form, [column.name for column in self._output.columns])
+        for made in self._after.run(self._groups(self._changes.merged(closed[0]))):
+            yield made.rows, b""
+            for text in lines.write(made):
+                yield 0, text
+        for text in lines.finish():
+            yield 0, text
+
+    def _groups(self, changes: Iterable[Buffer]) -> Iterator[Columns]:
+        """Yields the groups that have changed."""
+        for block in changes:
+            if not self._has_results:  # such a group never changes: it comes once
+                block = self._totals.leave_out_known(block)
+            for _, totals in self._totals.add(block):
+                yield from self._reader.read(totals)
+        yield from self._reader.finish()
+
+    def write(self, path: bytes) -> Iterator[StateRun | None]:
+        return self._totals.write(path)
+
+    def restore(self, path: bytes, segment: int, watermark: int) -> None:
+        self._totals.restore(path, segment)

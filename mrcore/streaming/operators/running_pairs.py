@@ -1,0 +1,217 @@
+"""Pairs of a stream that has no windows, by Python functions: each epoch gives the keys to which values have come.
+
+The pairs of an epoch are collected and folded as a map task of a batch job does it, and the results are made as by its
+reduce tasks. So both are the same, errors included. What aggregates store of the keys is in a
+:class:`mrcore.streaming.state.running_values.RunningValues`.
+"""
+
+from __future__ import annotations
+
+import itertools
+import pickle
+from typing import Any, NamedTuple, cast
+
+from mrcore.engine.aggregates import folder_of
+from mrcore.engine.aggregates.list_aggregates import Collect
+from mrcore.engine.aggregates.value_aggregates import Quantile
+from mrcore.engine.context import Context
+from mrcore.engine.python.python_output import literal
+from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
+from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.engine.udf.user_code import UserCode, shown_value
+from mrcore.errors import UserCodeError
+from mrcore.kernels.chain import Chain
+from mrcore.kernels.codec import KeyCodec, ValueCodec
+from mrcore.kernels.groups import read_groups, read_stored
+from mrcore.kernels.merge import encode_bytes_record, put_before
+from mrcore.kernels.output import Output
+from mrcore.kernels.reduce import Reducer
+from mrcore.streaming.operators.element_input import ElementInput, Reading
+from mrcore.streaming.operators.event_clock import Timeless
+from mrcore.streaming.state.changes import Changes
+from mrcore.streaming.state.running_values import VALUES, RunningValues, blocks_of, record_of
+from mrcore.streaming.state.sorted_runs import runs_in
+from mrcore.streaming.state.state_file import read_state, write_state
+from mrcore.streaming.worker import bad_rows
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from typing_extensions import Buffer
+
+    from mrcore.storage.epoch_records import StateRun
+    from mrcore.streaming.state.running_values import Stored
+
+PLACE_BYTES = 4
+"""A key begins with the number of its partition until its values are with those of before. From then on, what an
+aggregate has stored of each partition does."""
+GROUPS_A_CALL = 1000
+
+
+class PairFunctions(NamedTuple):
+    """What becomes of text or rows.
+
+    Attributes:
+        reading: has the functions of the only stage of a batch job that does the same.
+        is_once: a key comes out once.
+        types: of the columns of the text that comes out, if the first values of an epoch are not to decide.
+    """
+
+    reading: Reading
+    is_once: bool = False
+    types: tuple[str, ...] = ()
+
+
+class RunningPairs(Timeless):
+    """The operator of any such program; see :class:`mrcore.streaming.operators.base.Operator`.
+
+    Args:
+        memory: bytes that it may hold.
+        folder: takes what does not fit.
+    """
+
+    def __init__(self, functions: PairFunctions, memory: int, folder: bytes) -> None:
+        super().__init__()
+        self._functions, self._program, self._memory = functions, functions.reading.program, memory // 2
+        self._changes = Changes(memory // 8, folder, kind="values")
+        self._store = PairStore(scheme_of(self._program, 1, self._memory))
+        self._store.has_ranges = True  # the sample from which they would be chosen is outside of the budget
+        self._values, self._stored = ValueCodec(dumps, loads), RunningValues(memory * 3 // 8, folder)
+        assert self._program.shuffle is not None
+        self._shuffle, self._aggregate = self._program.shuffle, cast("Any", self._program.shuffle.aggregate)
+        self._folder = None if self._aggregate is None else folder_of(self._aggregate, self._values)
+        # The order of values means nothing to sums. To others it may, so those of several files stay apart.
+        self._has_order = self._aggregate is None or self._aggregate.native not in ("sum", "mean")
+        self._place = b""
+        self._places: dict[bytes, None] = {}  # of the epoch
+        self._begin("")
+
+    def _begin(self, key_type: str) -> None:
+        """Makes what collects pairs, whose keys are of this type; empty: the first key decides."""
+        ctx = Context(0, "map", lambda kind, text: None)
+        self._collector = Collector(self._store, self._program, ctx, self, lambda: self._input.where(), key_type)
+        self._input = ElementInput(self._functions.reading, self._collector.sink, self._memory)
+
+    # ---- reading ------------------------------------------------------------------------------------
+
+    def take(self, batch: Any, partition: int, first: int) -> None:
+        """See :class:`mrcore.streaming.operators.base.Operator`, as for the other methods."""
+        place = (partition if self._has_order else 0).to_bytes(PLACE_BYTES, "big")
+        if place != self._place:
+            self._collect()
+            self._place = place
+        self._input.take(batch, self.source, first)
+
+    def _collect(self) -> None:
+        with UserCode(self._input.where, self._memory):
+            self._collector.finish()
+
+    def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
+        """Takes a sorted run of pairs; see :class:`mrcore.engine.text.combiner.Runs`."""
+        self._places[self._place] = None
+        self._changes.segment(partition, (put_before(block, self._place) for block in blocks), count)
+
+    def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
+        self._collect()
+        return (self._changes.take(),)
+
+    # ---- results ------------------------------------------------------------------------------------
+
+    def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        program, made = self._program, list[bytes]()
+        output = Output(
+            lambda text: made.append(bytes(text)), self._values, columns=program.columns, literal=literal,
+            types=self._functions.types,
+        )  # fmt: skip
+        reducer = Reducer(
+            blocks_of(self._records(closed[0][0])), KeyCodec(self._collector.keys.type), self._values,
+            Chain(program.after, output, self._input.ctx), output,
+            fold=self._folder or (self._aggregate and self._aggregate.result), each=self._shuffle.each,
+        )  # fmt: skip
+        has_more, told = True, 0
+        while has_more:
+            has_more = self._reduce(reducer)
+            if not has_more:
+                output.finish()
+            if made:
+                yield output.records - told, b"".join(made)
+                told = output.records
+                made.clear()
+
+    def _reduce(self, reducer: Reducer) -> bool:
+        """Makes the results of some keys, or skips one on which a function fails. Returns whether there are more."""
+        bad, before = bad_rows.current(), reducer.records
+        try:
+            with UserCode(lambda: f"key {shown_value(reducer.key)}", self._memory):
+                has_more = reducer.run(GROUPS_A_CALL)
+        except UserCodeError as error:
+            reason = bad_rows.reason_of(error, f"key {shown_value(reducer.key)}")
+            if reason == str(error):  # stored values could not be merged, which has ended the reducer's input
+                raise
+            bad.results += reducer.records - before
+            bad.skip_result({"key": shown_value(reducer.key)}, error, reason)
+            return True
+        bad.results += reducer.records - before
+        return has_more
+
+    def _by_key(self, changes: Iterable[Buffer]) -> Iterator[tuple[bytes, list[bytes]]]:
+        """Yields the keys that have got values, in their order, with those of each partition behind its number."""
+        places, self._places = self._places, {}
+        placed = ((key[PLACE_BYTES:], [key[:PLACE_BYTES] + values]) for key, values in read_stored(changes))
+        if len(places) < 2:
+            yield from placed
+            return
+        for _, of_place in itertools.groupby(placed, lambda one: one[1][0][:PLACE_BYTES]):
+            for block in blocks_of(record_of(key, parts[0]) for key, parts in of_place):
+                self._changes.add(block)
+        yield from read_groups(self._changes.take())
+
+    def _with(self, key: bytes, before: Stored | None, new: list[bytes]) -> Stored | None:
+        """Returns what is stored of a key that has got values; None: it has no result."""
+        if before is None:
+            return new[0] if len(new) == 1 else tuple(new)
+        if self._functions.is_once:
+            return None
+        held = {part[:PLACE_BYTES]: part[PLACE_BYTES:] for part in _parts_of(before)}
+        for part in new:
+            place, values = part[:PLACE_BYTES], part[PLACE_BYTES:]
+            held[place] = self._merged(key, held[place] + values) if place in held else values
+        made = tuple([one + held[one] for one in sorted(held)])
+        return made if len(made) > 1 else made[0]
+
+    def _merged(self, key: bytes, values: bytes) -> bytes:
+        """Returns what an aggregate stores in the place of several stored values."""
+        aggregate = self._aggregate
+        if self._folder is not None:
+            return self._folder.fold(values)
+        if aggregate is None or type(aggregate) in (Collect, Quantile):  # which store all values
+            return values
+        with UserCode(lambda: f"{aggregate!r} of key {shown_value(key)}", self._memory):
+            found: bytes = aggregate.encode(aggregate.decode(values))
+        return found
+
+    def _records(self, changes: Iterable[Buffer]) -> Iterator[bytes]:
+        """Adds new values to those of before. Yields records with all that is stored of the keys that have results."""
+        for key, held in self._stored.update(self._by_key(changes), self._with):
+            for part in _parts_of(held):
+                yield encode_bytes_record(key, part[PLACE_BYTES:])
+
+    # ---- snapshots ----------------------------------------------------------------------------------
+
+    def write(self, path: bytes) -> Iterator[StateRun | None]:
+        write_state(path, pickle.dumps((self._collector.keys.type, {}), pickle.HIGHEST_PROTOCOL))
+        yield from runs_in(path, 1)
+        yield from self._stored.write(path)
+
+    def restore(self, path: bytes, segment: int, watermark: int) -> None:
+        if path.endswith(VALUES):
+            self._stored.restore(path, segment)
+            return
+        key_type, stored = pickle.loads(read_state(path))  # the file is ours; up to version 3, it has all keys
+        self._stored.migrate(stored, lambda held: held)
+        self._begin(key_type)
+
+
+def _parts_of(stored: Stored) -> tuple[bytes, ...]:
+    return (stored,) if isinstance(stored, bytes) else stored

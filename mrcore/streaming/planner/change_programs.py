@@ -1,0 +1,136 @@
+"""Makes the program of a stream whose groups have no windows: ``changes()`` gives those that have changed."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+
+import msgspec
+
+from mrcore.engine.row_spec import NUMBER, Clock, Select, Where, columns_used
+from mrcore.engine.rows.group_layout import has_series
+from mrcore.engine.spec import RowSource
+from mrcore.engine.udf.fingerprint import fingerprint_of
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
+from mrcore.plan.clocks import leave_out_repeats
+from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup, value_of_column, wide_names
+from mrcore.plan.nodes import LINES, Counting, Distinct, Group, GroupBy, Node, Table, Tokens, Write, walk
+from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.stages import Rows
+from mrcore.plan.properties import is_native
+from mrcore.plan.rewrite.row_columns import state_columns
+from mrcore.plan.time_nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable
+from mrcore.streaming.operators.python_groups import GroupFunctions
+from mrcore.streaming.planner.native_streams import steps_after
+from mrcore.streaming.planner.pair_programs import pairs_code
+from mrcore.streaming.planner.passing_programs import idle_of, native_rows
+from mrcore.streaming.planner.row_streams import run_steps, steps_behind
+from mrcore.streaming.planner.stream_programs import StreamCode, check_end, line_for, output_of
+from mrcore.streaming.planner.stream_reading import SKIPS_MAX, check_source
+from mrcore.streaming.program import CountProgram, GroupProgram, Output, PythonProgram
+
+_REMEDY = (
+    "changes() stands directly behind count(), distinct(), reduce_by_key() or agg(): write other steps before them, or "
+    "behind it"
+)
+
+
+def changes_code(end: Node) -> StreamCode:
+    """Returns what a stream with ``changes()`` does.
+
+    Raises:
+        UsageError: it has a step that such streams do not have.
+    """
+    behind = next(node for node in walk(end) if isinstance(node, Changes))
+    if isinstance(behind.input, Group | Distinct) and isinstance(end, Write) and not end.single:
+        return _counts(end, behind) or pairs_code(end, behind)
+    end = check_end(end)
+    if not isinstance(behind.input, GroupBy):
+        raise UsageError(_REMEDY)
+    if any(isinstance(node, EventTime) and node.clock.ids for node in walk(end)):
+        return _groups_of_new(check_end(leave_out_repeats(end)))
+    return _groups(end, behind, behind.input) or pairs_code(end, behind)
+
+
+def _groups(end: Write, changes: Changes, groups: GroupBy) -> StreamCode | None:
+    """Returns what groups rows, if native code does all of it."""
+    source = next((node for node in walk(end) if isinstance(node, Table)), None)
+    if source is None or has_series(groups.aggregates):
+        return None
+    check_source(source.form, source.columns)
+    listener = source.listener if isinstance(source, FollowedTable) else None
+    program = _native_program(end, SKIPS_MAX if listener else 0, raw=source.raw)
+    return None if program is None else StreamCode(source.paths, program, None, changes.every, None, listener)
+
+
+def _groups_of_new(end: Write) -> StreamCode:
+    """Returns what groups rows whose clock leaves out events that come again."""
+    functions: list[Any] = []
+    after, changes = steps_behind(state_columns(end).inputs[0], Changes, functions)
+    assert isinstance(changes, Changes)
+    groups = changes.input
+    assert isinstance(groups, GroupBy)
+    before, rows = steps_behind(groups.input, Clocked, functions)
+    source, read = native_rows(rows)
+    listener = source.listener if isinstance(source, FollowedTable) else None
+    skips, program = SKIPS_MAX if listener else 0, None
+    if not functions and not has_series(groups.aggregates):
+        program = _native_program(end, skips, raw=source.raw)
+    idle = idle_of(read.steps)
+    if program is not None:
+        return StreamCode(source.paths, program, idle, changes.every, None, listener)
+    objects = [column.name for column in read.columns if column.type not in PLAIN_TYPES]
+    if objects and isinstance(read.form, Columnar):  # functions would get them as text
+        remedy = "leave it out with schema=, which names the columns that you need"
+        raise UsageError(f"distinct(within=...) of a stream cannot pass column {objects[0]!r} to functions: {remedy}")
+    output = output_of(end)
+    made = GroupFunctions(
+        functools.partial(run_steps, before), KeyOfRow(groups.by), _Kept(groups),
+        RowOfGroup(groups.by, groups.aggregates, groups.shown, wide_names(groups.columns)),
+        functools.partial(run_steps, after), line_for(output),
+    )  # fmt: skip
+    digest = fingerprint_of(tuple(functions)) if functions else ""
+    found = PythonProgram(read, output, digest, source.raw)
+    return StreamCode(source.paths, found, idle, changes.every, made, listener)
+
+
+def _counts(end: Write, changes: Changes) -> StreamCode | None:
+    """Returns what counts the keys of text, if native code does all of it."""
+    group = changes.input
+    if end.input is not changes or not isinstance(group, Group) or not isinstance(group.aggregate, Counting):
+        return None
+    scan = group.input.input if isinstance(group.input, Tokens) else group.input
+    if not isinstance(scan, FollowedScan) or not is_native(group) or end.format not in ("tsv", "pairs") or end.single:
+        return None
+    keys = group.input.keys if isinstance(group.input, Tokens) else LINES
+    program = CountProgram(keys, group.aggregate.least, Output((), "tsv", b""), scan.raw)
+    return StreamCode(scan.paths, program, None, changes.every, None, scan.listener)
+
+
+def _native_program(end: Write, skips: int, *, raw: bool) -> GroupProgram | None:
+    """Returns the program of the stages of a batch job that has the same groups, if these are native."""
+    graph = graph_of(end)
+    first, last = graph.stages[0], graph.stages[-1]
+    read, grouping = first.sources[0].read, first.grouping
+    if grouping is None or not isinstance(read, Rows) or len(graph.stages) > 2 or last.lines is None:
+        return None
+    if not all(isinstance(step, Clock | Select | Where) for step in read.steps):
+        return None
+    if any(one.function in ("first", "last") for one in grouping.aggregates):  # rows of several files are read by turns
+        grouping = msgspec.structs.replace(grouping, columns=(*grouping.columns, Column(NUMBER, "int")))
+    steps = steps_after(first, last)
+    if steps is None:
+        return None
+    found = RowSource((), read.form, read.columns, certain=True, skips=skips, steps=read.steps)
+    return GroupProgram(found, grouping, steps, output_of(end), raw)
+
+
+class _Kept:
+    """Returns those columns of a row that its group needs."""
+
+    def __init__(self, groups: GroupBy) -> None:
+        self._names = tuple(columns_used(groups.by, groups.aggregates))
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        return {name: value_of_column(row, name) for name in self._names}

@@ -1,0 +1,175 @@
+"""Makes the program of a stream whose rows come out as they are read, alone or beside windows of the same rows."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine import row_spec
+from mrcore.engine.expr.expressions import Col, is_native
+from mrcore.engine.row_spec import NUMBER, RowStep, columns_after, is_native_step, prune
+from mrcore.engine.spec import RowSource
+from mrcore.engine.udf.fingerprint import fingerprint_of
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import Csv
+from mrcore.plan.clocks import leave_out_repeats
+from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, Write, walk
+from mrcore.plan.part_nodes import RowBatches
+from mrcore.plan.properties import can_be_left, has_all_columns
+from mrcore.plan.rewrite.row_columns import state_columns
+from mrcore.plan.time_nodes import Clocked, EventTime, FollowedTable, LateForDays
+from mrcore.streaming.operators.passed_elements import PassedFunctions
+from mrcore.streaming.planner.pair_programs import FORMS
+from mrcore.streaming.planner.stream_programs import StreamCode, check_end, output_of
+from mrcore.streaming.planner.stream_reading import (
+    SKIPS_MAX,
+    as_lines,
+    calls_functions,
+    check_source,
+    listener_of,
+    reading_of,
+    source_of,
+)
+from mrcore.streaming.program import OF_OBJECTS, TYPED, NativeProgram, Output, PythonProgram, RowsProgram
+
+_SINGLE = Where | Select | Apply | Tokens | Batches | RowBatches | Clocked | EventTime | LateForDays | Table | Scan
+
+_NATIVE = (
+    "late() rows and those behind distinct(within=...) take only where(), select() and with_columns() that native code "
+    "can compute: leave functions of yours away, or write them into ForEachEpoch()"
+)
+
+
+def is_passing(end: Node) -> bool:
+    """Whether the rows of an end are single rows of files, and no groups."""
+    return all(isinstance(node, _SINGLE) for node in walk(end)[:-1])
+
+
+def passing_code(end: Node) -> StreamCode:
+    """Returns what a stream of single rows does.
+
+    Raises:
+        UsageError: it has a step that such streams do not have.
+    """
+    has_time = any(isinstance(node, Clocked) or (isinstance(node, EventTime) and node.clock.ids) for node in walk(end))
+    is_written = isinstance(end, Write) and not end.single
+    if not has_time and is_written and (calls_functions(end) or not _has_rows(end) or _has_objects(end)):
+        assert isinstance(end, Write)
+        return _python_code(end)
+    end = check_end(leave_out_repeats(end))
+    plan = state_columns(end).inputs[0]
+    if any(isinstance(node, Apply) for node in walk(plan)):
+        raise UsageError(_NATIVE)
+    if not can_be_left(end.columns) or not (end.columns and has_all_columns(plan)):
+        raise UsageError("rows of a stream whose columns are not all known, or are objects: name them by select()")
+    table, source = native_rows(plan, tuple([column.name for column in end.columns]))
+    listener = table.listener if isinstance(table, FollowedTable) else None
+    program = RowsProgram(source, output_of(end), table.raw)
+    return StreamCode(table.paths, program, idle_of(source.steps), 0, None, listener)
+
+
+def native_rows(plan: Node, names: tuple[str, ...] = ()) -> tuple[Table, RowSource]:
+    """Returns what has the rows of a plan, and how native code makes them of it.
+
+    Args:
+        names: of the columns that are wanted; none: all.
+
+    Raises:
+        UsageError: it cannot, or streams cannot read that.
+    """
+    steps = list[RowStep]()
+    while not isinstance(plan, Table):
+        if not isinstance(plan, EventTime):
+            steps.insert(0, _step_of(plan))
+        plan = plan.inputs[0]
+    check_source(plan.form, plan.columns)
+    columns, taken = plan.columns, tuple(steps)
+    if names:
+        steps.append(row_spec.Select(tuple([(name, Col(name)) for name in names])))
+        taken, needed = prune(tuple(steps), names)
+        columns = tuple([column for column in (*plan.columns, *plan.inner) if column.name in needed])
+    is_heard = isinstance(plan, FollowedTable) and plan.listener is not None
+    return plan, RowSource((), plan.form, columns, certain=True, skips=SKIPS_MAX if is_heard else 0, steps=taken)
+
+
+def idle_of(steps: tuple[RowStep, ...]) -> int | None:
+    """Returns how long a partition is silent before it is idle; None: it never is."""
+    return next((step.idle for step in steps if isinstance(step, row_spec.Clock) and step.idle >= 0), None)
+
+
+def _has_rows(end: Node) -> bool:
+    return isinstance(source_of(end), Table)
+
+
+def _has_objects(end: Node) -> bool:
+    """Whether rows of Parquet, Arrow or JSON have values that only Python can write or compute with."""
+    source = source_of(end)
+    if not isinstance(source, Table) or isinstance(source.form, Csv) or not isinstance(end, Write):
+        return False
+    if not has_all_columns(end.input):  # functions of a stream would not get the other keys of JSON
+        return False
+    steps = [node for node in walk(state_columns(end)) if isinstance(node, Where | Select)]
+    made = [node.condition for node in steps if isinstance(node, Where)]
+    made += [one for node in steps if isinstance(node, Select) for _, one in node.columns]
+    return not can_be_left(end.columns) or not all(map(is_native, made))
+
+
+def _python_code(end: Write) -> StreamCode:
+    """Returns what a stream does if functions make its elements."""
+    source, reading = source_of(end), reading_of(as_lines(end))
+    output = Output((), end.format, b"") if end.format in FORMS else output_of(end)
+    digest = fingerprint_of((reading.program.steps, reading.program.batches, reading.program.encoding))
+    functions = PassedFunctions(reading, TYPED if end.format in OF_OBJECTS else ())
+    program = PythonProgram(reading.source, output, digest, source.raw)
+    return StreamCode(source.paths, program, None, 0, functions, listener_of(source))
+
+
+def _step_of(node: Node) -> RowStep:
+    made: RowStep | None = None
+    if isinstance(node, Where):
+        made = row_spec.Where(node.condition)
+    elif isinstance(node, Select):
+        made = row_spec.Select(node.columns, node.keeps)
+    elif isinstance(node, Clocked | LateForDays):
+        made = node.step
+    if made is None or not is_native_step(made):
+        raise UsageError(_NATIVE)
+    return made
+
+
+def beside(main: StreamCode, ends: tuple[Node, Node], rows: StreamCode) -> StreamCode:
+    """Returns a stream that does both, and reads once.
+
+    Args:
+        main: a stream with windows.
+        ends: one of each.
+        rows: a stream of single rows.
+
+    Raises:
+        UsageError: they read other files, or have other times.
+    """
+    tables, clocks = [
+        {node.digest for end in ends for node in walk(end) if isinstance(node, kind)} for kind in (Table, Clocked)
+    ]
+    if len(tables) > 1 or len(clocks) > 1 or not isinstance(main.program, NativeProgram | PythonProgram):
+        raise UsageError(
+            "ends of one stream get rows of the same files, with one with_time(): give others a stream and a state"
+        )
+    if not isinstance(rows.program, RowsProgram):
+        raise UsageError("rows beside windows take no functions of yours: give them a stream and a state")
+    read, passed = main.program.source, rows.program.source
+    assert read is not None  # both have the same table
+    names = [column.name for column in read.columns]
+    columns = (*read.columns, *[column for column in passed.columns if column.name not in names])
+    source = msgspec.structs.replace(read, columns=columns)
+    passed = msgspec.structs.replace(passed, columns=columns)
+    output = msgspec.structs.replace(main.program.output, beside=RowsProgram(passed, rows.program.output))
+    program = msgspec.structs.replace(main.program, source=source, output=output)
+    return main._replace(program=_grouped(program) if isinstance(program, NativeProgram) else program)
+
+
+def _grouped(program: NativeProgram) -> NativeProgram:
+    """Returns a program whose groups know all columns that are read now."""
+    columns, grouping = columns_after(program.source.columns, program.source.steps), program.grouping
+    numbers = tuple([column for column in grouping.columns if column.name == NUMBER])
+    columns = (*columns[:-2], *numbers, *columns[-2:])  # before the bounds of the windows
+    return msgspec.structs.replace(program, grouping=msgspec.structs.replace(grouping, columns=columns))

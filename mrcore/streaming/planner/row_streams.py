@@ -1,0 +1,98 @@
+"""Takes the plan of a stream apart into steps that Python functions take on single rows."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from mrcore.errors import UsageError
+from mrcore.plan.functions.row_functions import Computed, Condition
+from mrcore.plan.nodes import Apply, GroupBy, Node, Select, Where
+from mrcore.plan.time_nodes import Clocked, EventTime, InSessions, InWindows
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    Step = Callable[[Any], Iterable[Any]]
+
+
+class RowSteps(NamedTuple):
+    """What a stream does with a row.
+
+    Attributes:
+        before: what makes the rows that get a time.
+        clock: says when a row happened.
+        between: steps before the windows.
+        windows, groups: what is made of the rows.
+        after: steps on the rows of groups.
+        functions: those of the user behind the clock.
+    """
+
+    before: Node
+    clock: Clocked
+    between: list[Step]
+    windows: InWindows | InSessions
+    groups: GroupBy
+    after: list[Step]
+    functions: list[Callable[..., Any]]
+
+
+_WANTED: dict[type[Node], str] = {GroupBy: "window().group_by().agg()", Clocked: "with_time()"}
+
+
+def row_steps(plan: Node) -> RowSteps:
+    """Returns the steps of a plan without its end.
+
+    Args:
+        plan: as :func:`mrcore.plan.rewrite.row_columns.state_columns` returns it.
+
+    Raises:
+        UsageError: it has other steps.
+    """
+    functions: list[Callable[..., Any]] = []
+    after, groups = steps_behind(plan, GroupBy, functions)
+    assert isinstance(groups, GroupBy)
+    windows = groups.input
+    if not isinstance(windows, InWindows | InSessions):
+        raise UsageError(
+            "group_by() without a window(): a stream has no last row: write window() before it, or changes() behind it"
+        )
+    between, clock = steps_behind(windows.input, Clocked, functions)
+    assert isinstance(clock, Clocked)
+    return RowSteps(clock.input, clock, between, windows, groups, after, functions)
+
+
+def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]]) -> tuple[list[Step], Node]:
+    """Returns the steps on single rows behind a node of this kind, and the node."""
+    found: list[Step] = []
+    while not isinstance(plan, end):
+        if isinstance(plan, Where | Select):
+            found.insert(0, step_of(plan))
+        elif isinstance(plan, Apply) and plan.kind in ("map", "filter", "flat_map"):
+            functions.insert(0, plan.code)
+            found.insert(0, {"map": _map, "filter": _filter}.get(plan.kind, lambda code: code)(plan.code))
+        elif not isinstance(plan, EventTime):  # when a row happened matters only to windows
+            raise UsageError(f"{_WANTED.get(end, 'read_csv() or so')} is missing: a stream has windows of rows")
+        plan = plan.input
+    return found, plan
+
+
+def step_of(node: Where | Select) -> Step:
+    """Returns a step of expressions as Python takes it."""
+    return _filter(Condition(node.condition)) if isinstance(node, Where) else _map(Computed(node.columns, node.keeps))
+
+
+def _map(code: Callable[[Any], Any]) -> Step:
+    return lambda element: (code(element),)
+
+
+def _filter(code: Callable[[Any], object]) -> Step:
+    return lambda element: (element,) if code(element) else ()
+
+
+def run_steps(steps: Sequence[Step], element: Any) -> list[Any]:
+    """Returns what becomes of an element."""
+    found = [element]
+    for step in steps:
+        found = [made for one in found for made in step(one)]
+    return found

@@ -1,0 +1,46 @@
+"""Finds in the plan of a stream what its workers must know of ``with_time``."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine import row_spec
+from mrcore.engine.expr.expressions import Col
+from mrcore.plan.nodes import Apply, Node, Select, Table, Where, walk
+from mrcore.plan.time_nodes import Clocked, EventTime
+from mrcore.streaming.worker.partition_time import StreamClock
+
+
+def clock_of(end: Node) -> StreamClock | None:
+    """Returns the clock of a stream; None: no step needs the times of its rows."""
+    for node in reversed(walk(end)):
+        if isinstance(node, Clocked):
+            return _with_unfiltered(_plain(node.step), node)
+        if isinstance(node, EventTime) and node.clock.ids:
+            return _plain(node.clock)
+    return None
+
+
+def _plain(step: row_spec.Clock) -> StreamClock:
+    return StreamClock(None if step.max_ahead < 0 else step.max_ahead)
+
+
+def _with_unfiltered(clock: StreamClock, clocked: Clocked) -> StreamClock:
+    """Adds the steps up to the clock without their filters, if there are filters and native code can take the rest."""
+    node, steps, has_filter = clocked.input, list[row_spec.RowStep](), False
+    while not isinstance(node, Table):
+        if isinstance(node, Select):
+            steps.insert(0, row_spec.Select(node.columns, node.keeps))
+        elif isinstance(node, Where) or (isinstance(node, Apply) and node.kind == "filter"):
+            has_filter = True
+        else:
+            return clock
+        node = node.input
+    if not has_filter or not all(map(row_spec.is_native_step, steps)):
+        return clock
+    name = clocked.step.time
+    pruned, needed = row_spec.prune((*steps, row_spec.Select(((name, Col(name)),))), (name,))
+    columns = tuple([column for column in (*node.columns, *node.inner) if column.name in needed])
+    if len(columns) < len(set(needed)):  # a key that only some rows have
+        return clock
+    return clock._replace(columns=columns, steps=(*pruned, msgspec.structs.replace(clocked.step, ids=())))

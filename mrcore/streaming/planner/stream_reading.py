@@ -1,0 +1,104 @@
+"""Finds what Python functions of a stream read, and the functions themselves, in the stage of a batch job."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.spec import RowSource
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import JsonLines
+from mrcore.plan.functions import alone
+from mrcore.plan.nodes import Apply, Batches, Collect, Node, Scan, Table, Write, walk
+from mrcore.plan.part_nodes import RowBatches
+from mrcore.plan.physical.lower import lower
+from mrcore.plan.physical.native_rows import columns_read
+from mrcore.plan.physical.programs import programs_of
+from mrcore.plan.physical.stages import Rows, Text
+from mrcore.plan.rewrite import prepare
+from mrcore.plan.time_nodes import EventTime, FollowedScan, FollowedTable
+from mrcore.streaming.operators.element_input import Reading
+from mrcore.streaming.program import OF_OBJECTS
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.connectors.listen.listener import Listener
+    from mrcore.formats.row_form import Column, RowForm
+
+SKIPS_MAX = 1 << 62
+"""Faulty rows that a stream leaves out if others send them, because nobody can mend these."""
+
+
+def calls_functions(plan: Node) -> bool:
+    """Whether any step calls a Python function."""
+    return any(isinstance(node, Apply | Batches | RowBatches) for node in walk(plan))
+
+
+def check_source(form: RowForm, columns: tuple[Column, ...]) -> None:
+    """Checks that streams can read these files."""
+    if isinstance(form, JsonLines) and form.has_documents:
+        raise UsageError(
+            "a stream reads JSON with an object in each line, but a file has an array, or objects over several lines: "
+            "read it without follow=True, or convert it with mrcore convert --to jsonl"
+        )
+    if form.encoding:
+        raise UsageError(
+            "a stream reads text in UTF-8, or in UTF-16 with a byte order mark: leave out encoding=, and convert other "
+            "files as they come"
+        )
+
+
+def source_of(plan: Node) -> Scan | Table:
+    """Returns what a stream reads.
+
+    Raises:
+        UsageError: it reads several datasets.
+    """
+    found = [node for node in walk(plan) if not node.inputs]
+    if len(found) > 1 or not isinstance(found[0], Scan | Table):
+        raise UsageError(
+            "a stream reads one dataset: run join() and union() as a batch job over what streams have written, or over "
+            "their input with upto(stream.cut())"
+        )
+    return found[0]
+
+
+def listener_of(source: Node) -> Listener | None:
+    """Returns where the text or the rows come from, if others send them."""
+    return source.listener if isinstance(source, FollowedScan | FollowedTable) else None
+
+
+def as_lines(end: Write) -> Node:
+    """Returns an end with the same lines that batch jobs have, too."""
+    if end.format not in OF_OBJECTS:
+        return end
+    made = Apply(end.input, "map", alone) if end.format == "elements" else end.input
+    return msgspec.structs.replace(end, input=made, format="tsv")
+
+
+def reading_of(plan: Node, *, has_keys: bool = False) -> Reading:
+    """Returns what is read for the elements of a plan, or for an end.
+
+    Args:
+        has_keys: equal keys come together in it, once.
+
+    Raises:
+        UsageError: a stream cannot do it at once.
+    """
+    source = source_of(plan)
+    if any(isinstance(node, EventTime) and node.clock.ids for node in walk(plan)):
+        raise UsageError("distinct(within=...) of a stream stands directly before window() or group_by()")
+    graph = lower(prepare(plan if isinstance(plan, Write) else Collect(plan)), native=False)
+    stage = graph.stages[0]
+    if len(graph.stages) > 1 or len(stage.sources) > 1 or (stage.exchange is not None) != has_keys:
+        raise UsageError(
+            "a stream brings equal keys together once: run further steps as a batch job over what it has written, or "
+            "over its input with upto(stream.cut())"
+        )
+    read, (program,) = stage.sources[0].read, programs_of(graph, 0)
+    if isinstance(read, Text):
+        return Reading(program, read.keys, None)
+    assert isinstance(read, Rows)
+    check_source(read.form, read.columns)
+    skips = SKIPS_MAX if listener_of(source) else 0
+    columns = columns_read(stage.sources[0])[0] if isinstance(read.form, JsonLines) else read.columns
+    return Reading(program, None, RowSource((), read.form, columns, certain=True, skips=skips, steps=read.steps))

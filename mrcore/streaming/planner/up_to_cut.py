@@ -1,0 +1,59 @@
+"""Makes the program of a batch job out of that of a stream: over what the stream had read when an epoch ended."""
+
+from __future__ import annotations
+
+import itertools
+
+from msgspec.structs import replace
+
+from mrcore.formats.row_form import Csv
+from mrcore.plan.nodes import Node, Scan, Table, rebuild
+from mrcore.plan.time_nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.connectors.files.cut import Cut
+    from mrcore.engine.row_spec import Clock
+    from mrcore.storage.epoch_records import FutureRows
+
+
+def up_to_cut(plan: Node, cut: Cut) -> Node:
+    """Returns a plan that reads files up to a cut, in the place of those that grow.
+
+    It has the names that they had then. Each run looks for those that they have by now.
+    """
+    paths, data = tuple([position.path for position in cut.files if position.offset]), cut.encode()
+    headers = {position.header for position in cut.files if position.header}
+
+    def change(node: Node) -> Node:
+        if isinstance(node, FollowedTable):
+            form = node.form
+            if isinstance(form, Csv) and len(headers) == 1:  # with several, nobody knows which one a file lacks
+                form = replace(form, implied_header=min(headers))
+            return Table(paths, form, node.columns, node.raw, node.inner, node.steps, cut=data)
+        if isinstance(node, FollowedScan):
+            return Scan(paths, node.encoding, node.raw, cut=data)
+        if isinstance(node, EventTime):
+            return replace(node, clock=with_horizons(node.clock, cut))
+        if isinstance(node, Clocked):
+            return replace(node, step=with_horizons(node.step, cut))
+        return node.input if isinstance(node, Changes) else node
+
+    return rebuild(plan, change)
+
+
+def with_horizons(clock: Clock, cut: Cut) -> Clock:
+    """Returns a clock for which the same rows are future-dated as for the stream, whenever the job runs.
+
+    The horizon at the cut tells them from the others, except in files with rows that it has reached since.
+    """
+    if cut.time is None or clock.max_ahead < 0:
+        return clock
+    horizon, runs, horizons = cut.time + clock.max_ahead, dict[int, list["FutureRows"]](), []
+    for one in cut.future:
+        runs.setdefault(one.file[0], []).append(one)
+    for inode, found in runs.items():
+        if any(one.least <= horizon for one in found):
+            counts = itertools.accumulate([one.rows for one in found], initial=0)
+            horizons.append((inode, tuple(zip(counts, [*[one.horizon for one in found], horizon], strict=True))))
+    return replace(clock, horizon=horizon, horizons=tuple(horizons))

@@ -1,0 +1,188 @@
+"""Decides what a view in a folder holds of a program, and whether its batch part and its live part can be merged.
+
+There are two exact ways. Counts, and aggregates whose states can be merged in any order, are *added*: the batch part
+has the states of the input up to the cut, and the live part those of what came since. For all else, the stream gives
+the whole value of a key whenever that changes, and the *newest* value counts. That is exact only if both parts are made
+by the same steps, and if a key that the stream has given stays the key of its row.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import msgspec
+
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.row_spec import BOUNDS, OF_ORDER
+from mrcore.engine.rows.group_layout import has_series, layout_of
+from mrcore.engine.udf.fingerprint import fingerprint_of
+from mrcore.plan.explain import show_chain
+from mrcore.plan.nodes import Counting, Group, GroupBy, Node, Scan, Select, Table, Write, rebuild, walk
+from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.stages import Lines
+from mrcore.plan.properties import columns_of, is_native
+from mrcore.plan.time_nodes import Changes, InSessions, InWindows
+from mrcore.streaming.program import CountProgram, GroupProgram
+from mrcore.views.form import Form
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.row_spec import Grouping
+    from mrcore.plan.options import Options
+    from mrcore.plan.physical.stages import StageGraph
+    from mrcore.streaming.program import StreamProgram
+
+
+class Batch(NamedTuple):
+    """The job that makes a batch part.
+
+    Attributes:
+        lines: what its files have: ``records``, ``csv`` or ``tsv``.
+    """
+
+    form: Form
+    graph: StageGraph
+    lines: str
+
+
+def key_of(plan: Node) -> tuple[str, ...]:
+    """Returns the columns that name a row unless the user says otherwise: those of the last groups."""
+    groups = _groups_of(plan)
+    names = (groups.shown or groups.by) if isinstance(groups, GroupBy) else ()
+    return tuple([name for name in names if name != BOUNDS[1]])
+
+
+def has_groups(plan: Node) -> bool:
+    """Whether the rows come from groups, even if all rows are one group."""
+    return isinstance(_groups_of(plan), GroupBy)
+
+
+def newest_form(plan: Node, key: tuple[str, ...]) -> Form:
+    """Returns the form of a view that has finished values."""
+    columns = columns_of(plan)
+    return Form("pairs") if columns is None else Form("rows", tuple([(one.name, one.type) for one in columns]), key)
+
+
+def added_form(program: StreamProgram, key: tuple[str, ...]) -> Form | None:
+    """Returns the form of a stream's view if what its epochs add to a key can be merged; else None."""
+    if isinstance(program, CountProgram):
+        return Form("counts", least=program.least)
+    if isinstance(program, GroupProgram) and not program.after and key == program.grouping.by:
+        return _form_of_groups(program.grouping)
+    return None
+
+
+def refusal_of(plan: Node, key: tuple[str, ...]) -> str:
+    """Returns why the newest value of a key would not be exact behind a batch part, with the remedy; empty: it is."""
+    groups = _groups_of(plan)
+    if key != key_of(plan) or not isinstance(groups, GroupBy | Group):
+        return "its key is not that of groups: write group_by(KEY).agg(...).changes(), and leave key= away"
+    windows = groups.input
+    if isinstance(windows, InSessions) and (windows.grace or windows.early):
+        return "a session whose row changes may get another start, which is its key: leave grace= and early= away"
+    if not keeps_open_windows(plan) and BOUNDS[1] not in [column.name for column in columns_of(plan) or ()]:
+        return f"its rows do not say whether their windows had closed at the cut: keep the column {BOUNDS[1]}"
+    may_change = not isinstance(windows, InSessions | InWindows) or (
+        isinstance(windows, InWindows) and bool(windows.step.grace or windows.step.early)
+    )
+    while plan is not groups:
+        if isinstance(plan, Select):
+            if any(name in (*key, BOUNDS[1]) and made != Col(name) for name, made in plan.columns):
+                return "a step behind agg() changes the key: compute the key before group_by()"
+        elif may_change and not isinstance(plan, Changes):
+            return "a step behind the groups may leave out a row that it let pass before: filter the answers instead"
+        plan = plan.inputs[0]
+    return ""
+
+
+def steps_of(plan: Node) -> str:
+    """Returns a digest that is the same for a stream and for the same program up to a cut, in any process."""
+
+    def unnamed(node: Node) -> Node:
+        if isinstance(node, Scan | Table) and (node.cut or not node.is_bounded):
+            return Scan((), node.encoding) if isinstance(node, Scan) else Table((), node.form, ())
+        return node
+
+    plan = without_changes(plan)
+    nodes = walk(plan)
+    functions = [getattr(node, name, None) for node in nodes for name in ("code", "aggregate", "combine", "reduce")]
+    return fingerprint_of((show_chain(rebuild(plan, unnamed), is_whole=True), *filter(None, functions)))
+
+
+def keeps_open_windows(plan: Node) -> bool:
+    """Whether the stream of a program gives rows of windows that have not closed, or has no windows."""
+    groups = _groups_of(plan)
+    windows = groups.input if isinstance(groups, GroupBy) else None
+    return bool(windows.step.early) if isinstance(windows, InWindows) else not isinstance(windows, InSessions)
+
+
+def without_changes(plan: Node) -> Node:
+    """Returns a plan without the step that does nothing in a batch job."""
+    return rebuild(plan, lambda node: node.input if isinstance(node, Changes) else node)
+
+
+def cuts_of(plan: Node) -> list[bytes]:
+    """Returns the cuts up to which a plan reads files, encoded."""
+    return list(dict.fromkeys([node.cut for node in walk(plan) if isinstance(node, Scan | Table) and node.cut]))
+
+
+def added_batch(plan: Node, options: Options, *, natively: bool) -> Batch | None:
+    """Returns the job that writes what a plan's input adds to each key; None: it has no such states.
+
+    Args:
+        natively: Python functions may not count, because nobody knows whether their keys are words.
+    """
+    if isinstance(plan, Group) and isinstance(plan.aggregate, Counting):
+        form = Form("counts", least=plan.aggregate.least)
+        plan = msgspec.structs.replace(plan, aggregate=Counting())  # a word that is too rare may come again
+        graph = _graph_of(Write(plan, "tsv"), options)
+        if is_native(plan) and graph.stages[-1].is_native:
+            return Batch(form, _with_records(graph), "records")
+        return None if natively else Batch(form, graph, "tsv")
+    columns = columns_of(plan)
+    if not isinstance(plan, GroupBy) or columns is None or BOUNDS[0] in plan.by:
+        return None
+    graph = _graph_of(Write(plan, "csv", columns=columns), options)
+    grouping = graph.stages[-1].grouping
+    found = None if grouping is None or grouping.by != plan.by else _form_of_groups(grouping)
+    is_same = found is not None and [name for name, _ in found.columns] == [one.name for one in columns]
+    return Batch(found, _with_records(graph), "records") if found is not None and is_same else None
+
+
+def newest_batch(plan: Node, key: tuple[str, ...], options: Options) -> Batch:
+    """Returns the job that writes the finished values of a plan."""
+    columns = columns_of(plan)
+    end = Write(plan, "tsv") if columns is None else Write(plan, "csv", columns=columns)
+    return Batch(newest_form(plan, key), _graph_of(end, options), end.format)
+
+
+def _groups_of(plan: Node) -> Node:
+    while plan.inputs and not isinstance(plan, GroupBy | Group):
+        plan = plan.inputs[0]
+    return plan
+
+
+def _form_of_groups(grouping: Grouping) -> Form | None:
+    """Returns the form of groups whose states can be merged in any order.
+
+    Medians, numbers of different values and lists have no state. The first and the last value have one, but a batch job
+    and a stream number the rows of several files in different ways.
+    """
+    if has_series(grouping.aggregates) or any(one.function in OF_ORDER for one in grouping.aggregates):
+        return None
+    layout = layout_of(grouping)
+    return Form(
+        "groups", tuple([(column.name, column.type) for column in grouping.results]), grouping.by,
+        states=tuple([(kind, of, limit) for kind, of, _, _, limit in layout.states]),
+        results=tuple([(one.kind, one.source, one.nulls, one.more) for one in layout.results]),
+    )  # fmt: skip
+
+
+def _graph_of(end: Write, options: Options) -> StageGraph:
+    return graph_of(end, memory=options.memory, workers=options.workers)
+
+
+def _with_records(graph: StageGraph) -> StageGraph:
+    """Returns a job whose last reduce tasks write the records that they have merged, and do not finish them."""
+    last = msgspec.structs.replace(graph.stages[-1], emit=Lines("records"))
+    return msgspec.structs.replace(graph, stages=(*graph.stages[:-1], last))

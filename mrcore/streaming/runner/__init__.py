@@ -1,0 +1,1 @@
+"""Runs a stream: its main loop, state directory, worker processes, handle and status."""

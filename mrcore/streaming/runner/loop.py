@@ -1,0 +1,389 @@
+"""Runs a stream: feeds the ledger with what happens, and does what the ledger wants.
+
+One worker reads and groups rows in this process, or several do so in processes of their own. All else happens here: the
+journal, the look for new files, and what readers see.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import math
+import os
+import threading
+import time
+from concurrent.futures import Future
+from typing import NamedTuple, Protocol
+
+import msgspec
+
+from mrcore.connectors.files.cut import Cut, cut_of
+from mrcore.connectors.files.followed import Followed
+from mrcore.errors import UsageError
+from mrcore.streaming.epochs.events import (
+    Close,
+    Compact,
+    Compacted,
+    CutDone,
+    CutWanted,
+    End,
+    Found,
+    Lost,
+    Mark,
+    Publish,
+    Reported,
+    Restart,
+    Retract,
+    Staged,
+    StopWanted,
+    TellCut,
+    Ticked,
+    WriteJournal,
+)
+from mrcore.streaming.epochs.ledger import Ledger
+from mrcore.streaming.sinks.catching_up import CatchingUp
+from mrcore.streaming.worker.bad_rows import Retry
+from mrcore.streaming.worker.stopwatch import IDLE, JOURNAL, SINK, SNAPSHOT, SOURCE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.connectors.base import Growing, Source
+    from mrcore.errors import MrcoreError
+    from mrcore.storage.dead_letters import DeadLetters
+    from mrcore.storage.epoch_records import PartitionCut
+    from mrcore.streaming.epochs.events import Action, Event
+    from mrcore.streaming.epochs.options import Options
+    from mrcore.streaming.runner.meter import Meter
+    from mrcore.streaming.runner.reports import Reports
+    from mrcore.streaming.runner.state_folder import StateFolder
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinks
+    from mrcore.streaming.worker.worker import Action as WorkerAction
+
+LOOK_S = 1.0
+"""How often new files are looked for."""
+REPORT_S = 0.25
+"""How often counters are looked at, to report those that have grown."""
+_LOST = "files_lost"
+_STAGES = {Retract: SINK, Publish: SINK, Mark: SNAPSHOT, Compact: SNAPSHOT}
+"""For which stage the time of an action counts. All else that the loop does counts for the journal."""
+
+
+class StreamProgress(NamedTuple):
+    """How far a stream was at its last epoch.
+
+    Attributes:
+        epoch: its number.
+        watermark: windows that end up to this time have closed; microseconds since 1970.
+        partitions: how far each file was read.
+        counters: totals since the state began.
+    """
+
+    epoch: int
+    watermark: int
+    partitions: tuple[PartitionCut, ...]
+    counters: dict[str, int]
+
+
+class Workers(Protocol):
+    """Those that read and group rows."""
+
+    def perform(self, action: WorkerAction) -> Event | None:
+        """Has a worker do something. Returns its answer, if that is there at once; else it is heard later."""
+
+    def hear(self) -> list[Event]:
+        """Returns what workers have to say. A worker of this process reads for that."""
+
+    def wait(self, watched: Sequence[int], patience_s: float) -> None:
+        """Waits until there may be something to hear, or a descriptor can be read."""
+
+    def close(self) -> None:
+        """Ends all workers."""
+
+
+class StreamLoop:
+    """A running stream; :meth:`run` is called once.
+
+    Args:
+        options, workers: as of :class:`mrcore.streaming.epochs.ledger.Ledger`.
+        open_source: returns what the stream reads, from what it knew at the last snapshot. Each death of a worker takes
+            a new one.
+        start_workers: starts workers for a source. The function returns the lineage of a partition, by its name. They
+            may get a failure to find again.
+        meter: counts where the time goes.
+        reports: tells the operator about the input.
+        letters: takes the rows that workers skip.
+    """
+
+    def __init__(
+        self, options: Options, workers: int, open_source: Callable[[bytes], Source],
+        start_workers: Callable[[Source, Callable[[str], Growing], Retry | None], Workers], state: StateFolder,
+        output: EpochSinks, meter: Meter, reports: Reports, letters: DeadLetters,
+    ) -> None:  # fmt: skip
+        self.meter, self._turn = meter, meter.watch.turn
+        self._open_source, self._start_workers = open_source, start_workers
+        self._state, self._output, self._letters = state, output, letters
+        self._error: MrcoreError | None = None  # of a bad row: it ends the stream when the rows before it are published
+        self._retry: Retry | None = None
+        self._lineages: dict[str, Growing] = {}
+        self._found = state.snapshot.found
+        self._marked = self._found, tuple[str, ...]()  # what sources and outputs know, for the snapshot being written
+        self.source = open_source(self._found)
+        self.ledger = Ledger(options, state.records, workers)
+        self._catching_up = CatchingUp(workers) if output.is_behind else None
+        self._wanted = collections.deque[StopWanted | CutWanted]()  # by other threads
+        self._cuts = collections.deque[Future[Cut]]()  # who waits for one
+        self._drains, self._looked_s, self._reported_s = False, -math.inf, -math.inf
+        self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+        self._lock = threading.Lock()
+        self._reports, self._lost_before = reports, self.ledger.counters.get(_LOST, 0)  # as of the snapshot
+        self.rows_out = self.epochs = self.losses = self._published = 0
+
+    def stop(self, *, drains: bool) -> None:
+        """Ends the stream soon; from any thread."""
+        self._want(StopWanted(drains))
+
+    def cut(self) -> Future[Cut]:
+        """Ends an epoch soon, and returns what will say how far the stream has read by then; from any thread."""
+        if not isinstance(self.source, Followed):
+            raise UsageError("cut() of rows that programs send: read the files that keep= of listen() names")
+        future = Future[Cut]()
+        with self._lock:
+            if self._wake < 0:
+                raise _too_late()
+            self._cuts.append(future)
+        self._want(CutWanted())
+        return future
+
+    def _want(self, event: StopWanted | CutWanted) -> None:
+        self._wanted.append(event)
+        with self._lock:
+            if self._wake >= 0:
+                with contextlib.suppress(BlockingIOError):
+                    os.write(self._wake, b"!")
+
+    @property
+    def state(self) -> StateFolder:
+        """Where the stream has its state."""
+        return self._state
+
+    @property
+    def progress(self) -> StreamProgress:
+        """How far the stream was at its last epoch."""
+        ledger = self.ledger
+        epoch = ledger.epoch if ledger.has_ended else ledger.epoch - 1
+        return StreamProgress(epoch, ledger.watermark, tuple(ledger.cuts.values()), self.counters)
+
+    @property
+    def counters(self) -> dict[str, int]:
+        """The totals of the journal, and what the source has counted in this run."""
+        found = self.source.counters() | self.ledger.totals
+        return found | {_LOST: lost} if (lost := self._files_lost) else found
+
+    @property
+    def _files_lost(self) -> int:
+        """Since the state began. A source begins at the snapshot, so it may meet losses that the journal has."""
+        return max(self._lost_before + self.source.counters().get(_LOST, 0), self.ledger.totals.get(_LOST, 0))
+
+    def run(self) -> bool:
+        """Runs the stream to its end. Returns whether it was drained."""
+        try:
+            self._workers = self._start_workers(self.source, self._lineage, None)
+            try:
+                self._do(self.ledger.begin(_now_us()))  # which reads again what an earlier run has read
+                while not self.ledger.has_ended:
+                    self._go_on()
+                if (error := self._error or (self._retry and self._retry.error)) is not None:
+                    raise error
+            finally:
+                self._workers.close()
+                self._reports.tell_totals(self.counters)
+        finally:
+            with self._lock:
+                os.close(self._wake)
+                os.close(self._woken)
+                self._wake = self._woken = -1
+            while self._cuts:
+                self._cuts.popleft().set_exception(_too_late())
+        return self._is_drained
+
+    def _go_on(self) -> None:
+        if not self.ledger.is_replaying:
+            self._look()
+            if self.ledger.has_ended:
+                return
+        if self._state.look_after(self._sync):
+            self._do(self._handle(Compacted()))
+        for event in self._hear():
+            if isinstance(event, Reported) and event.error is not None and self._fail(event, event.error):
+                return  # the other events are of workers that have ended
+            self.losses += isinstance(event, Lost)
+            self._do(self._handle(event))
+            if isinstance(event, Reported) and any(one.state == "finished" for one in event.progress):
+                self._looked_s = -math.inf
+            if self.ledger.has_ended:  # and workers too, which may be heard already
+                return
+        if (behind := self._catching_up) is not None and behind.is_at_end and not behind.has_asked:
+            behind.has_asked = True
+            self._want(CutWanted())
+        self._wait()
+
+    def _fail(self, report: Reported, error: MrcoreError) -> bool:
+        """Has the rows before a bad one published. Returns whether that takes new workers, which are careful."""
+        if report.unclean is not None:
+            self._retry = Retry(*report.unclean, error)
+            self._do(self._handle(Lost(report.worker)))
+            return True
+        if self._error is None:
+            self._error = error
+            self._do(self._handle(CutWanted()))
+        return False
+
+    def _sync(self) -> None:
+        """Makes durable what was published."""
+        self._letters.sync()
+        self._output.sync()
+
+    def _handle(self, event: Event) -> list[Action]:
+        if self._catching_up is not None:
+            self._catching_up.note(event)
+        if isinstance(event, CutDone | Staged) and not self.ledger.is_replaying:
+            self._reports.tell_findings(event.findings)
+            if isinstance(event, CutDone) and not event.worker:
+                lost = self._files_lost - self.ledger.counters.get(_LOST, 0)
+                event = event._replace(counters=(*event.counters, (_LOST, lost))) if lost else event
+        return self.ledger.handle(event, _now_us())
+
+    def _look(self) -> None:
+        """Looks for new files, and whether somebody wants the end of the stream."""
+        now_s = time.monotonic()
+        if self.source.clear() or now_s - self._looked_s >= LOOK_S:
+            self._look_for_files()
+            self._looked_s = now_s
+        if isinstance(self.source, Followed) and self.source.wants_snapshot():
+            self.ledger.hasten_snapshot(_now_us())
+        if now_s - self._reported_s >= REPORT_S:
+            self._reported_s = now_s
+            self._reports.tell_new(self.counters, now_s)
+        while self._wanted:
+            wanted = self._wanted.popleft()
+            if isinstance(wanted, StopWanted) and wanted.drains:  # of all files that are there now
+                self._drains = True
+                self.source.finish()
+                self._look_for_files()
+            self._do(self._handle(wanted))
+
+    def _wait(self) -> None:
+        watched = [self._woken]
+        if self.source.fileno() >= 0 and not self.ledger.is_replaying:  # until then, nobody looks at what has happened
+            watched.append(self.source.fileno())
+        until_us = self.ledger.wait_us(_now_us())
+        patience_s = LOOK_S if until_us is None else min(LOOK_S, until_us / 1e6)
+        if not self.ledger.is_replaying:
+            patience_s = max(0.0, min(patience_s, self._looked_s + LOOK_S - time.monotonic()))
+        self._turn(IDLE)
+        self._workers.wait(watched, patience_s)
+        self._turn(JOURNAL)
+        with contextlib.suppress(BlockingIOError):
+            os.read(self._woken, 64)
+
+    def _hear(self) -> list[Event]:
+        events = self._workers.hear()
+        self._turn(JOURNAL)
+        return events or [Ticked()]
+
+    def _look_for_files(self) -> None:
+        self._turn(SOURCE)
+        self._lineages.update({one.name: one for one in self.source.look(time.time())})
+        self._do(self._handle(Found(tuple(self._lineages))))
+
+    def _lineage(self, name: str) -> Growing:
+        """Returns the lineage of a partition that is to be read."""
+        return self._lineages.pop(name, None) or self.source.find_again(name)
+
+    def _do(self, actions: list[Action]) -> None:
+        """Does what the ledger wants, and what it wants when it hears the answers."""
+        waiting = collections.deque(actions)
+        while waiting:
+            self._turn(_STAGES.get(type(waiting[0]), JOURNAL))
+            answer = self._perform(waiting.popleft())
+            self._turn(JOURNAL)
+            if answer is not None:
+                waiting.extend(self._handle(answer))
+
+    def _perform(self, action: Action) -> Event | None:
+        """Does one thing. Returns the worker's answer, if it has one."""
+        match action:
+            case WriteJournal(record):
+                self._letters.append(record.epoch, self.ledger.counters.get("records_skipped", 0))
+                self._state.append(record)
+            case Retract(epoch):
+                self._output.retract(epoch)
+            case Publish(epoch, outputs):
+                self._output.publish(epoch, outputs, self.ledger.watermark)
+                if epoch > self._published:  # else a worker has died, and it comes once more
+                    self._published, self.epochs = epoch, self.epochs + 1
+                    self.rows_out += sum(one.rows for one in outputs if not one.end)
+            case TellCut() if self._error is not None:
+                raise self._error
+            case Compact() if self._error is not None:  # the source may have gone on behind the bad row
+                pass
+            case TellCut(epoch, partitions):
+                self._answer_cuts(epoch, partitions)
+            case Mark(epoch):
+                self._marked = self.source.state(), self._output.keep(epoch)
+                self._state.mark(self._marked[1])
+            case Compact(snapshot):
+                self._found, kept = self._marked
+                self._state.compact(msgspec.structs.replace(snapshot, found=self._found, kept=kept), self._sync)
+            case End(is_drained):
+                self._is_drained = is_drained
+            case Restart():
+                self._begin_anew()
+            case _:
+                if isinstance(action, Close):
+                    self.meter.note_cut()
+                return self._workers.perform(action)
+        return None
+
+    def _answer_cuts(self, epoch: int, partitions: Sequence[PartitionCut]) -> None:
+        """Tells those who wait for a cut how far the stream has read."""
+        if self._catching_up is not None:
+            self._catching_up.has_asked = False
+            if self._catching_up.is_at_end:
+                self._output.take_over()
+                self._catching_up = None
+        if not self._cuts:
+            return
+        assert isinstance(self.source, Followed)
+        positions = [(cut.name, cut.position) for cut in partitions if cut.state != "finished"]
+        cut = cut_of(epoch, self.source.complete(), positions, self.ledger.future)
+        cut = msgspec.structs.replace(cut, watermark=self.ledger.watermark, time=int(1e6 * time.time()))
+        cut = msgspec.structs.replace(cut, skipped=self._letters.count)
+        if views := self._output.views.values():
+            self._state.sync(self._sync)  # else a later run might cut this epoch elsewhere
+            folders = [view.cut(epoch, cut.watermark) for view in views]
+            cut = msgspec.structs.replace(cut, stream=self._state.id, views=tuple(filter(None, folders)))
+        while self._cuts:
+            self._cuts.popleft().set_result(cut)
+
+    def _begin_anew(self) -> None:
+        """Ends all workers, and removes what they have written since the last snapshot."""
+        self._workers.close()
+        self.source.close()
+        self._output.clear()
+        self._state.go_back()
+        self._lineages, self._looked_s, self._error = {}, -math.inf, None
+        self.source, self._lost_before = self._open_source(self._found), self.ledger.counters.get(_LOST, 0)
+        if self._drains:
+            self.source.finish()
+        self._workers = self._start_workers(self.source, self._lineage, self._retry)
+
+
+def _too_late() -> UsageError:
+    return UsageError("cut() of a stream that has ended: all of its input is before its end")
+
+
+def _now_us() -> int:
+    return time.monotonic_ns() // 1000

@@ -1,0 +1,76 @@
+"""The only worker of a stream, in the process of the coordinator: between two epochs nothing is sent or written."""
+
+from __future__ import annotations
+
+import os
+import select
+
+from mrcore.streaming.worker.exchange import Exchange, Laid, merges_of, open_files
+from mrcore.streaming.worker.worker import StreamWorker
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.connectors.base import Growing
+    from mrcore.streaming.epochs.events import Event
+    from mrcore.streaming.operators.operator_choice import Functions
+    from mrcore.streaming.program import StreamProgram
+    from mrcore.streaming.worker.stopwatch import Stopwatch
+    from mrcore.streaming.worker.worker import Action, Settings
+
+WAIT_S, POLL_S = 0.1, 0.002
+"""How long to wait when there is nothing to read: if the system tells when a file grows, and if it does not. Behind the
+last row that was there, the short time: nobody has looked yet whether the file goes on under another name."""
+
+
+class OwnWorker:
+    """See :class:`mrcore.streaming.runner.loop.Workers`.
+
+    Args:
+        functions: of a program in Python, which are not data.
+        lineage_of: returns the lineage of a partition, by its name.
+        watch: of this thread.
+    """
+
+    def __init__(
+        self, program: StreamProgram, functions: Functions | None, settings: Settings,
+        lineage_of: Callable[[str], Growing], watch: Stopwatch | None = None,
+    ) -> None:  # fmt: skip
+        self._files = open_files(settings.state, 1)
+        exchange = Exchange(self._files, 0, settings.state)
+        self._worker = StreamWorker(program, functions, settings, exchange, lineage_of, watch)
+        self._rest_s, self._has_performed = 0.0, False
+
+    def perform(self, action: Action) -> Event | None:
+        """Does what the ledger wants, and returns the answer, if it waits for one."""
+        self._rest_s, self._has_performed = 0.0, True
+        answer = self._worker.handle(action)
+        if isinstance(answer, Laid):  # several workers made this epoch first, so its rows are in several files
+            answer = self._worker.handle(*merges_of([answer], 1))
+        assert not isinstance(answer, Laid)
+        return answer
+
+    def hear(self) -> list[Event]:
+        """Reads a piece, and writes one of a snapshot. Returns what there was."""
+        report, sealed = self._worker.read(), self._worker.write_on()
+        self._rest_s = WAIT_S if report.silence_us else POLL_S if report.is_at_end else 0.0
+        if self._worker.is_writing:
+            self._rest_s = 0.0
+        return [report] if sealed is None else [report, sealed]
+
+    def wait(self, watched: Sequence[int], patience_s: float) -> None:
+        """Waits until there may be something to do."""
+        if not self._rest_s:
+            return
+        if self._has_performed:  # a reader that the last epoch has woken may be waiting for this core
+            self._rest_s, self._has_performed = POLL_S, False
+        else:
+            self._worker.prepare()
+        select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else POLL_S))
+
+    def close(self) -> None:
+        """Ends the worker."""
+        self._worker.close()
+        while self._files:
+            os.close(self._files.pop())

@@ -1,0 +1,54 @@
+"""Writes the status of a running stream beside its record, so that others can look at it without asking.
+
+A thread does that, because a stream that is stuck in a function is the one that somebody wants to see.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+
+import msgspec
+
+from mrcore.storage.stream_records import write_status
+from mrcore.streaming.runner.status import published_checkpoint, status_of_loop
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.streaming.runner.loop import StreamLoop
+
+INTERVAL_S = 1.0
+PAUSE_BY_COST = 100
+"""A status takes a look at each file. With thousands of them it comes less often, and takes 1 % of a core."""
+
+
+class Publisher:
+    """See the module. It works from now until :meth:`stop`."""
+
+    def __init__(self, loop: StreamLoop) -> None:
+        self._loop, self._is_over, state = loop, threading.Event(), loop.state
+        state.checkpoint = published_checkpoint(state.path, state.settled)
+        self._thread = threading.Thread(target=self._run, name="mrcore-status", daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """Ends the thread."""
+        self._is_over.set()
+        self._thread.join()
+
+    def publish(self) -> None:
+        """Takes a sample, and writes the status."""
+        loop = self._loop
+        with contextlib.suppress(OSError):  # no stream depends on this
+            status = status_of_loop(loop)
+            loop.meter.sample(loop.rows_out, status.lag_bytes)
+            status = msgspec.structs.replace(status, series=loop.meter.series)
+            write_status(loop.state.path, msgspec.json.encode(status))
+
+    def _run(self) -> None:
+        cost_s = 0.0
+        while not self._is_over.wait(max(INTERVAL_S, PAUSE_BY_COST * cost_s)):
+            began_s = time.thread_time()
+            self.publish()
+            cost_s = time.thread_time() - began_s

@@ -1,0 +1,77 @@
+"""Makes the rows of a published epoch again, from the last snapshot and the input, as a start after a crash does."""
+
+from __future__ import annotations
+
+import collections
+import os
+import tempfile
+
+from mrcore.connectors.files.followed import Followed
+from mrcore.errors import UsageError, shown
+from mrcore.streaming.epochs.events import Assign, Close, Cut, Publish, Restore
+from mrcore.streaming.epochs.ledger import Ledger
+from mrcore.streaming.epochs.options import Options
+from mrcore.streaming.program import has_functions
+from mrcore.streaming.runner.own_worker import OwnWorker
+from mrcore.streaming.worker.worker import Settings
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.storage.epoch_records import Output, Record
+    from mrcore.streaming.runner.stored import StoredStream
+
+
+def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -> tuple[Output, ...]:
+    """Makes the files of an epoch again. Nothing of the stream is changed, and it may run meanwhile.
+
+    Args:
+        folder: an empty one. The files of each end go into a folder there, which has its number as its name.
+        memory: bytes that this may hold.
+
+    Returns:
+        The files, which have the digests of those that were published.
+
+    Raises:
+        UsageError: the epoch is not behind the last snapshot, or the program of the stream is not native.
+        CorruptionError: the rows are others than those that were published.
+        MrcoreError: the input is not there any more.
+    """
+    numbers = [one.epoch for one in stream.epochs]
+    if epoch not in numbers:
+        there = f"choose one from {numbers[0]} to {numbers[-1]}" if numbers else "now there is none that is"
+        raise UsageError(f"epoch {epoch} is not behind the last snapshot: {shown(stream.path)}: {there}")
+    program = stream.identity.program
+    if has_functions(program):
+        raise UsageError(
+            f"not all of its program is in the state of the stream: {shown(stream.path)}: only one without functions "
+            "can be replayed; after a crash, any stream compares its last epoch itself"
+        )
+    records: list[Record] = [] if stream.snapshot is None else [stream.snapshot]
+    records += [one for one in stream.epochs if one.epoch <= epoch]
+    found = b"" if stream.snapshot is None else stream.snapshot.found
+    followed = Followed(tuple([one.path for one in stream.identity.paths]), is_raw=program.raw, state=found)
+    try:
+        staged = tuple([os.path.join(folder, b"%d" % number) for number in range(len(program.output.ends))])
+        with tempfile.TemporaryDirectory(dir=os.fsdecode(folder)) as own:
+            settings = Settings(0, os.fsencode(own), staged, memory, begun=stream.runs)
+            worker = OwnWorker(program, None, settings, followed.find_again)
+            try:
+                return _replay(Ledger(Options(), records), worker)
+            finally:
+                worker.close()
+    finally:
+        followed.close()
+
+
+def _replay(ledger: Ledger, worker: OwnWorker) -> tuple[Output, ...]:
+    """Does what the ledger wants until it has no more old epochs. It compares the rows of the last one itself."""
+    outputs: tuple[Output, ...] = ()
+    waiting = collections.deque(ledger.begin(0))
+    while waiting:
+        action = waiting.popleft()
+        if isinstance(action, Publish):
+            outputs = action.outputs
+        elif isinstance(action, Restore | Assign | Cut | Close):
+            answer = worker.perform(action)
+            waiting.extend([] if answer is None else ledger.handle(answer, 0))
+    return outputs

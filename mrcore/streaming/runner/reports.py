@@ -1,0 +1,77 @@
+"""Tells the operator of a stream, on standard error, about input that is in no result or has a wrong time.
+
+Each kind is reported when it first occurs, then at most once a minute, and with its total when the stream ends.
+"""
+
+from __future__ import annotations
+
+import math
+
+from mrcore.engine.rows.untimed import LATE, UNTIMED
+from mrcore.errors import shown
+from mrcore.findings import Kind
+from mrcore.notes import note
+from mrcore.streaming.planner.stream_options import as_flags
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from mrcore.findings import Finding
+
+INTERVAL_S = 60.0
+KINDS = (
+    Kind(LATE.counter, LATE.what, "with_time(..., disorder=) says how late they may be, and late() keeps them"),
+    Kind(UNTIMED.counter, UNTIMED.what, "with_time(..., format=) or unit= says how to read the column"),
+    Kind(
+        "rows_future", "rows that are dated far ahead of the clock, and move no watermark",
+        "their windows stay open until that time; check the writer's clock and unit=, or raise "
+        "with_time(..., max_ahead=)",
+    ),
+    Kind("records_skipped", "malformed rows that were skipped", ""),
+    Kind("files_lost", "files that were gone before they were read", "keep rotated files longer, or read faster"),
+    Kind("lines_refused", "lines of senders that were refused", "check the format and the length of their lines"),
+    Kind("lines_cut_off", "lines of senders that a closed connection cut off", "end each line with a newline"),
+)  # fmt: skip
+
+
+class Reports:
+    """The notes of one run of a stream.
+
+    Args:
+        totals: the counters with which it begins.
+        is_command: whether notes name flags instead of arguments.
+        letters: the dead-letter file.
+    """
+
+    def __init__(self, totals: Mapping[str, int], *, is_command: bool = False, letters: bytes = b"") -> None:
+        self._told, self._is_command = dict(totals), is_command
+        self._letters = f"see {shown(letters)}"
+        self._told_s: dict[str, float] = {}
+        self._found: dict[Kind, None] = {}
+
+    def tell_findings(self, findings: Iterable[Finding]) -> None:
+        """Prints a note the first time that a kind of thing is found in the data."""
+        for found in findings:
+            if found.kind.is_told and found.kind not in self._found:
+                self._found[found.kind] = None
+                self._note(found.text(is_final=False))
+
+    def tell_new(self, totals: Mapping[str, int], now_s: float) -> None:
+        """Prints the counters that have grown, unless they were printed a short while ago."""
+        for kind in KINDS:
+            total, told = totals.get(kind.counter, 0), self._told.get(kind.counter, 0)
+            if total > told and now_s - self._told_s.get(kind.counter, -math.inf) >= INTERVAL_S:
+                self._told[kind.counter], self._told_s[kind.counter] = total, now_s
+                count = f"{total - told:,} more, {total:,} so far" if told else f"{total:,} so far"
+                self._note(f"{kind.what}: {count}: {kind.advice or self._letters}")
+
+    def tell_totals(self, totals: Mapping[str, int]) -> None:
+        """Prints all counters that are not zero, at the end of the run."""
+        for kind in KINDS:
+            if total := totals.get(kind.counter, 0):
+                advice = "" if kind.counter in self._told_s else f": {kind.advice or self._letters}"
+                self._note(f"{kind.what}: {total:,} in all{advice}")
+
+    def _note(self, text: str) -> None:
+        note(as_flags(text) if self._is_command else text)

@@ -1,0 +1,276 @@
+"""Opens what a stream needs, runs it, and closes it again."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import secrets
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from mrcore.connectors.files.followed import Followed
+from mrcore.connectors.files.listing import covers
+from mrcore.connectors.listen.source import ListeningSource
+from mrcore.errors import OutputExistsError, plain_text, shown
+from mrcore.formats.paths import followed_paths
+from mrcore.notes import note
+from mrcore.storage.dead_letters import DeadLetters
+from mrcore.storage.output_guard import Kind, check_output, claim_output
+from mrcore.streaming.epochs.options import Options
+from mrcore.streaming.operators.operator_choice import is_shared
+from mrcore.streaming.planner.stream_options import StreamSettings, spelled
+from mrcore.streaming.planner.stream_programs import StreamCode
+from mrcore.streaming.runner.control import StreamControl
+from mrcore.streaming.runner.first_start import FirstStart
+from mrcore.streaming.runner.loop import StreamLoop
+from mrcore.streaming.runner.meter import Meter
+from mrcore.streaming.runner.own_worker import OwnWorker
+from mrcore.streaming.runner.reports import Reports
+from mrcore.streaming.runner.state_folder import VERSION, Identity, StateFolder
+from mrcore.streaming.runner.stored import check_place
+from mrcore.streaming.runner.stored_functions import store_functions
+from mrcore.streaming.runner.stream_inputs import inputs_of
+from mrcore.streaming.runner.upgrade import fit_state
+from mrcore.streaming.runner.worker_processes import WorkerProcesses
+from mrcore.streaming.runner.worker_template import WorkerTemplate
+from mrcore.streaming.sinks.epoch_sinks import EpochSinks
+from mrcore.streaming.sinks.output_folder import FolderEnd
+from mrcore.streaming.worker.bad_rows import Skipping
+from mrcore.streaming.worker.worker import Settings
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from mrcore.connectors.base import Source
+    from mrcore.storage.epoch_records import Record
+    from mrcore.streaming.planner.kept_schema import KeptSchema
+    from mrcore.streaming.program import StreamProgram
+    from mrcore.streaming.runner.loop import Workers
+    from mrcore.streaming.sinks.epoch_sinks import StreamEnd
+    from mrcore.streaming.sinks.served_end import ServedSink
+    from mrcore.streaming.worker.bad_rows import Retry
+
+    Began = Callable[[StreamLoop, Mapping[str, ServedSink]], None]
+
+
+class StreamPlan(NamedTuple):
+    """A stream that can be run: once, or again after it has stopped.
+
+    Attributes:
+        code: what the stream does.
+        steps: of the dataset, as text.
+        state: absolute path.
+        ends: where its rows go.
+        memory: bytes that all its processes may hold.
+        sync: see :class:`mrcore.dataflow.streams.StreamOptions`.
+        workers: how many read and group rows. A single one is this process.
+        settings: all options that the user has given.
+        is_command: whether messages name flags instead of arguments.
+        schema: of its files, if they have rows.
+    """
+
+    code: StreamCode
+    steps: str
+    options: Options
+    state: bytes
+    ends: tuple[StreamEnd, ...]
+    memory: int
+    sync: str
+    workers: int = 1
+    settings: StreamSettings = StreamSettings()
+    is_command: bool = False
+    schema: KeptSchema | None = None
+
+
+class StreamResult(NamedTuple):
+    """What a stream did since it was started.
+
+    Attributes:
+        outputs: the directories of its output.
+        counters: totals since its state began: ``rows_late``, ``rows_untimed``, ``rows_future``, ``rows_repeated``,
+            ``records_skipped``, and how often input was gone before it was read: ``files_lost``.
+            Of what was sent to it since it was started: ``lines_refused``, ``lines_cut_off``, ``connections_refused``.
+            And since then, how many worker processes have died: ``workers_lost``; and how often somebody has emptied
+            or replaced a file: ``files_emptied``.
+        epochs, rows: how many it has published this time.
+        is_drained: whether it has ended for good.
+    """
+
+    outputs: tuple[str, ...]
+    counters: dict[str, int]
+    epochs: int
+    rows: int
+    is_drained: bool
+
+
+def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
+    """Runs a stream until it is stopped or drained.
+
+    Args:
+        began: is told of the loop when it is about to run, and of the views.
+
+    Raises:
+        MrcoreError: as of the parts of the stream.
+    """
+    check_place(plan.state)
+    wanted = _identity_of(plan)
+    _check_apart(plan, [os.fsdecode(one.path) for one in wanted.paths])
+    places = _places_of(plan)
+    for path, kind in places:
+        check_output(path, kind, [own for own, _ in places])
+    if (letters := plan.settings.skipped) is not None:
+        check_output(letters, None, [own for own, _ in places])
+    if (olddir := plan.settings.olddir) is not None and not os.path.isdir(olddir):
+        name = "--olddir" if plan.is_command else "olddir="
+        note(f"{name}: no such folder: {shown(olddir)}: unless rotation makes it, check the name")
+    with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
+        first = FirstStart(wanted.id, plan.state, [path for path, kind in places if kind == "output"])
+        identity = fit_state(plan, wanted, _recover)
+        first.is_kept = identity.id != wanted.id
+        with StateFolder(plan.state, identity, plan.sync) as state, first, _opened(plan, state) as (loop, output):
+            for path, _ in places:
+                claim_output(path)
+            if letters is not None:
+                claim_output(letters)
+            if plan.code.functions is not None and (digest := getattr(state.program, "functions", "")):
+                store_functions(plan.state, digest, plan.code.functions)
+            first.is_kept = True
+            is_drained = _run(loop, control, output, began)
+    counters = loop.counters
+    if loop.losses:
+        counters["workers_lost"] = loop.losses
+    outputs = tuple([path for end in plan.ends for path in end.paths])
+    return StreamResult(outputs, counters, loop.epochs, loop.rows_out, is_drained)
+
+
+def _places_of(plan: StreamPlan) -> list[tuple[bytes, Kind]]:
+    """Returns the folders that a stream writes."""
+    places: list[tuple[bytes, Kind]] = [(plan.state, "state")]
+    for end in plan.ends:
+        places += [(os.fsencode(path), "output" if isinstance(end, FolderEnd) else "view") for path in end.paths]
+    return places
+
+
+def _identity_of(plan: StreamPlan) -> Identity:
+    """Returns what a new state would say of a stream."""
+    inputs = inputs_of(plan.code.paths)
+    ends = [os.path.realpath(end.name) if isinstance(end, FolderEnd) else end.name for end in plan.ends]
+    return Identity(
+        secrets.token_hex(8), "mrcore-stream", VERSION, tuple([plain_text(os.fsdecode(one.path)) for one in inputs]),
+        plain_text(", ".join([end.name for end in plan.ends])), plain_text(plan.steps), plan.code.program,
+        began=VERSION, places=inputs, ends=tuple(map(plain_text, ends)), schema=plan.schema,
+    )  # fmt: skip
+
+
+@contextlib.contextmanager
+def _opened(
+    plan: StreamPlan, state: StateFolder, reporter: type[Reports] = Reports
+) -> Iterator[tuple[StreamLoop, EpochSinks]]:
+    """Opens the ends and the source of a stream, and yields its loop, which has not run."""
+    if not is_shared(state.program):  # which may be that of an earlier start
+        plan = plan._replace(workers=1)
+    with contextlib.ExitStack() as opened:
+        template, is_checked = None, plan.options.checks_replay
+        first_look = state.keep_first_look() if plan.code.listener is None else b""
+        output = EpochSinks(plan.ends, state, plan.memory // 4, plan.sync, is_checked=is_checked)
+        opened.callback(output.leave)
+        if plan.workers > 1:
+            template = WorkerTemplate()  # it loads while the state is read
+            opened.callback(template.close)
+        open_source = functools.partial(_open_source, plan, state, first_look)
+        meter = Meter(plan.workers)
+        last = state.records[-1] if state.records else state.snapshot
+        totals = dict(last.counters)
+        letters = DeadLetters(
+            plan.settings.skipped, state.path, state.id, last.epoch, totals.get("records_skipped", 0),
+            syncs=plan.sync == "epoch",
+        )  # fmt: skip
+        opened.callback(letters.clear)
+        start = functools.partial(_start_workers, template, plan, state, output, meter, letters)
+        reports = reporter(totals, is_command=plan.is_command, letters=letters.path)
+        loop = StreamLoop(plan.options, plan.workers, open_source, start, state, output, meter, reports, letters)
+        opened.callback(lambda: loop.source.close())  # the last one
+        yield loop, output
+
+
+class _NoReports(Reports):
+    """Leaves the reports of a recovery to the run that follows it."""
+
+    def _note(self, text: str) -> None:
+        pass
+
+
+def _recover(plan: StreamPlan, identity: Identity, records: list[Record], program: StreamProgram) -> None:
+    """Makes the epochs behind the last snapshot again, and ends them with a snapshot, before any new row is read."""
+    with StateFolder(plan.state, identity, plan.sync) as state:
+        state.records, state.program = records, program
+        with _opened(plan, state, _NoReports) as (loop, _):
+            loop.stop(drains=False)
+            loop.run()
+
+
+def _check_apart(plan: StreamPlan, inputs: Sequence[str]) -> None:
+    """Refuses a stream that would read what it writes.
+
+    Raises:
+        OutputExistsError: its state or output lies in its input.
+    """
+    places = [("state", os.fsdecode(plan.state)), *[("output", path) for end in plan.ends for path in end.paths]]
+    if plan.settings.skipped is not None:
+        places.append(("dead-letter file", os.fsdecode(plan.settings.skipped)))
+    for what, place in places:
+        for path in inputs if plan.code.listener is None else ():
+            if covers(os.fsencode(path), os.fsencode(place), plan.code.paths):
+                lies = f"{what} lies in the input: {shown(place)} is in {shown(path)}"
+                raise OutputExistsError(f"{lies}: name a place outside of it")
+
+
+def _run(loop: StreamLoop, control: StreamControl, output: EpochSinks, began: Began) -> bool:
+    """Runs the loop to its end. Returns whether the stream was drained."""
+    heard = loop.source if isinstance(loop.source, ListeningSource) else None
+    if heard is not None:
+        heard.start(functools.partial(loop.stop, drains=True))
+    with control.attend(loop, output.views):
+        began(loop, output.views)
+        is_drained = loop.run()
+        if is_drained:
+            output.finish()
+            if heard is not None:
+                heard.forget()
+    return is_drained
+
+
+def _start_workers(
+    template: WorkerTemplate | None, plan: StreamPlan, state: StateFolder, output: EpochSinks, meter: Meter,
+    letters: DeadLetters, source: Source, lineage_of: Callable[[str], Any], retry: Retry | None,
+) -> Workers:  # fmt: skip
+    """Starts the workers of a source."""
+    memory, count = plan.memory // plan.workers, plan.workers
+    code, limit = plan.code, plan.settings.skip_bad
+    letters.begin(count, is_counted=limit.rows > 0)
+    skipping = Skipping(limit, state.path, code.listener is not None, letters.count > 0, retry)
+    settings = [
+        Settings(number, state.runs, output.staged, memory, code.idle_us, count, clock=code.clock, skipping=skipping)
+        for number in range(count)
+    ]
+    if template is not None and isinstance(source, Followed):
+        return WorkerProcesses(template, state.program, settings, source, lineage_of, meter.hear, plan.code.functions)
+    return OwnWorker(state.program, plan.code.functions, settings[0], lineage_of, meter.watch)
+
+
+def _open_source(plan: StreamPlan, state: StateFolder, first_look: bytes, found: bytes) -> Source:
+    """Opens what the stream reads, from what the last snapshot knew of it."""
+    if plan.code.listener is None:
+        inputs = [one.path for one in state.identity.paths]
+        paths, memory = followed_paths(plan.code.paths, inputs), plan.memory // plan.workers
+        settings, idle_s = plan.settings, plan.code.idle_us and plan.code.idle_us / 1e6
+        return Followed(
+            paths, on_gap=settings.on_gap, is_raw=state.program.raw, state=found, memory=memory, idle_s=idle_s,
+            olddirs=() if settings.olddir is None else (settings.olddir,), first_look=first_look,
+        )  # fmt: skip
+    listener = replace(plan.code.listener, spool=state.identity.paths[0].path)
+    state.spooled = source = ListeningSource(listener, is_durable=plan.sync == "epoch", state=found)
+    return source

@@ -1,0 +1,363 @@
+"""The folder that a stream needs to go on after a restart: its journal, its program, and the state of open windows.
+
+::
+
+    STATE/journal          see mrcore/storage/epoch_records.py; one process holds it at a time
+    STATE/program.json     what the stream computes, so that no other program goes on with it
+    STATE/functions        see mrcore/streaming/runner/stored_functions.py
+    STATE/first-look       see mrcore/connectors/files/unseen_logs.py
+    STATE/upgrade          the next program and journal, while both are replaced
+    STATE/runs/*.run       sorted runs; the journal's snapshot names those that count
+    STATE/live-N           of end N, if it is a view; see mrcore/streaming/sinks/live_part.py
+    STATE/socket           while the stream runs; see mrcore/streaming/runner/control.py
+"""
+
+from __future__ import annotations
+
+import collections
+import os
+import secrets
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Protocol
+
+import msgspec
+from msgspec.structs import replace
+
+from mrcore.connectors.files.unseen_logs import first_look
+from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
+from mrcore.storage.disk import RealDisk
+from mrcore.storage.epoch_records import Epoch, Record, Snapshot, decode, encode
+from mrcore.storage.files import sync_file, writing
+from mrcore.storage.journal import open_journal
+from mrcore.storage.ownership import open_own_folder, others_may_write
+from mrcore.storage.removal import list_names
+from mrcore.storage.small_files import read_own_file, replace_file
+from mrcore.streaming.planner.kept_schema import KeptSchema
+from mrcore.streaming.program import StreamProgram
+from mrcore.streaming.runner.stream_inputs import Input, inputs_of
+from mrcore.windowing.times import TIME_MIN
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from concurrent.futures import Future
+    from types import TracebackType
+
+    from mrcore.storage.journal_file import Position
+
+VERSION, READABLE = 4, (1, 2, 3, 4)
+"""Of ``program.json`` and the journal's records. Earlier versions lack fields, whose defaults mean what they did. In
+version 1, no end gets what its epochs add to keys. A state that goes on gets this version, so earlier releases refuse
+it."""
+SYNC_S = 1.0
+_PROGRAM, _CHANGE, _RUNS, _FIRST_LOOK = b"program.json", b"upgrade", b"runs", b"first-look"
+
+
+class Checkpoint(msgspec.Struct, frozen=True):
+    """A snapshot. It was on the disk ``at`` these seconds since 1970, which is ``seconds`` after its epoch."""
+
+    epoch: int
+    at: float
+    seconds: float
+
+
+class Identity(msgspec.Struct, frozen=True):
+    """What a stream does. :mod:`mrcore.streaming.runner.upgrade` says what may differ when it goes on.
+
+    Attributes:
+        id: of the stream, which its output has, too.
+        inputs, output, steps: as text.
+        program: of its first start or its last upgrade.
+        began: the version with which it began; 0: it is ``version``.
+        places: its inputs. See :attr:`paths`.
+        ends: their names, with the links in paths resolved.
+        schema: see :attr:`kept_schema`.
+        columns_since: the epochs up to this one have other columns than the later ones.
+    """
+
+    id: str
+    format: str
+    version: int
+    inputs: tuple[str, ...]
+    output: str
+    steps: str
+    program: StreamProgram
+    began: int = 0
+    places: tuple[Input, ...] = ()
+    ends: tuple[str, ...] = ()
+    schema: KeptSchema | None = None
+    columns_since: int = 0
+
+    @property
+    def paths(self) -> tuple[Input, ...]:
+        """Its inputs, for a state of any version."""
+        return self.places or inputs_of(self.inputs)
+
+    @property
+    def kept_schema(self) -> KeptSchema | None:
+        """The schema of its files, or as much of it as its program has; None: they are text."""
+        source = getattr(self.program, "source", None)
+        if self.schema is not None or source is None:
+            return self.schema
+        inner = tuple([column for column in source.columns if len(column.path) > 1])
+        return KeptSchema(source.form, tuple([one for one in source.columns if one not in inner]), inner)
+
+
+class _Change(msgspec.Struct, frozen=True):
+    """A change of both program and journal. It counts once it is in its file, and any start can complete it."""
+
+    identity: bytes
+    records: list[bytes]
+
+
+def read_begun(state: bytes) -> Identity | None:
+    """Returns what the state of a stream says of it; None if it has not begun, or :class:`StateFolder` refuses it."""
+    try:
+        change = _read_change(state)
+        text = read_own_file(os.path.join(state, _PROGRAM)) if change is None else change.identity
+        return msgspec.json.decode(text or b"", type=Identity)
+    except (MrcoreError, msgspec.MsgspecError):
+        return None
+
+
+def _read_change(state: bytes) -> _Change | None:
+    data = read_own_file(path := os.path.join(state, _CHANGE))
+    try:
+        return None if data is None else msgspec.msgpack.decode(data, type=_Change)
+    except msgspec.MsgspecError as error:
+        raise CorruptionError(f"the upgrade of a stream is damaged: {shown(path)}: {error}") from error
+
+
+class Spooled(Protocol):
+    """What the stream reads, if nobody but the stream keeps it."""
+
+    def sync(self) -> None:
+        """Makes durable what was read."""
+
+    def release(self, snapshot: Snapshot) -> None:
+        """Takes note that nothing before a snapshot is read again."""
+
+
+class StateFolder:
+    """The open state of a stream; a context manager.
+
+    Args:
+        identity: what a new state is to say. Any other one must say it already.
+        sync: what a power failure may take: with ``epoch`` nothing, with ``interval`` about a second; ``none``: more.
+
+    Attributes:
+        identity, id, program: what the state says of its stream.
+        records: what the journal had.
+        runs: the folder for runs.
+        settled: the last epoch that is in a snapshot of the journal. None up to there is ever published again.
+        spooled: is synced before the journal says that it was read; None: the input is others' business.
+
+    Raises:
+        OutputExistsError: another process runs the stream, or the folder is somebody else's.
+        UsageError: it says something else.
+        CorruptionError: it is damaged.
+    """
+
+    def __init__(self, path: bytes, identity: Identity, sync: str) -> None:
+        self.path, self.runs, self._sync = path, os.path.join(path, _RUNS), sync
+        with writing(path):
+            os.makedirs(path, 0o700, exist_ok=True)
+            fd = open_own_folder(path)
+            try:
+                if others_may_write(os.fstat(fd), fd):
+                    raise OutputExistsError(f"others may write there: {shown(path)}: chmod 700 it, or name another")
+            finally:
+                os.close(fd)
+            os.makedirs(self.runs, 0o700, exist_ok=True)
+        self.spooled: Spooled | None = None
+        self._journal, found = open_journal(RealDisk(path), secrets.randbits(64))
+        try:
+            encoded = [*([] if found.snapshot is None else [found.snapshot]), *found.records]
+            if (change := _read_change(path)) is not None:
+                self._apply(change)
+                encoded = change.records
+            self.records = [self._decode(one) for one in encoded]
+            self._check(identity)
+            self.identity, self.id, self.program = identity, identity.id, identity.program
+        except BaseException:
+            self._journal.close()
+            raise
+        self._snapshot = self.snapshot  # the last one, which the journal may not have yet
+        self.settled = self._snapshot.epoch
+        self._kept: tuple[str, ...] = ()  # what the ends of the stream had at the last mark
+        self._sweep(self._snapshot, 1 << 62)
+        # What takes a sync happens beside the stream, one thing after the other.
+        self._beside = ThreadPoolExecutor(1, "mrcore-stream-state")
+        self._left: collections.deque[Future[bool]] = collections.deque()
+        self._compaction: Future[bool] | None = None  # the last one
+        self._marked = self._journal.position  # where the records behind the next snapshot begin
+        self._synced_s, self._is_synced = time.monotonic(), True
+        self._marked_s = time.monotonic()
+        self.checkpoint: Checkpoint | None = None  # the last snapshot that is on the disk
+
+    @property
+    def snapshot(self) -> Snapshot:
+        """With which the journal began; that of an empty state if it had none."""
+        first = self.records[0] if self.records else None
+        return first if isinstance(first, Snapshot) else Snapshot(0, (), 0, TIME_MIN, ())
+
+    def keep_first_look(self) -> bytes:
+        """Returns which logs were there when the stream began, and stores that if it begins now."""
+        stored = read_own_file(path := os.path.join(self.path, _FIRST_LOOK)) or b""
+        look = first_look([one.path for one in self.identity.paths], stored, has_read=bool(self.records))
+        if look != stored:
+            replace_file(path, look, sync=self._sync != "none")
+        return look
+
+    def append(self, record: Epoch) -> None:
+        """Appends an epoch, so that the end of this process does not take it; with ``sync="epoch"``, nothing does."""
+        if self.spooled is not None and self._sync == "epoch":
+            self.spooled.sync()
+        self._journal.append([encode(record)], sync=self._sync == "epoch")
+        self._is_synced = self._sync != "interval"
+
+    def do_beside(self, work: Callable[[], None]) -> None:
+        """Does something beside the stream, before the journal begins anew. If it fails, so does the stream."""
+
+        def done() -> bool:
+            work()
+            return False
+
+        self._left.append(self._beside.submit(done))
+
+    def mark(self, kept: tuple[str, ...]) -> None:
+        """Notes where the journal is, because the next snapshot has the state of this moment.
+
+        Args:
+            kept: files that the ends of the stream go on with. They stay, even if that snapshot is never complete.
+        """
+        if self._compaction is not None:  # the place must be one of the journal that the snapshot will end
+            self._compaction.result()
+        self._marked, self._kept, self._marked_s = self._journal.position, kept, time.monotonic()
+
+    def compact(self, snapshot: Snapshot, sync_output: Callable[[], None]) -> None:
+        """Begins the journal anew with a snapshot, and the records behind its mark; removes the runs that nothing needs
+        any more. It does not wait for that.
+
+        Args:
+            sync_output: makes durable what was published: the journal will not have what makes it again.
+        """
+        self._snapshot = snapshot
+        self._compaction = self._beside.submit(self._compact, snapshot, self._marked, sync_output)
+        self._left.append(self._compaction)
+
+    def go_back(self) -> None:
+        """Removes the runs that were written since the last snapshot, because nobody goes on with them."""
+        while self._left:  # the journal may not have that snapshot yet
+            self._left.popleft().result()
+        self._sweep(self._snapshot, 1 << 62)
+
+    def look_after(self, sync_output: Callable[[], None]) -> bool:
+        """Syncs the journal about once a second; to be called more often than that. It does not wait for that.
+
+        Args:
+            sync_output: makes durable what was published. If it had all of that to do when a snapshot is complete, the
+                file system would hold up new epochs meanwhile.
+
+        Returns:
+            Whether the journal has begun anew since the last call.
+
+        Raises:
+            MrcoreError: what was done beside the stream has failed.
+        """
+        has_compacted = False
+        while self._left and self._left[0].done():
+            has_compacted |= self._left.popleft().result()
+        if not self._is_synced and not self._left and time.monotonic() - self._synced_s >= SYNC_S:
+            self._synced_s, self._is_synced = time.monotonic(), True
+            self._left.append(self._beside.submit(self._sync_journal, sync_output))
+        return has_compacted
+
+    def sync(self, sync_output: Callable[[], None]) -> None:
+        """Waits until no power failure takes an epoch from the journal; the argument is that of :meth:`look_after`."""
+        if self._sync != "none":
+            self._beside.submit(self._sync_journal, sync_output).result()
+
+    def _sync_journal(self, sync_output: Callable[[], None]) -> bool:
+        if self.spooled is not None:
+            self.spooled.sync()
+        sync_output()  # before the journal, whose sync would wait for these bytes with the file system locked
+        self._journal.sync()
+        return False
+
+    def _compact(self, snapshot: Snapshot, position: Position, sync_output: Callable[[], None]) -> bool:
+        if self.spooled is not None:
+            self.spooled.sync()
+        if self._sync != "none":
+            sync_output()
+            for name in dict.fromkeys([*[run.file for run in snapshot.runs], *snapshot.kept]):
+                with writing(self.runs):
+                    sync_file(os.path.join(self.runs, name.encode()))
+        self._journal.compact(encode(snapshot), position)
+        self.settled = snapshot.epoch
+        self.checkpoint = Checkpoint(snapshot.epoch, time.time(), time.monotonic() - self._marked_s)
+        self._sweep(snapshot, snapshot.epoch)
+        if self.spooled is not None:
+            self.spooled.release(snapshot)
+        return True
+
+    def _sweep(self, snapshot: Snapshot, epoch: int) -> None:
+        """Removes the runs up to an epoch that a snapshot does not name."""
+        named = {*self._kept, *[run.file for run in snapshot.runs], *snapshot.kept}
+        for name in list_names(os.fsdecode(self.runs)):
+            if name not in named and int(name.partition("-")[0]) <= epoch:
+                os.unlink(os.path.join(self.runs, name.encode()))
+
+    def _decode(self, data: bytes) -> Record:
+        try:
+            return decode(data)
+        except msgspec.MsgspecError as error:
+            raise CorruptionError(f"a record of a stream does not parse: {shown(self.path)}: {error}") from error
+
+    def replace(self, identity: Identity, records: Sequence[Record]) -> None:
+        """Replaces program and journal atomically. Nothing but leaving the context may follow."""
+        text, path = msgspec.json.encode(identity), os.path.join(self.path, _PROGRAM)
+        if list(records) == self.records:
+            replace_file(path, text)
+            return
+        if self.identity.version != identity.version:  # an earlier release would not see the file of the change
+            began = self.identity.version
+            replace_file(path, msgspec.json.encode(replace(self.identity, version=identity.version, began=began)))
+        change = _Change(text, [encode(record) for record in records])
+        replace_file(os.path.join(self.path, _CHANGE), msgspec.msgpack.encode(change))
+        self._apply(change)
+
+    def _apply(self, change: _Change) -> None:
+        self._journal.compact(change.records[0])
+        for number, record in enumerate(change.records[1:], 2):
+            self._journal.append([record], sync=number == len(change.records))
+        replace_file(os.path.join(self.path, _PROGRAM), change.identity)
+        with writing(self.path):
+            os.unlink(os.path.join(self.path, _CHANGE))
+            sync_file(self.path)
+
+    def _check(self, identity: Identity) -> None:
+        """Checks that the state is that of this stream, or notes whose it will be."""
+        path = os.path.join(self.path, _PROGRAM)
+        text = read_own_file(path)
+        if text is None and not self.records:
+            replace_file(path, msgspec.json.encode(identity))
+            return
+        try:
+            found = msgspec.json.decode(text or b"", type=Identity)
+        except msgspec.MsgspecError as error:
+            raise CorruptionError(f"not the program of a stream: {shown(path)}: {error}") from error
+        if msgspec.json.encode(found) != msgspec.json.encode(identity):
+            raise UsageError(f"another process has just changed the state: {shown(self.path)}: start the stream again")
+
+    def __enter__(self) -> StateFolder:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+        try:
+            self._beside.shutdown()
+            while self._left and kind is None:
+                self._left.popleft().result()
+        finally:
+            self._journal.close()

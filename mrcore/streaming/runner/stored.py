@@ -1,0 +1,167 @@
+"""The state of a stream as others see it: it is read while the stream runs or not, and nothing is changed."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import stat
+
+import msgspec
+
+from mrcore.errors import CorruptionError, OutputExistsError, UsageError, shown
+from mrcore.executors.attach import SOCKET
+from mrcore.storage.disk import LOCK, RealFile
+from mrcore.storage.epoch_records import Epoch, Snapshot, decode
+from mrcore.storage.files import reading
+from mrcore.storage.journal_generation import NAME, NEW
+from mrcore.storage.journal_replay import Replay
+from mrcore.storage.ownership import open_own_file
+from mrcore.storage.removal import list_names
+from mrcore.storage.stream_records import find_record, is_stream_running
+from mrcore.streaming.runner.loop import StreamProgress
+from mrcore.streaming.runner.state_folder import Identity
+from mrcore.windowing.times import TIME_MIN
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.storage.epoch_records import PartitionCut, Record
+
+PROGRAM, RUNS = "program.json", "runs"
+_OURS = (PROGRAM, f"{PROGRAM}.new", RUNS, LOCK, NAME, NEW, os.fsdecode(SOCKET))
+_TRIES = 3
+
+
+class StoredStream:
+    """What the folder of a state holds.
+
+    Args:
+        path: of the folder.
+
+    Attributes:
+        path: absolute, without links.
+        identity: with what the stream began.
+        snapshot: the last one; None: there is none yet.
+        epochs: those behind it.
+
+    Raises:
+        UsageError: no stream has its state there.
+        InputError, CorruptionError: it cannot be read.
+    """
+
+    def __init__(self, path: bytes) -> None:
+        self.path = os.path.realpath(path)
+        program = os.path.join(self.path, PROGRAM.encode())
+        if not os.path.lexists(program):
+            raise UsageError(f"no stream has its state there: {shown(path)}: 'mrcore stream list' shows the places")
+        try:
+            self.identity = msgspec.json.decode(_read(program), type=Identity)
+        except msgspec.MsgspecError as error:
+            raise CorruptionError(f"not the program of a stream: {shown(program)}: {error}") from error
+        try:
+            records = [decode(one) for one in self._read_journal()]
+        except msgspec.MsgspecError as error:
+            raise CorruptionError(f"a record of a stream does not parse: {shown(self.path)}: {error}") from error
+        self.snapshot = records[0] if records and isinstance(records[0], Snapshot) else None
+        self.epochs = [one for one in records if isinstance(one, Epoch)]
+
+    def _read_journal(self) -> list[bytes]:
+        path = os.path.join(self.path, NAME.encode())
+        for tries_left in reversed(range(_TRIES)):
+            with reading(path):
+                fd = open_own_file(path)
+                try:
+                    found = Replay(RealFile(fd), path)
+                    break
+                except CorruptionError:  # or the stream has written a batch while it was read
+                    if not tries_left or not self.is_running:
+                        raise
+                finally:
+                    os.close(fd)
+        return [*([] if found.snapshot is None else [found.snapshot]), *found.records]
+
+    @property
+    def runs(self) -> bytes:
+        """The folder with the state of open windows."""
+        return os.path.join(self.path, RUNS.encode())
+
+    @property
+    def is_running(self) -> bool:
+        """Whether a process runs the stream now."""
+        return is_stream_running(self.path)
+
+    @property
+    def is_drained(self) -> bool:
+        """Whether the stream has ended for good."""
+        return bool(self.epochs) and self.epochs[-1].is_last
+
+    @property
+    def status(self) -> str:
+        """How the stream is, as :attr:`mrcore.storage.stream_records.StreamRecord.status` says."""
+        record = find_record(self.path)
+        if record is not None:
+            return record.status
+        return "running" if self.is_running else "drained" if self.is_drained else "stopped"
+
+    @property
+    def error(self) -> str:
+        """Why the stream has failed; empty: it has not, or nobody knows."""
+        record = find_record(self.path)
+        return "" if record is None else record.error
+
+    @property
+    def progress(self) -> StreamProgress:
+        """How far the stream was at its last epoch."""
+        cuts: dict[str, PartitionCut] = {}
+        epoch, watermark, counters = 0, TIME_MIN, dict[str, int]()
+        records: list[Record] = [] if self.snapshot is None else [self.snapshot]
+        for record in [*records, *self.epochs]:
+            cuts.update({cut.name: cut for cut in record.partitions})
+            epoch, watermark, counters = record.epoch, record.watermark, dict(record.counters)
+        return StreamProgress(epoch, watermark, tuple(cuts.values()), counters)
+
+    def sizes(self) -> list[int]:
+        """Returns the bytes of each file of the state."""
+        with reading(self.path):
+            return sizes_in(self.path)
+
+
+def sizes_in(state: bytes) -> list[int]:
+    """Returns the bytes of each file of a state, except of those that disappear meanwhile.
+
+    Raises:
+        OSError: it cannot be listed.
+    """
+    found = []
+    for folder in (state, os.path.join(state, RUNS.encode())):
+        for name in os.listdir(folder):
+            with contextlib.suppress(FileNotFoundError):
+                status = os.lstat(os.path.join(folder, name))
+                found += [status.st_size] if stat.S_ISREG(status.st_mode) else []
+    return found
+
+
+def check_place(path: bytes) -> None:
+    """Checks that a stream may have its state in a folder, which need not exist.
+
+    Raises:
+        OutputExistsError: another process runs the stream, or the folder has other files.
+    """
+    if not os.path.isdir(path):
+        return
+    if is_stream_running(path):
+        raise OutputExistsError(f"the stream runs already: {shown(path)}: 'mrcore stream stop' ends it")
+    with reading(path):
+        names = list_names(os.fsdecode(path))
+    if PROGRAM not in names and (others := sorted(set(names) - set(_OURS))):
+        there = shown(others[0])
+        raise OutputExistsError(f"not the state of a stream: {shown(path)}: {there} is there: name a new folder")
+
+
+def _read(path: bytes) -> bytes:
+    with reading(path):
+        fd = open_own_file(path)
+        try:
+            file = RealFile(fd)
+            return file.read(0, file.size())
+        finally:
+            os.close(fd)

@@ -1,0 +1,258 @@
+"""A worker process of a stream: it reads and groups rows, and does what the coordinator in its parent wants.
+
+:mod:`mrcore.streaming.runner.worker_template` starts the first process, and :mod:`mrcore.executors.worker_process` says
+with which arguments. That one only makes clones of itself, which are the workers. Between two messages, a worker reads.
+When there is nothing to read, it waits for a message, or until a file grows.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import gc
+import os
+import select
+import socket
+import sys
+import time
+import traceback
+from typing import Any
+
+from mrcore.connectors.files.lending import DistantFiles, IsFree
+from mrcore.connectors.files.wake_up import WakeUp
+from mrcore.errors import MrcoreError
+from mrcore.executors.beginning import bind_to, take_no_requests
+from mrcore.executors.worker_process import MARK_VARIABLE
+from mrcore.kernels.process import clone, end_children, mark_process
+from mrcore.streaming.epochs.events import Cut, Read
+from mrcore.streaming.runner.worker_messages import (
+    Answer,
+    Begin,
+    Clone,
+    Failed,
+    Finish,
+    Given,
+    decode_message,
+    encode_message,
+)
+from mrcore.streaming.worker.exchange import Exchange
+from mrcore.streaming.worker.stopwatch import BLOCKED, IDLE, SOURCE, Spent, Stopwatch
+from mrcore.streaming.worker.worker import StreamWorker
+from mrcore.wire.frames import FrameDecoder
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.connectors.files.lending import Note
+    from mrcore.connectors.files.lineage import Lineage
+    from mrcore.streaming.operators.operator_choice import Functions
+
+WAIT_MS, POLL_MS = 100, 2
+"""How long to wait when there is nothing to read: if the system tells when a file grows, and if it does not."""
+STALE_S = 0.2
+"""If the last look at the files is older, somebody has stopped this process, and there may be rows."""
+TELL_S = 0.25
+"""How often a worker says where its time has gone."""
+WORKERS_MAX = 64
+"""The system passes on at most 253 descriptors at once."""
+
+
+class Gone(Exception):
+    """The coordinator has ended."""
+
+
+class Link:
+    """The connection to the coordinator."""
+
+    def __init__(self, peer: socket.socket) -> None:
+        self._peer, self._frames = peer, FrameDecoder()
+        self._inbox = collections.deque[Any]()
+        self.fds: list[int] = []  # that have come with messages
+
+    def send(self, message: object) -> None:
+        """Sends a message. The coordinator always reads."""
+        self._peer.sendall(encode_message(message))
+
+    def take(self) -> Any:
+        """Returns the next message, for which it waits.
+
+        Raises:
+            Gone: there will be none.
+        """
+        while not self._inbox:
+            self._receive()
+        return self._inbox.popleft()
+
+    def ask(self, message: object) -> bool:
+        """Sends a question, and returns the answer. Messages that come before it wait."""
+        self.send(message)
+        while not any(isinstance(one, Answer) for one in self._inbox):
+            self._receive()
+        answer = next(one for one in self._inbox if isinstance(one, Answer))
+        self._inbox.remove(answer)
+        return answer.is_free
+
+    def has_come(self, wait_ms: int, watched: int) -> bool:
+        """Whether there is a message. It waits for one, or until a descriptor can be read."""
+        if self._inbox:
+            return True
+        poll = select.poll()
+        for fd in (self._peer.fileno(), watched):
+            if fd >= 0:
+                poll.register(fd, select.POLLIN)
+        return any(fd == self._peer.fileno() for fd, _ in poll.poll(wait_ms))
+
+    def _receive(self) -> None:
+        data, fds, _, _ = socket.recv_fds(self._peer, 1 << 18, WORKERS_MAX)
+        if not data:
+            raise Gone
+        self.fds += fds
+        self._inbox.extend(map(decode_message, self._frames.feed(data)))
+
+
+class Process:
+    """Serves the coordinator."""
+
+    def __init__(self, link: Link) -> None:
+        self._link, self._wake_up = link, WakeUp()
+        begin: Begin = link.take()
+        settings = begin.settings
+        self._files = DistantFiles(self._tell, self._wake_up)
+        self._given: dict[str, Lineage] = {}
+        exchange = Exchange(link.fds, settings.number, settings.state)
+        self._watch, self._told, self._told_s = Stopwatch(), Spent(), 0.0
+        functions = _functions_of(begin)
+        self._worker = StreamWorker(begin.program, functions, settings, exchange, self._given.pop, self._watch)
+        self._may_read, self._read_s = False, 0.0
+
+    def serve(self) -> None:
+        """Works until the coordinator ends."""
+        wait_ms = 0
+        while True:
+            while self._is_to_hear(wait_ms):
+                self._handle(self._link.take())
+                wait_ms = 0
+            wait_ms = self._read()
+
+    def _is_to_hear(self, wait_ms: int) -> bool:
+        """Whether a message comes before the next read. It waits so long for one."""
+        self._watch.turn(BLOCKED if not self._may_read else IDLE if wait_ms else SOURCE)
+        if time.monotonic() - self._told_s >= TELL_S:
+            self._tell_spent()
+        return not self._may_read or self._link.has_come(wait_ms, self._wake_up.fd if wait_ms else -1)
+
+    def _tell_spent(self) -> None:
+        before, self._told, self._told_s = self._told, self._watch.read(), time.monotonic()
+        self._link.send(self._told.plus(before, -1))
+
+    def _read(self) -> int:
+        """Reads a piece, writes one of a snapshot, and says so. Returns for how many milliseconds to wait then."""
+        self._wake_up.take()
+        report = self._worker.read()
+        self._read_s = time.monotonic()
+        if report.silence_us:
+            self._files.tell_reached()
+        self._link.send(report)
+        if (sealed := self._worker.write_on()) is not None:
+            self._link.send(sealed)
+        if self._worker.is_writing:
+            return 0
+        if not report.silence_us:
+            return POLL_MS if report.is_at_end else 0
+        return POLL_MS if self._wake_up.fd < 0 else WAIT_MS
+
+    def _handle(self, message: Any) -> None:
+        match message:
+            case Given(assign, lineage):
+                self._given[assign.cut.name] = self._files.receive(lineage)
+                self._worker.handle(assign)
+            case Finish(origin):
+                self._files.finish(origin)
+            case Read():
+                self._may_read = True
+            case Cut(_, _, until):
+                if self._may_read and until is None and time.monotonic() - self._read_s > STALE_S:
+                    self._read()  # else partitions would count as idle that are not
+                self._may_read = False
+                self._tell_spent()  # this epoch may be the last one
+                self._files.tell_reached()  # else copies of files that were read would count as new
+                self._answer(message)
+            case _:
+                self._answer(message)
+
+    def _answer(self, action: Any) -> None:
+        answer = self._worker.handle(action)
+        if answer is not None:
+            self._link.send(answer)
+
+    def _tell(self, note: Note) -> bool:
+        if isinstance(note, IsFree):
+            return self._link.ask(note)
+        self._link.send(note)
+        return True
+
+
+def _functions_of(begin: Begin) -> Functions | None:
+    """Loads the functions of the user, if there are any."""
+    if not begin.functions:
+        return None
+    from mrcore.engine.udf.pickling import load_program
+    from mrcore.engine.udf.program import find_modules
+
+    find_modules(begin.places)
+    functions: Functions = load_program(begin.functions)
+    return functions
+
+
+def _become_worker(template: socket.socket, parent: int) -> socket.socket:
+    """Makes clones for the coordinator. Returns only in these, each with its own connection."""
+    link = Link(template)
+    gc.collect()
+    gc.freeze()
+    while True:
+        wanted: Clone = link.take()
+        control, page = link.fds
+        try:
+            pid = clone()
+        except OSError:  # no room
+            pid = -1
+        if not pid:
+            break
+        link.fds.clear()
+        os.close(control)
+        os.close(page)
+        link.send(max(pid, 0))
+    template.close()
+    os.close(page)
+    mark_process(f"{MARK_VARIABLE}={wanted.mark}".encode())
+    os.environ[MARK_VARIABLE] = wanted.mark
+    if not bind_to(parent):
+        raise Gone
+    return socket.socket(fileno=control)
+
+
+def main() -> None:
+    """Runs the worker process."""
+    control, parent = int(sys.argv[1]), int(sys.argv[3])
+    take_no_requests()
+    if not bind_to(parent):
+        return
+    with (
+        contextlib.suppress(Gone, BrokenPipeError, ConnectionResetError),
+        _become_worker(socket.socket(fileno=control), parent) as peer,
+    ):
+        link = Link(peer)
+        try:
+            Process(link).serve()
+        except MrcoreError as error:
+            link.send(Failed(type(error).__name__, str(error), getattr(error, "user_traceback", "")))
+        except (Gone, ConnectionError):
+            raise
+        except Exception as error:
+            traceback.print_exc()
+            link.send(Failed("MrcoreError", f"a worker of the stream has failed: {error!r}"))
+        link.take()  # the parent ends this process
+    end_children()
+
+
+if __name__ == "__main__":
+    main()

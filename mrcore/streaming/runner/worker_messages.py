@@ -1,0 +1,105 @@
+"""What the coordinator of a stream and its worker processes tell each other, besides actions and events of the ledger.
+
+Both ends are this program, and one has started the other. So messages are pickled, one in a frame.
+"""
+
+from __future__ import annotations
+
+import pickle
+from typing import Any, NamedTuple
+
+from mrcore import errors
+from mrcore.wire.frames import encode_frame
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.streaming.epochs.events import Assign
+    from mrcore.streaming.program import StreamProgram
+    from mrcore.streaming.worker.worker import Settings
+
+# ---- to a worker ------------------------------------------------------------------------------------
+
+
+class Clone(NamedTuple):
+    """Have a :class:`mrcore.streaming.runner.worker_template.WorkerTemplate` make a worker; the answer is a process id.
+
+    The clone's end of its line comes with the message.
+
+    Attributes:
+        mark: for the clone's environment.
+    """
+
+    mark: str
+
+
+class Begin(NamedTuple):
+    """The first message to a clone. With it come the descriptors of an
+    :class:`mrcore.streaming.worker.exchange.Exchange`.
+
+    Attributes:
+        functions: as :func:`mrcore.engine.udf.pickling.dump_program` returns them; empty: the program has none.
+        places: where their modules are; see :func:`mrcore.engine.udf.program.find_modules`.
+    """
+
+    program: StreamProgram
+    settings: Settings
+    functions: bytes = b""
+    places: tuple[bytes, ...] = ()
+
+
+class Given(NamedTuple):
+    """A partition, with its lineage as :meth:`mrcore.connectors.files.lending.Lender.lend` has made it."""
+
+    assign: Assign
+    lineage: bytes
+
+
+class Finish(NamedTuple):
+    """Have the lineage of a path end where its files end now."""
+
+    origin: bytes
+
+
+class Answer(NamedTuple):
+    """The answer to a :class:`mrcore.connectors.files.lending.IsFree`."""
+
+    is_free: bool
+
+
+# ---- from a worker ----------------------------------------------------------------------------------
+
+
+class Failed(NamedTuple):
+    """The worker cannot go on, and another one could not do so either.
+
+    Attributes:
+        kind: name of a class in :mod:`mrcore.errors`.
+        user_traceback: of a function of the user that has failed.
+    """
+
+    kind: str
+    text: str
+    user_traceback: str = ""
+
+    def error(self) -> errors.MrcoreError:
+        """Returns the error, to be raised in the process of the stream."""
+        error: errors.MrcoreError = getattr(errors, self.kind)(self.text)
+        if isinstance(error, errors.UserCodeError):
+            error.user_traceback = self.user_traceback
+            error.add_note(self.user_traceback)
+        return error
+
+
+def encode_message(message: object) -> bytes:
+    """Returns the frame of a message."""
+    return encode_frame(encode_payload(message))
+
+
+def encode_payload(message: object) -> bytes:
+    """Returns what the frame of a message holds."""
+    return pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
+
+
+def decode_message(payload: bytes) -> Any:
+    """Returns the message in a frame; only for bytes from our own parent or child."""
+    return pickle.loads(payload)

@@ -1,0 +1,185 @@
+"""The worker processes of a stream, as its coordinator sees them.
+
+Each has a socket pair with the coordinator, and they share the files of an exchange. They know nothing of each other,
+so none waits for another one that was stopped or has died.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import socket
+
+from mrcore.connectors.files.lending import IsFree, Lender, Note
+from mrcore.net.unix import LocalConnection
+from mrcore.streaming.epochs.events import Assign, Lost
+from mrcore.streaming.runner.worker_messages import Answer, Begin, Failed, Finish, Given, decode_message, encode_message
+from mrcore.streaming.worker.exchange import Laid, merges_of, open_files
+from mrcore.streaming.worker.stopwatch import Spent
+from mrcore.wire.frames import FrameDecoder
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from typing import Any
+
+    from mrcore.connectors.files.followed import Followed
+    from mrcore.connectors.files.lineage import Lineage
+    from mrcore.executors.worker_process import WorkerProcess
+    from mrcore.streaming.epochs.events import Event
+    from mrcore.streaming.operators.operator_choice import Functions
+    from mrcore.streaming.program import StreamProgram
+    from mrcore.streaming.runner.worker_template import WorkerTemplate
+    from mrcore.streaming.worker.worker import Action, Settings
+
+
+class _Worker:
+    """One process, and the messages to and from it."""
+
+    def __init__(
+        self, process: WorkerProcess, begin: Begin, files: list[int], watch: Callable[[int, int], None]
+    ) -> None:  # fmt: skip
+        self.process = process
+        frame, sent = encode_message(begin), 0
+        with contextlib.suppress(OSError):  # it is dead already, which will be heard
+            sent = socket.send_fds(self.process.control, [frame], files)
+        self.link, self._frames = LocalConnection(self.process.control, watch), FrameDecoder()
+        self.send_bytes(frame[sent:])
+
+    def send(self, message: object) -> None:
+        """Sends a message, unless the process is dead."""
+        self.send_bytes(encode_message(message))
+
+    def send_bytes(self, data: bytes) -> None:
+        """Sends bytes, unless there are none."""
+        if data:
+            with contextlib.suppress(OSError):  # its end will be heard
+                self.link.send(data)
+
+    def receive(self) -> list[Any] | None:
+        """Returns the messages that have come; None: the process has ended."""
+        data = self.link.receive()
+        return None if data == b"" else [decode_message(one) for one in self._frames.feed(data or b"")]
+
+
+class WorkerProcesses:
+    """See :class:`mrcore.streaming.runner.loop.Workers`.
+
+    Args:
+        template: makes the processes.
+        settings: of each worker.
+        followed: the source, of which this lends the partitions to the workers.
+        lineage_of: returns the lineage of a partition, by its name.
+        hear_spent: takes the number of a worker, and where its time has gone.
+        functions: of the user; None: the program has none.
+    """
+
+    def __init__(
+        self, template: WorkerTemplate, program: StreamProgram, settings: Sequence[Settings], followed: Followed,
+        lineage_of: Callable[[str], Lineage], hear_spent: Callable[[int, Spent], None],
+        functions: Functions | None = None,
+    ) -> None:  # fmt: skip
+        self._lineage_of, self._lender, self._hear_spent = lineage_of, Lender(followed.files), hear_spent
+        self._poll, self._ready = select.poll(), dict[int, int]()
+        self._workers = list[_Worker]()
+        self._laid = dict[int, Laid]()
+        sent = (b"", ()) if functions is None else _dumped(functions)
+        files = open_files(settings[0].state, len(settings))
+        try:
+            for one in settings:
+                self._workers.append(_Worker(template.make(), Begin(program, one, *sent), files, self._watch))
+        except BaseException:
+            self.close()
+            raise
+        finally:
+            for file in files:
+                os.close(file)
+
+    def _watch(self, fd: int, events: int) -> None:
+        if events:
+            self._poll.register(fd, events)
+        else:
+            with contextlib.suppress(KeyError):
+                self._poll.unregister(fd)
+
+    def perform(self, action: Action) -> None:
+        """Has a worker do what the ledger wants. Its answer is heard later."""
+        worker = self._workers[action.worker]
+        if isinstance(action, Assign):
+            lineage = self._lineage_of(action.cut.name)
+            worker.send(Given(action, self._lender.lend(lineage, lambda origin: worker.send(Finish(origin)))))
+        else:
+            worker.send(action)
+
+    def wait(self, watched: Sequence[int], patience_s: float) -> None:
+        """Waits until a worker says something, or there may be something else to do."""
+        for fd in watched:
+            self._poll.register(fd, select.POLLIN)
+        self._ready = dict(self._poll.poll(1 + int(1000 * patience_s)))
+
+    def hear(self) -> list[Event]:
+        """Returns what workers have said.
+
+        Raises:
+            MrcoreError: one of them cannot go on.
+        """
+        found: list[Event] = []
+        for number, worker in enumerate(self._workers):
+            mask = self._ready.get(worker.link.fd, 0)
+            if mask & select.POLLOUT:
+                worker.link.go_on()
+            if not mask & ~select.POLLOUT:
+                continue
+            messages = worker.receive()
+            if messages is None:
+                return [*found, Lost(number)]  # all will be ended
+            for message in messages:
+                found += self._take(number, message)
+        self._ready = {}
+        return found
+
+    def _take(self, number: int, message: Any) -> list[Event]:
+        """Takes a message of a worker. Returns what the ledger has to know."""
+        if isinstance(message, Failed):
+            raise message.error()
+        if isinstance(message, Laid):
+            self._merge(message)
+            return []
+        if isinstance(message, Spent):
+            self._hear_spent(number, message)
+            return []
+        if not isinstance(message, Note):
+            return [message]
+        answer = self._lender.take(number, message)
+        if isinstance(message, IsFree):
+            self._workers[number].send(Answer(answer))
+        return []
+
+    def _merge(self, laid: Laid) -> None:
+        """Has workers make rows when all have laid down their records."""
+        self._laid[laid.worker] = laid
+        if len(self._laid) == len(self._workers):
+            all_laid, self._laid = [self._laid[number] for number in range(len(self._workers))], {}
+            for merge in merges_of(all_laid, len(self._workers)):
+                self._workers[merge.worker].send(merge)
+
+    def close(self) -> None:
+        """Ends all processes, and waits for that."""
+        for worker in self._workers:  # all at once, because large processes take long to die
+            worker.process.begin_kill()
+        for worker in self._workers:
+            worker.process.close()
+        self._workers = []
+
+
+def _dumped(functions: Functions) -> tuple[bytes, tuple[bytes, ...]]:
+    """Returns what workers need to load functions of the user.
+
+    Raises:
+        SerializationError: something cannot be pickled; the error names it.
+    """
+    from mrcore.engine.udf.pickling import dump_program
+    from mrcore.engine.udf.program import places_of_modules
+
+    return dump_program(functions), places_of_modules()

@@ -1,0 +1,1 @@
+"""Stream sinks: files, standard output, functions and views, each committed by epoch."""

@@ -1,0 +1,220 @@
+"""Where the rows of a stream go: what each of its ends does with an epoch.
+
+Workers write the rows of an epoch into files in the folder ``staged`` of each end. The journal gets the epoch, and then
+the end shows the rows to its readers, whatever these are.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import NamedTuple, Protocol
+
+from mrcore.errors import UsageError, shown
+from mrcore.storage.epoch_records import Epoch
+from mrcore.storage.files import writing
+from mrcore.storage.removal import remove_tree
+from mrcore.streaming.sinks.output_folder import OutputFolder
+from mrcore.streaming.sinks.served_end import ServedSink
+from mrcore.streaming.sinks.staged_folder import remove_epoch
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.storage.epoch_records import Output
+    from mrcore.streaming.program import Output as Files
+    from mrcore.streaming.program import StreamProgram
+    from mrcore.streaming.runner.state_folder import StateFolder
+
+
+class EpochSink(Protocol):
+    """Shows the rows of epochs to the readers of an end.
+
+    It gets the epochs in their order. After a crash it gets those behind the last snapshot once more, with the same
+    rows, because nobody else knows which of them its readers have. The same happens when only a worker has died.
+    """
+
+    staged: bytes
+    """Takes the folders of epochs that are not shown yet. A new sink has an empty one."""
+    is_finished: bool | None
+    """Whether :meth:`finish` was called for the end, perhaps in an earlier run; None: nothing remembers that."""
+
+    def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        """Shows the rows of an epoch, unless readers have them already.
+
+        Args:
+            outputs: the files in ``staged`` that have them.
+            watermark: windows that end up to this time have closed.
+        """
+
+    def retract(self, epoch: int) -> None:
+        """Takes back the epochs behind one, which a power failure has taken from the journal."""
+
+    def keep(self, epoch: int) -> tuple[str, ...]:
+        """Writes down what the end needs to go on behind an epoch.
+
+        Returns:
+            The names of these files, in the folder for runs. The snapshot of this epoch keeps them.
+        """
+
+    def sync(self) -> None:
+        """Makes durable what was published so far. Any thread may call this."""
+
+    def finish(self) -> None:
+        """Says that nothing will follow."""
+
+    def leave(self) -> None:
+        """Lets go of everything, and removes what was not published."""
+
+
+class SinkPlace(NamedTuple):
+    """What a sink must know of its stream.
+
+    Attributes:
+        stream: id of the stream.
+        number: of the end.
+        state: folder of the state.
+        runs: the folder in it for what snapshots keep.
+        kept: what :meth:`EpochSink.keep` has returned for the last snapshot, of all ends.
+        epoch: that of the snapshot; 0: there is none yet.
+        published: the last epoch that had rows for this end, or that of the snapshot.
+        files: what the files of its rows are like.
+        memory: bytes that it may hold.
+        sync: as of :class:`mrcore.dataflow.streams.StreamOptions`.
+        settled: returns the last epoch up to which none is published again, whatever dies.
+        do_beside: as of :class:`mrcore.streaming.runner.state_folder.StateFolder`.
+        added: the program, if the end also gets what each epoch has added to a key.
+        columns_since: the epochs up to this one have other columns than ``files``.
+    """
+
+    stream: str
+    number: int
+    state: bytes
+    runs: bytes
+    kept: tuple[str, ...]
+    epoch: int
+    published: int
+    files: Files
+    memory: int
+    sync: str
+    settled: Callable[[], int]
+    do_beside: Callable[[Callable[[], None]], None]
+    added: StreamProgram | None = None
+    columns_since: int = 0
+
+
+class StreamEnd(Protocol):
+    """An end of a stream that can be run.
+
+    Attributes:
+        name: what it is, and where, as text. A stream that goes on must have the same ends.
+        paths: that it writes, for people.
+    """
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def paths(self) -> tuple[str, ...]: ...
+
+    def open(self, place: SinkPlace) -> EpochSink:
+        """Returns what takes its rows."""
+
+
+class EpochSinks:
+    """All ends of a stream.
+
+    Args:
+        ends: to open.
+        state: of the stream.
+        memory: bytes that each end may hold.
+        sync: as of :class:`SinkPlace`.
+        is_checked: False: the journal's epochs may come with other rows. Only views take these in place of the old.
+
+    Raises:
+        UsageError: the stream was drained.
+        MrcoreError: as of the ends.
+    """
+
+    def __init__(
+        self, ends: Sequence[StreamEnd], state: StateFolder, memory: int, sync: str, *, is_checked: bool = True
+    ) -> None:
+        self._sinks = list[EpochSink]()
+        epochs = [one for one in state.records if isinstance(one, Epoch)]
+        self._unchecked = {} if is_checked else {one.epoch: one.outputs for one in epochs}
+        kept, last = state.snapshot.kept, state.snapshot.epoch
+        try:
+            for number, (end, files) in enumerate(zip(ends, state.program.output.ends, strict=True)):
+                published = [one.epoch for one in epochs if any(output.end == number for output in one.outputs)]
+                place = SinkPlace(
+                    state.id, number, state.path, state.runs, kept, last, max(published, default=last), files, memory,
+                    sync, lambda: state.settled, state.do_beside,
+                    state.program if number in state.program.output.added else None, state.identity.columns_since,
+                )  # fmt: skip
+                self._sinks.append(end.open(place))
+            if {sink.is_finished for sink in self._sinks} - {None} == {True}:
+                name = shown(ends[0].name)
+                raise UsageError(f"the stream was drained, so it has ended: {name}: begin another one elsewhere")
+        except BaseException:
+            self.leave()
+            raise
+
+    @property
+    def views(self) -> dict[str, ServedSink]:
+        """The views among them, by name."""
+        return {sink.end.rows.view: sink for sink in self._sinks if isinstance(sink, ServedSink)}
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether a view waits for the stream to have read all there is, to replace an older one."""
+        return any(isinstance(sink, ServedSink) and sink.live and sink.live.is_behind for sink in self._sinks)
+
+    def take_over(self) -> None:
+        """Lets those views replace the older ones."""
+        for sink in self.views.values():
+            if sink.live is not None:
+                sink.live.take_over()
+
+    @property
+    def staged(self) -> tuple[bytes, ...]:
+        """The folder of each end for epochs that are not shown yet."""
+        return tuple([sink.staged for sink in self._sinks])
+
+    def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        """Shows the rows of an epoch, one end after the other; see :class:`EpochSink`, as for the other methods."""
+        for number, sink in enumerate(self._sinks):
+            found = [one for one in outputs if one.end == number]
+            if found and epoch in self._unchecked and not isinstance(sink, ServedSink):
+                journalled = [one for one in self._unchecked[epoch] if one.end == number]
+                if not journalled:
+                    remove_epoch(sink.staged, found)
+                if not journalled or isinstance(sink, OutputFolder):  # which keeps a folder that has these files
+                    found = journalled
+            if found:
+                sink.publish(epoch, found, watermark)
+
+    def clear(self) -> None:
+        """Removes what was staged and not published, because a worker has died."""
+        for folder in self.staged:
+            with writing(folder):
+                remove_tree(folder)
+                os.mkdir(folder)
+
+    def retract(self, epoch: int) -> None:
+        for sink in self._sinks:
+            sink.retract(epoch)
+
+    def keep(self, epoch: int) -> tuple[str, ...]:
+        return tuple([name for sink in self._sinks for name in sink.keep(epoch)])
+
+    def sync(self) -> None:
+        for sink in self._sinks:
+            sink.sync()
+
+    def finish(self) -> None:
+        for sink in self._sinks:
+            sink.finish()
+
+    def leave(self) -> None:
+        for sink in self._sinks:
+            sink.leave()

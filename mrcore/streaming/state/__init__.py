@@ -1,0 +1,1 @@
+"""The state of stream operators, in memory and spilled to sorted runs."""

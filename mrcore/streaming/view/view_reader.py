@@ -1,0 +1,83 @@
+"""Reads a view: in the program that runs its stream, or in another one."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+from mrcore.errors import UsageError
+from mrcore.streaming.view.view import ViewAnswer, ViewRequest
+from mrcore.streaming.view.view_rows import RowText, row_text
+
+SCAN_MAX = 100_000
+"""Most rows of an answer."""
+
+
+class ViewSource(Protocol):
+    """Answers what is asked of a view."""
+
+    def ask(self, request: ViewRequest) -> ViewAnswer:
+        """Returns rows as of one epoch."""
+
+
+class StreamView:
+    """The newest rows of a stream, by key. Each answer is as of the end of an epoch.
+
+    After ``count()``, a key is a word as bytes or str, and its value is a number. After ``window(...)``, a key is the
+    tuple of the window's start and the columns of ``group_by``, and its value is a row; see :class:`mrcore.View`.
+
+    Raises:
+        UsageError: a key has another form than those of the view.
+        MrcoreError: the stream has failed; or it is that of another program, and does not run any more.
+    """
+
+    def __init__(self, source: ViewSource) -> None:
+        self._source = source
+        self._text: RowText | None = None
+
+    def __getitem__(self, key: Any) -> Any:
+        """Returns the value of a key.
+
+        Raises:
+            KeyError: it has none.
+        """
+        wanted = self._rows.key_of(key)
+        for _, row in self._source.ask(ViewRequest(key=wanted)).rows:
+            return self._rows.value_of(row)
+        raise KeyError(key)
+
+    def get(self, key: Any, default: Any = None) -> Any:
+        """Returns the value of a key, or ``default`` if it has none."""
+        try:
+            return self[key]
+        except KeyError:
+            return default
+
+    def __contains__(self, key: Any) -> bool:
+        return bool(self._source.ask(ViewRequest(key=self._rows.key_of(key))).rows)
+
+    def __len__(self) -> int:
+        return self._source.ask(ViewRequest()).size
+
+    @property
+    def epoch(self) -> int:
+        """Number of the last epoch that had rows."""
+        return self._source.ask(ViewRequest()).epoch
+
+    def scan(self, start: Any = None, stop: Any = None, limit: int = 1000) -> list[Any]:
+        """Returns elements in the order of their keys, as :meth:`mrcore.Dataset.collect` does. All are of one epoch.
+
+        Args:
+            start: the first key; of a key of several columns, its first ones are enough. None: that of the first row.
+            stop: the key before which to end. None: go to the end.
+            limit: most elements to return. If there are so many, ask again from the last key on.
+        """
+        if type(limit) is not int or not 1 <= limit <= SCAN_MAX:
+            raise UsageError(f"limit={limit!r}: write a number from 1 to {SCAN_MAX:,}")
+        first, last = [None if key is None else self._rows.key_of(key) for key in (start, stop)]
+        return self._rows.elements(self._source.ask(ViewRequest(start=first, stop=last, limit=limit)).rows)
+
+    @property
+    def _rows(self) -> RowText:
+        if self._text is None:
+            self._text = row_text(self._source.ask(ViewRequest()).form)
+        return self._text

@@ -1,0 +1,222 @@
+"""The rows of a view: the newest one of each key, in the order of the keys.
+
+Rows of windows that have closed come as blocks, and most never change. A block of which a row changes becomes single
+rows. What does not fit in memory goes to disk: first blocks, and then single rows of windows, as blocks again.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+
+from mrcore.errors import BudgetError
+from mrcore.streaming.view.view_blocks import Blocks
+from mrcore.streaming.view.view_packing import pack
+from mrcore.streaming.view.view_rows import Change
+from mrcore.windowing.times import TIME_MIN
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from mrcore.streaming.view.view_blocks import Block
+    from mrcore.streaming.view.view_on_disk import BlockStore
+
+ROW_BYTES = 300
+"""About what a row takes beside the bytes of its key and its text."""
+
+
+class ViewTable:
+    """Rows.
+
+    Args:
+        memory: bytes that they may take.
+        store: takes blocks to disk; None: all must fit in memory.
+    """
+
+    def __init__(self, memory: int, store: BlockStore | None = None) -> None:
+        self._memory, self._store, self._held = memory, store, 0
+        self._rows: dict[bytes, bytes] = {}
+        self._ends: dict[bytes, int] = {}  # of the windows of rows that have one
+        self._keys: dict[int, set[bytes]] = {}  # by the end of their windows
+        self._changed: dict[bytes, None] = {}  # since the last take_changes()
+        self._sorted: list[bytes] = []  # keys as of the last scan
+        self._new: dict[bytes, None] = {}  # those that have come since then
+        self._has_lost = False  # whether others have gone since then
+        self._greatest = b""  # no single row ever had a key behind this one
+        self._blocks = Blocks()
+        self._forgotten = TIME_MIN  # the last argument of forget()
+
+    def __len__(self) -> int:
+        return len(self._rows) + len(self._blocks)
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns the row of a key."""
+        row = self._rows.get(key)
+        if row is None and (block := self._blocks.find(key)) is not None:
+            return block.get(key)
+        return row
+
+    def scan(self, start: bytes | None, stop: bytes | None, limit: int) -> list[tuple[bytes, bytes]]:
+        """Returns keys and rows from one key on, up to another one without it."""
+        self._sort()
+        first = 0 if start is None else bisect_left(self._sorted, start)
+        last = len(self._sorted) if stop is None else bisect_left(self._sorted, stop)
+        found = [(key, self._rows[key]) for key in self._sorted[first : min(last, first + limit)]]
+        if len(self._blocks):
+            found = sorted([*found, *self._blocks.scan(start, stop, limit)])[:limit]
+        return found
+
+    def _sort(self) -> None:
+        """Brings the keys in order. Most are already, so that this takes little time."""
+        if self._has_lost:
+            self._sorted = [key for key in self._sorted if key in self._rows and key not in self._new]
+        if self._new:
+            self._sorted += self._new
+            self._sorted.sort()
+        self._new, self._has_lost = {}, False
+
+    def apply(self, changes: Iterable[Change]) -> None:
+        """Takes rows, each in the place of the last one of its key, unless that is of a later window.
+
+        Raises:
+            BudgetError: they do not fit the memory.
+        """
+        for change in changes:
+            self._open_block(change.key)
+            if change.row is None:
+                self._remove(change.key)
+            elif change.end >= self._ends.get(change.key, TIME_MIN):
+                self._put(change.key, change.row, change.end)
+            if self._is_full:
+                self._make_room()
+
+    def add(self, blocks: Iterable[Block]) -> None:
+        """Takes rows in blocks, as :meth:`apply` takes single ones."""
+        for block in blocks:
+            if not self._append(block):
+                self.apply(_changes_of(block))
+
+    def _append(self, block: Block) -> bool:
+        """Takes a block, if its keys are behind all others. Returns whether they are."""
+        if block.first <= self._greatest or not self._blocks.follows(block):
+            return False
+        self._blocks.append(block)
+        if self._is_full:
+            self._make_room()
+        return True
+
+    def _open_block(self, key: bytes) -> None:
+        """Makes single rows of the block that has a key. So no key is there twice."""
+        block = self._blocks.find(key) if len(self._blocks) else None
+        if block is not None and block.get(key) is not None:
+            self._blocks.remove(block)
+            for (other, row), end in zip(block.rows(), block.ends(), strict=True):
+                self._put(other, row, end)
+
+    def restore(self, changes: Iterable[Change], blocks: Iterable[Block] = (), forgotten: int = TIME_MIN) -> None:
+        """Takes back what :meth:`take_changes` or :meth:`all_rows` returned, and :meth:`take_blocks` before."""
+        if forgotten > self._forgotten:
+            self.forget(forgotten)
+        for block in blocks:
+            if not self._append(block):
+                self.restore(_changes_of(block))
+        for change in changes:
+            self._open_block(change.key)
+            if change.row is None:
+                self._remove(change.key)
+            else:
+                self._put(change.key, change.row, change.end)
+            if self._is_full:
+                self._make_room()
+
+    @property
+    def _is_full(self) -> bool:
+        return self._held + self._blocks.held > self._memory
+
+    def _make_room(self) -> None:
+        """Takes rows to disk, so that the others fit the memory."""
+        if self._store is not None:
+            self._blocks.shrink(self._memory - self._held, self._store.put)
+            if self._is_full:
+                self._pack(self._store)
+        if self._is_full:
+            raise BudgetError(
+                f"rows of a view that do not fit its memory: {len(self):,}: raise that of the stream with "
+                "executor=mr.Local(memory='1GiB'), of which a view has a quarter, or say with keep= for how long rows "
+                "of windows are wanted, or keep them on disk with at='views/'"
+            )
+
+    def _pack(self, store: BlockStore) -> None:
+        """Makes blocks of all single rows, if they are of windows."""
+        self._sort()
+        if blocks := pack(self._blocks, self._sorted, self._rows, store):
+            self._blocks = Blocks(blocks)
+            self._changed = {key: None for key in self._changed if key not in self._rows}  # blocks know if they are new
+            self._rows, self._ends, self._keys, self._sorted, self._held = {}, {}, {}, [], 0
+
+    def forget(self, before: int) -> None:
+        """Removes the rows of windows that ended before a time."""
+        self._forgotten = before
+        self._blocks.forget(before)
+        for end in [end for end in self._keys if end < before]:
+            for key in tuple(self._keys[end]):
+                self._remove(key)
+
+    def take_blocks(self, *, all_of_them: bool = False) -> tuple[list[Block], int]:
+        """Returns the blocks that are new since the last call, or all of them, for :meth:`restore`.
+
+        Returns:
+            And the time before which windows ended whose blocks are no longer wanted.
+        """
+        taken = [block for block in self._blocks if block.is_new or all_of_them]
+        for block in taken:
+            block.is_new = False
+        return taken, self._forgotten
+
+    def take_changes(self) -> list[Change]:
+        """Returns what has changed since the last call, so that :meth:`restore` can bring it back."""
+        changed, self._changed = self._changed, {}
+        return [Change(key, self._rows.get(key), self._ends.get(key, TIME_MIN)) for key in changed]
+
+    def all_rows(self) -> list[Change]:
+        """Returns all rows in the same way."""
+        self._changed = {}
+        return [Change(key, row, self._ends.get(key, TIME_MIN)) for key, row in self._rows.items()]
+
+    def _put(self, key: bytes, row: bytes, end: int) -> None:
+        self._greatest = max(self._greatest, key)
+        before = self._rows.get(key)
+        if before is None:
+            self._new[key] = None
+            self._held += len(key) + ROW_BYTES
+        self._held += len(row) - len(before or b"")
+        self._rows[key], self._changed[key] = row, None
+        if end != TIME_MIN and end != (old := self._ends.get(key)):
+            if old is not None:
+                self._leave_window(key, old)
+            self._ends[key] = end
+            self._keys.setdefault(end, set()).add(key)
+
+    def _remove(self, key: bytes) -> None:
+        row = self._rows.pop(key, None)
+        if row is None:
+            return
+        self._held -= len(key) + len(row) + ROW_BYTES
+        self._changed[key] = None
+        if key in self._new:
+            del self._new[key]
+        self._has_lost = True
+        if (end := self._ends.pop(key, None)) is not None:
+            self._leave_window(key, end)
+
+    def _leave_window(self, key: bytes, end: int) -> None:
+        keys = self._keys[end]
+        keys.remove(key)
+        if not keys:
+            del self._keys[end]
+
+
+def _changes_of(block: Block) -> Iterator[Change]:
+    """Yields the rows of a block as single ones."""
+    for (key, row), end in zip(block.rows(), block.ends(), strict=True):
+        yield Change(key, row, end)

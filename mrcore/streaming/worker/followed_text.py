@@ -1,0 +1,88 @@
+"""Reads the text of a partition as it comes, in pieces that end with a line."""
+
+from __future__ import annotations
+
+from mrcore.engine.scan.csv_rows import WINDOW
+from mrcore.engine.scan.row_reader import ROW_SHARE
+from mrcore.errors import BudgetError, shown
+from mrcore.kernels.tokenize import count
+from mrcore.streaming.worker.bad_rows import row_at
+from mrcore.streaming.worker.followed_file import FollowedFile
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.connectors.base import Growing
+    from mrcore.connectors.files.identity import Position
+    from mrcore.engine.skipped_rows import SkippedRow
+    from mrcore.streaming.worker.followed_file import Opened
+
+
+class TextBuffer:
+    """Where the partitions of a worker read text.
+
+    Args:
+        memory: bytes of the worker, of which a line may take a part.
+    """
+
+    def __init__(self, memory: int) -> None:
+        self.buffer, self._memory = bytearray(WINDOW), memory
+
+    def grow(self) -> bool:
+        """Makes room for a line that is longer. Returns False if the memory does not allow that."""
+        if len(self.buffer) > self._memory // ROW_SHARE:
+            return False
+        self.buffer = bytearray(2 * len(self.buffer))
+        return True
+
+
+class FollowedText(FollowedFile[memoryview]):
+    """The lines of one partition; a record is a byte of them."""
+
+    def __init__(self, lineage: Growing, text: TextBuffer, position: Position | None, records: int = 0) -> None:
+        super().__init__(lineage, position, records)
+        self._text = text
+        self.lines: int = 0
+        self._batch: tuple[bytes, bytes | bytearray, int, int]  # its file, what begins with its text, offset and size
+        self._counted = 0, 0  # an index of the batch, and the number of lines before it in the partition
+
+    def locate(self, index: int) -> tuple[SkippedRow, int]:
+        """See :class:`mrcore.streaming.worker.followed_file.FollowedFile`, as for the other method."""
+        (path, text, base, size), (start, lines) = self._batch, self._counted
+        self._counted = index, lines + text.count(b"\n", start, index)
+        line = text[index : text.find(b"\n", index, size) + 1 or size]
+        return row_at(path, base + index, line), self._counted[1] + self.unreadable
+
+    def go_back(self, index: int) -> None:
+        row, number = self.locate(index)
+        self._offset, self.lines = row.at, number - self.unreadable
+        self.records -= self._batch[3] - index
+
+    def _take(self, stop: int) -> Iterator[memoryview]:
+        text, path = self._text, self._lineage.path
+        held = self._lineage.read_into(text.buffer, self._offset)
+        last = held if stop < 0 else min(held, stop - self._offset)
+        end = text.buffer.rfind(b"\n", 0, last) + 1
+        self.is_at_end = stop < 0 and held < len(text.buffer) and not self._lineage.packing
+        if end:
+            self._batch, self._counted = (path, text.buffer, self._offset, end), (0, self.lines)
+            self._offset += end
+            self.records += end
+            self.lines += count(memoryview(text.buffer)[:end], "lines")
+            yield memoryview(text.buffer)[:end]
+        elif held < len(text.buffer):
+            self._tail = bytes(text.buffer[:held])
+        elif text.grow():
+            yield from self._take(stop)
+        else:
+            size, place = len(text.buffer), f"{shown(path)}, byte {self._offset}"
+            error = BudgetError(f"a line of {size:,} bytes or more: {place}: raise the stream's memory")
+            self._skip_long_line(text.buffer, error)
+            text.buffer = bytearray(WINDOW)
+
+    def _take_tail(self, file: Opened) -> Iterator[memoryview]:
+        self._batch, self._counted = (file.path, self._tail, self._offset, len(self._tail)), (0, self.lines)
+        self.records += len(self._tail)
+        self.lines += 1
+        yield memoryview(self._tail)

@@ -1,0 +1,73 @@
+"""Makes plain files of parts of a followed file that may be compressed, for those who look back in it.
+
+These are its header, which says what the fields of all rows are, and the place of a faulty row, of which the error says
+the number.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from mrcore.engine.scan.pieces import PieceCutter, borders_of
+from mrcore.engine.spec import Span
+from mrcore.formats.decompression import Decompressor, reader_of
+from mrcore.storage.files import reading
+from mrcore.storage.streams import memory_file
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.engine.spec import RowSource
+    from mrcore.streaming.worker.followed_file import Opened
+
+_PIECE = 16 << 20  # bytes of text that are in memory at a time, while its rows are counted
+
+
+def _text_of(file: Opened) -> Decompressor:
+    """Returns what reads the text from its beginning. All others read the file at places that they name."""
+    os.lseek(file.fd, 0, os.SEEK_SET)
+    return Decompressor(reader_of(file.fd), file.packing, file.path, may_grow=True)
+
+
+@contextlib.contextmanager
+def head_of(file: Opened, size: int) -> Iterator[int]:
+    """Yields a descriptor of a plain file that begins with so many bytes of the text at least, without padding."""
+    if not file.packing and not file.padding:
+        yield file.fd
+        return
+    with memory_file() as head, reading(file.path):
+        os.lseek(file.fd, file.padding, os.SEEK_SET)
+        read = _text_of(file).readinto if file.packing else reader_of(file.fd)
+        buffer, padding = memoryview(bytearray(size)), file.padding if file.packing else 0
+        while padding and (count := read(buffer[:padding])):
+            padding -= count
+        while len(buffer) and (count := read(buffer)):
+            head.write(buffer[:count])
+            buffer = buffer[count:]
+        yield head.fileno()
+
+
+@contextlib.contextmanager
+def piece_of(file: Opened, source: RowSource, start: int, stop: int) -> Iterator[tuple[int, Span]]:
+    """Yields a descriptor of a plain file that has a part of the text at its place, and a span of what is there.
+
+    Args:
+        source: says how rows are counted.
+        start: where a row begins.
+    """
+    if not file.packing:
+        size = os.fstat(file.fd).st_size
+        yield file.fd, Span(file.path, 0, size, size, raw=True)
+        return
+    with memory_file() as piece, reading(file.path):
+        cutter = PieceCutter(_text_of(file).readinto, borders_of(source, file.path))
+        for until in (*range(_PIECE, start, _PIECE), start):
+            cutter.write(piece.fileno(), until)
+            os.ftruncate(piece.fileno(), 0)
+        found = cutter.write(piece.fileno(), stop)
+        yield piece.fileno(), Span(
+            file.path, found.start, found.stop, found.stop, raw=True, packing=file.packing, rows=found.rows,
+            file=b"/proc/self/fd/%d" % piece.fileno(),
+        )  # fmt: skip

@@ -1,0 +1,63 @@
+"""Writes what an epoch has added to each key, for views that merge it with a batch part (:mod:`mrcore.views`).
+
+The rows of an epoch have totals, from which nobody can take away what a batch part has: think of a maximum. So these
+ends get the records that are about to be added to the totals. Equal states have equal bytes, so an epoch that is read
+again gives the same file, by any number of workers.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from mrcore.engine.rows.group_layout import layout_of
+from mrcore.kernels.grouping import States
+from mrcore.kernels.merge import Merge
+from mrcore.storage.epoch_records import Output
+from mrcore.storage.partfile import PartWriter
+from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.streaming.program import ADDED, GroupProgram
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from typing_extensions import Buffer
+
+    from mrcore.streaming.program import StreamProgram
+
+
+class StagedStates:
+    """The files of the ends that :attr:`mrcore.streaming.program.Output.added` names.
+
+    Args:
+        folders: that of each end for epochs that are not shown yet.
+    """
+
+    def __init__(self, program: StreamProgram, folders: tuple[bytes, ...]) -> None:
+        self._states = States(layout_of(program.grouping).states) if isinstance(program, GroupProgram) else None
+        self._folders = {end: folders[end] for end in program.output.added}
+        self._has_rows = program.output.has_rows
+        self._outputs = list[Output]()
+
+    def tee(self, taken: Sequence[Iterable[Buffer]], name: str) -> Iterator[Buffer]:
+        """Yields the merged records of all workers, and writes them into files of a name, unless there are none."""
+        kind, name = "sum" if self._states is None else "states", name + ADDED
+        merge = Merge(taken, "records", room=BLOCK_SIZE, kind=kind, states=self._states)
+        with contextlib.ExitStack() as opened:
+            parts = dict[int, PartWriter]()
+            for block in merge:
+                for end, folder in self._folders.items():
+                    if end not in parts:
+                        path = os.path.join(folder, name.encode())
+                        os.makedirs(os.path.dirname(path), exist_ok=True)
+                        parts[end] = opened.enter_context(PartWriter(path, sync=False))
+                    parts[end].write(block)
+                yield block
+        rows = 0 if self._has_rows else merge.records_out  # else the end's other file counts them
+        self._outputs += [Output(name, rows, part.size, part.check, end) for end, part in parts.items()]
+
+    def take_outputs(self) -> list[Output]:
+        """Returns the files that are complete since the last call."""
+        outputs, self._outputs = self._outputs, []
+        return outputs

@@ -1,0 +1,132 @@
+"""A file while it is fetched: ``NAME.part``, or ``NAME@PARTITION.part`` for a slice, until it is whole and sound.
+
+The bytes come in order, but in several pieces and over several connections. A thread whose connection was given up may
+still write the bytes that it has received. They are the same bytes at the same place, so they do no harm.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from xxhash import xxh3_64
+
+from mrcore.engine.environment import slice_name
+from mrcore.errors import CorruptionError, shown
+from mrcore.storage.files import publish, sync_file, writing
+from mrcore.storage.output_digests import check_slice, output_digest
+from mrcore.storage.ownership import open_own_file
+from mrcore.storage.runfile import RunReader
+from mrcore.wire.fetch_messages import WHOLE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.transfer.fetch_events import Input
+
+
+class ArrivingFile:
+    """See the module.
+
+    Attributes:
+        path: where it will be.
+        written: bytes that are there, from the first one on.
+        taken: bytes that were taken for it from the disk budget.
+        proof: of a slice, if workers have agreed on the output (:mod:`mrcore.storage.output_digests`).
+    """
+
+    def __init__(self, folder: bytes, wanted: Input, *, sync: bool = False) -> None:
+        name = (wanted.target or wanted.name).encode()
+        self._wanted, self._sync = wanted, sync
+        self.path = os.path.join(folder, name if wanted.partition == WHOLE else slice_name(name, wanted.partition))
+        self._part = self.path + b".part"
+        self._check = xxh3_64() if wanted.check else None
+        self.written = self.taken = 0
+        self.proof = b""
+
+    @property
+    def is_summed(self) -> bool:
+        """Whether somebody has to look at the bytes when they come, because a checksum of the whole file is known."""
+        return self._check is not None
+
+    def open(self) -> Piece:
+        """Opens the file for what comes next."""
+        with writing(self._part):
+            fd = open_own_file(self._part, os.O_WRONLY | os.O_CREAT | (0 if self.written else os.O_TRUNC), mode=0o666)
+        return Piece(self.path, fd, self.written)
+
+    def add(self, count: int, data: memoryview) -> None:
+        """Takes note of bytes that were written behind the others. ``data`` may be empty if the file is not summed."""
+        if self._check is not None:
+            self._check.update(data)
+        self.written += count
+
+    def verify(self) -> None:
+        """Checks a file that is complete, and waits until it is on the disk if it has to be.
+
+        A slice has to open as a run file that has this partition and no other. Its blocks have checksums of their own,
+        which the task checks that reads it. If workers have agreed on the output, the bytes have to be those.
+
+        Raises:
+            CorruptionError: it is not what was asked for.
+            InputError: it cannot be read.
+            MrcoreError: the disk has refused it.
+        """
+        if self._check is not None and self._check.digest() != self._wanted.check:
+            raise CorruptionError(f"a fetched file fails its checksum: {shown(self.path)}")
+        digest = self._wanted.digest
+        if self._wanted.partition == WHOLE:
+            if digest and output_digest(self._part) != digest:
+                raise CorruptionError(f"a fetched file is not what workers have agreed on: {shown(self.path)}")
+        else:
+            if digest:
+                check_slice(self._part, self._wanted.partition, self.proof, digest)
+            with RunReader(self._part) as reader:
+                if any(segment.partition != self._wanted.partition for segment in reader.check_footer()):
+                    raise CorruptionError(f"a fetched slice is one of another partition: {shown(self.path)}")
+        if self._sync:
+            with writing(self.path):
+                sync_file(self._part)
+
+    def publish(self) -> None:
+        """Gives the file its name."""
+        publish(self._part, self.path)
+
+    def remove(self) -> None:
+        """Removes what has come."""
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(self._part)
+
+
+class Piece:
+    """A part of a file, as one connection brings it; a context manager that closes the file.
+
+    Its errors are those of :func:`mrcore.storage.files.writing`, which no error of the network is.
+    """
+
+    def __init__(self, path: bytes, fd: int, offset: int) -> None:
+        self._path, self._fd, self._offset = path, fd, offset
+
+    def __enter__(self) -> Piece:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        os.close(self._fd)
+
+    def write(self, data: memoryview) -> None:
+        """Writes bytes behind the last ones."""
+        with writing(self._path):
+            while data:
+                written = os.pwrite(self._fd, data, self._offset)
+                data, self._offset = data[written:], self._offset + written
+
+    def drain(self, pipe: int, count: int) -> None:
+        """Writes bytes that are in a pipe, without a copy if the file system can do that."""
+        while count:
+            try:
+                written = os.splice(pipe, self._fd, count, offset_dst=self._offset)
+                self._offset += written
+            except OSError:  # a file system that is full says so again
+                data = os.read(pipe, count)
+                written = len(data)
+                self.write(memoryview(data))
+            count -= written

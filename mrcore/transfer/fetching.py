@@ -1,0 +1,247 @@
+"""Decides which inputs to ask of which worker, and when: events go in, actions come out, without sockets and clocks.
+
+:class:`mrcore.transfer.fetcher.Fetcher` drives it, and a simulator can. :mod:`mrcore.transfer.fetch_events` has the
+words, and :mod:`mrcore.transfer.fetch_asking` all that is about holders and connections. Of files:
+
+- **Files** go on at the byte where a connection broke. A damaged one is fetched once more, from another holder if there
+  is one. One that cannot be had is reported, and is tried again when a place of it is told, or the reader insists.
+"""
+
+from __future__ import annotations
+
+from mrcore.ids import LossReason
+from mrcore.transfer.fetch_asking import HOLDERS_MAX, Asking
+from mrcore.transfer.fetch_events import (
+    Action,
+    BytesWritten,
+    Connected,
+    ConnectionBroke,
+    Discard,
+    Event,
+    FileBegan,
+    FileRefused,
+    FilesRemoved,
+    FileStored,
+    HolderBusy,
+    Input,
+    InputsAdded,
+    ReportLost,
+    StillWanted,
+    TimePassed,
+)
+from mrcore.transfer.fetch_hedges import Hedges
+from mrcore.transfer.fetch_ledger import Connection, File, FileState, Holder, Request
+from mrcore.transfer.fetch_sizes import IN_FLIGHT_MAX, RequestSizes
+
+BUSY_PAUSES_NS = (100_000_000, 2_000_000_000)  # the least and the most that a holder may ask for
+BUSY_NS = 60_000_000_000  # a holder that is busy for longer counts as one that does not answer
+DAMAGES_MAX = 2
+
+
+class Fetching:
+    """The state of all fetches of one task, or of one driver.
+
+    Args:
+        in_flight_max: bytes, 1024 or more.
+        holders_max: how many holders have a turn at a time.
+        hedges: decides about second requests for the same files.
+
+    Attributes:
+        unsettled: how many files are neither stored nor lost.
+    """
+
+    def __init__(
+        self, in_flight_max: int = IN_FLIGHT_MAX, holders_max: int = HOLDERS_MAX, hedges: Hedges | None = None
+    ) -> None:
+        self._sizes = RequestSizes(in_flight_max)
+        self._asking = Asking(self._sizes, hedges or Hedges(), holders_max, self._release)
+        self._files: dict[tuple[str, int], File] = {}
+        self.unsettled = 0
+
+    @property
+    def deadline_ns(self) -> int | None:
+        """When :class:`TimePassed` is due, if nothing else happens; None: never."""
+        return self._asking.deadline_ns
+
+    def handle(self, event: Event, now_ns: int) -> list[Action]:
+        """Returns what to do after an event, in this order."""
+        self._asking.now_ns = now_ns
+        if isinstance(event, InputsAdded):
+            for told in event.inputs:
+                self._add(told)
+        elif isinstance(event, FilesRemoved):
+            self._files = {key: file for key, file in self._files.items() if key not in event.keys}
+        elif isinstance(event, StillWanted):
+            file = self._files.get(event.input.key)
+            if file is not None and file.state is FileState.LOST and file.input == event.input:
+                self._insist(file)
+        elif isinstance(event, TimePassed):
+            self._asking.end_waits()
+        elif (connection := self._asking.hear(event.connection)) is not None:
+            self._hear(connection, event)
+        self._asking.go_on()
+        actions, self._asking.actions = self._asking.actions, []
+        return actions
+
+    def _hear(self, connection: Connection, event: Event) -> None:
+        if isinstance(event, FileBegan | FileRefused) and not connection.requests[0].has_begun:
+            if isinstance(event, FileRefused) and len(connection.requests[0].rivals) > 1:
+                return self._leave_others(connection)
+            self._asking.begin_answer(connection)
+        match event:
+            case Connected():
+                self._asking.open(connection)
+            case ConnectionBroke():
+                self._asking.drop(connection)
+                self._asking.fail(connection.holder)
+            case FileBegan(size=size):
+                self._begin(connection, size)
+            case BytesWritten(size=size):
+                self._count(connection, size)
+            case FileStored():
+                connection.holder.thank()
+                self._pass(connection).state = FileState.STORED
+                self.unsettled -= 1
+            case FileRefused(reason=reason):
+                connection.holder.thank()
+                self._spoil(self._pass(connection), connection.holder, reason)
+            case HolderBusy(after_ns=after_ns):
+                self._put_off(connection, after_ns)
+        return None
+
+    # ---- files -----------------------------------------------------------------------------
+
+    def _add(self, told: Input) -> None:
+        assert told.places and all(place.addresses for place in told.places), told
+        for place in told.places:
+            self._asking.holders.setdefault(place.holder, Holder(place.holder)).learn(place.addresses)
+        file = self._files.get(told.key)
+        if file is None:
+            file = self._files[told.key] = File(told)
+            self.unsettled += 1
+        elif file.state is FileState.STORED:
+            return  # all attempts of a task write the same bytes
+        elif file.state is FileState.LOST or told.name != file.input.name:
+            self.unsettled += file.state is FileState.LOST
+            self._begin_again(file, told)
+        else:
+            file.input, file.holders = told, [place.holder for place in told.places]
+        if file.state is not FileState.ASKED:
+            self._release(file)
+
+    def _insist(self, file: File) -> None:
+        """Tries the holders of a lost file again, each of them once after a pause."""
+        for holder in [one for name in file.holders if (one := self._asking.holders[name]).is_given_up]:
+            self._asking.try_again(holder)
+        self.unsettled += 1
+        self._begin_again(file, file.input)
+        self._release(file)
+
+    def _begin_again(self, file: File, told: Input) -> None:
+        while file.connection is not None:
+            self._asking.close(file.connection)  # what else was asked for on it is asked for again
+        self._discard(file)
+        file.take(told)
+
+    def _release(self, file: File) -> None:
+        """Gives a file to the holder with the fewest failures, and among equals to the first one that is not slow."""
+        file.leave_queue()
+        alive = [holder for name in file.holders if not (holder := self._asking.holders[name]).is_given_up]
+        if not alive:
+            assert file.holder is not None
+            return self._lose(file, LossReason.UNREACHABLE, file.holder)
+        now_ns = self._asking.now_ns
+        if file.damages:  # then their order counts
+            file.holder = min(alive, key=lambda holder: holder.failures)
+        else:
+            file.holder = min(alive, key=lambda holder: holder.rank(now_ns))
+        file.state, file.connection, file.asked_to = FileState.WAITING, None, file.written
+        file.holder.waiting[file] = None
+        self._asking.stir(file.holder)
+        return None
+
+    def _spoil(self, file: File, holder: Holder, reason: LossReason) -> None:
+        """Takes note that a holder has no sound copy of a file."""
+        file.holders = [name for name in file.holders if name != holder.name]
+        self._discard(file)
+        if reason is LossReason.CORRUPT:
+            file.damages += 1
+            file.holders.append(holder.name)  # it may have been damaged on the way
+        if file.damages < DAMAGES_MAX and file.holders:
+            self._release(file)
+        else:
+            self._lose(file, reason, holder)
+
+    def _lose(self, file: File, reason: LossReason, holder: Holder) -> None:
+        file.leave_queue()
+        self._discard(file)
+        file.state, file.connection = FileState.LOST, None
+        self.unsettled -= 1
+        self._asking.actions.append(ReportLost(file.input, reason, holder.name))
+
+    def _discard(self, file: File) -> None:
+        if file.has_begun:
+            self._asking.actions.append(Discard(file.input))
+        file.has_begun, file.written, file.size = False, 0, file.input.size
+
+    # ---- answers ---------------------------------------------------------------------------
+
+    def _leave_others(self, connection: Connection) -> None:
+        """Leaves a request to others who were sent the same, because this holder does not have the first file."""
+        file = connection.requests[0].files[0]
+        file.holders = [name for name in file.holders if name != connection.holder.name]
+        self._asking.close(connection)
+
+    def _begin(self, connection: Connection, size: int) -> None:
+        request = connection.requests[0]
+        file = request.files[0]
+        if file.size not in (None, size):
+            self._asking.close(connection)  # its bytes would be of no use
+            return self._spoil(file, connection.holder, LossReason.CORRUPT)
+        if not file.written:
+            self._sizes.learn(size)
+        file.has_begun, file.size = True, size
+        if size - file.written >= request.left:
+            self._cut(connection, request, file)
+        return None
+
+    def _cut(self, connection: Connection, request: Request, file: File) -> None:
+        """Asks for what an answer will not have, because it ends inside this file or with it."""
+        others, request.files = list(request.files)[1:], type(request.files)([file])
+        for other in others:
+            self._release(other)
+        file.asked_to = file.written + request.left
+        if file.asked_to != file.size:
+            connection.rests.append(file)
+        self._asking.stir(connection.holder)
+
+    def _count(self, connection: Connection, size: int) -> None:
+        request = connection.requests[0]
+        file = request.files[0]
+        file.written, request.left = file.written + size, request.left - size
+        self._sizes.give(size)
+        connection.holder.thank()
+        if not request.left and file.written != file.size:
+            self._asking.end_request(connection)
+
+    def _pass(self, connection: Connection) -> File:
+        """Ends the answer about the file that was due, and returns the file."""
+        request = connection.requests[0]
+        file = request.files.popleft()
+        file.connection = None
+        if not request.files:
+            self._asking.end_request(connection)
+        return file
+
+    def _put_off(self, connection: Connection, after_ns: int) -> None:
+        holder = connection.holder
+        for file in connection.requests[0].leave(connection):
+            self._release(file)
+        self._asking.end_request(connection)
+        if holder.busy_since_ns is None:
+            holder.busy_since_ns = self._asking.now_ns
+        if self._asking.now_ns - holder.busy_since_ns < BUSY_NS:
+            least, most = BUSY_PAUSES_NS
+            return self._asking.pause(holder, min(max(least, after_ns), most))
+        self._asking.close(connection)
+        return self._asking.fail(holder)

@@ -1,0 +1,39 @@
+"""A coordinator refuses workers whose outputs nobody can fetch, and goes on whatever they do meanwhile; and what a
+worker says that cannot connect."""
+
+import time
+from types import SimpleNamespace
+
+from mrcore.distributed.coordinator.server_ends import WorkerEnd
+from mrcore.errors import MrcoreError
+from mrcore.net.greeting import Known
+from mrcore.net.process_clock import ProcessClock
+from mrcore.wire import cluster_messages as wire
+from mrcore.wire.stamped_frames import StampedFrames
+
+
+class Reset:
+    """A connection that broke just now."""
+
+    def send(self, data):
+        raise ConnectionResetError
+
+
+def test_one_that_is_gone_before_it_is_refused_harms_nobody():
+    clock = ProcessClock()
+    session, closed, notes = SimpleNamespace(worker="w", open=True), [], []
+    server = SimpleNamespace(
+        coordinator=SimpleNamespace(admit=lambda *_: session, close=lambda one, now_ns: closed.append(one)),
+        ports=SimpleNamespace(check=lambda worker, addresses, then: then("no answer")), note=notes.append, ends={},
+        clock=clock, time=time,
+    )  # fmt: skip
+    register = wire.Register("w", 0, 1, 1 << 20, "host", ("host:1",))
+    WorkerEnd(server, Known(Reset(), None, b"")).take(StampedFrames(clock).encode(wire.FROM_WORKER.encode(register)))
+    assert closed == [session] and notes == ["refused worker w: no answer"] and not server.ends
+
+
+def test_a_worker_says_once_why_it_cannot_connect_and_again_after_a_connection(cluster):
+    worker, error = cluster.workers[0], MrcoreError("nobody listens")
+    for change in (error, error, None, error):
+        worker.link_changed("connected to coordinator" if change is None else str(change), change)
+    assert [note.partition(" (")[0] for note in cluster.notes if "nobody listens" in note] == [str(error)] * 2

@@ -1,0 +1,36 @@
+"""When drivers hear why their steps wait."""
+
+from mrcore.distributed.coordinator.step_waits import PATIENCE_S, StepWaits
+
+
+class Story:
+    """A coordinator with a clock that a test turns."""
+
+    def __init__(self):
+        self.reasons, self.told, self.now = {"a": "there is no worker"}, [], 100.0
+        self.waits = StepWaits(self.reasons.__getitem__, lambda step, reason: self.told.append((step, reason)))
+
+    def after(self, seconds):
+        """What is told in the next seconds."""
+        self.told.clear()
+        for _ in range(int(seconds) + 1):
+            self.waits.look(self.reasons, self.now)
+            self.now += 1
+        return self.told
+
+
+def test_a_driver_hears_why_its_step_waits_when_that_takes_long_and_when_the_reason_changes():
+    story = Story()
+    assert story.after(PATIENCE_S - 1) == []
+    assert story.after(PATIENCE_S) == [("a", "there is no worker")]
+    story.reasons["a"] = "no worker has its build"
+    assert story.after(PATIENCE_S) == [("a", "no worker has its build")]
+    story.reasons["a"] = ""
+    assert story.after(PATIENCE_S) == [("a", "")]
+
+
+def test_a_step_that_is_submitted_again_is_told_of_again():
+    story = Story()
+    assert len(story.after(PATIENCE_S + 1)) == 1
+    story.waits.forget("a")
+    assert len(story.after(PATIENCE_S + 1)) == 1

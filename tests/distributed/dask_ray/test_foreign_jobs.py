@@ -1,0 +1,209 @@
+"""Jobs on the workers of another engine. Here, the engine is a thread pool for each node, all on this machine."""
+
+import asyncio
+import os
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import mrcore as mr
+from mrcore.distributed.dask_ray import nodes, relay
+from mrcore.distributed.dask_ray.cluster import ForeignCluster
+from mrcore.distributed.dask_ray.executor import ForeignExecutor
+from mrcore.distributed.dask_ray.node_end import NodeEnd
+from mrcore.distributed.dask_ray.pool import Node
+from mrcore.distributed.dask_ray.slots import hold_slot
+from mrcore.distributed.driver import executor
+from mrcore.errors import MrcoreError, UsageError
+from mrcore.executors.base import Step
+from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Noted
+from mrcore.executors.local.executor import JobFiles
+from mrcore.plan.options import RetryPolicy, TaskResources
+from mrcore.testing.executor_contract import ExecutorContract
+from mrcore.testing.executor_work import Notes, Work, lines_of
+
+
+class ThreadPools:
+    """A :class:`mrcore.distributed.dask_ray.pool.ForeignPool` without an engine.
+
+    Attributes:
+        called: names of methods that the driver has called.
+        log: arguments, as an engine would write them.
+        ran: names of tasks.
+        lost: how many tasks fail from now on.
+        is_gone: whether nothing answers any more.
+    """
+
+    title = "the engine of this test"
+
+    def __init__(self, tmp, nodes=2):
+        self.tmp, self.called, self.ran, self.lost, self.is_gone = os.fsencode(tmp), set(), [], 0, False
+        self.log = ""
+        self.alive = {f"node-{number}": Node("127.0.0.1", 1, 256 << 20) for number in range(nodes)}
+        self.threads = {name: ThreadPoolExecutor(1) for name in self.alive}
+        self.ends = {name: NodeEnd(self.tmp) for name in self.alive}
+
+    async def open(self):
+        self.loop = asyncio.get_running_loop()
+
+    async def nodes(self):
+        if self.is_gone:
+            raise ConnectionError("nobody is there")
+        return self.alive
+
+    async def call(self, node, method, *arguments):
+        self.called.add(method)
+        self.log += repr(arguments)
+        return await getattr(self.ends[node], method)(*arguments)
+
+    async def hold(self, node, name, folder):
+        self.ran.append(name)
+        if self.lost:
+            self.lost -= 1
+            raise ConnectionError("somebody has cancelled it")
+        await asyncio.wrap_future(self.threads[node].submit(hold_slot, folder))
+
+    async def close(self):
+        for threads in self.threads.values():
+            threads.shutdown()
+
+
+@pytest.fixture(scope="module")
+def engine(tmp_path_factory):
+    folder = os.fsencode(tmp_path_factory.mktemp("engine"))
+    with ForeignCluster(ThreadPools(folder), folder) as engine:
+        yield engine
+    assert os.listdir(folder) == []
+
+
+@pytest.fixture
+def pool(tmp_path):
+    """For an engine of a test's own."""
+    folder = tmp_path / "nodes"
+    folder.mkdir()
+    pool = ThreadPools(folder)
+    yield pool
+    assert os.listdir(folder) == []
+    assert "mrcore-submit-" not in pool.log  # a token
+
+
+def executor_on(engine, folder):
+    place = JobFiles(os.fsencode(folder), os.path.dirname(os.fsencode(folder)))
+    return ForeignExecutor(engine, place, RetryPolicy(), None, TaskResources())
+
+
+def count_words(pool, tmp_path, notes=None):
+    """Runs a word count on an engine of its own, and returns whether the answer is right."""
+    work = Work(tmp_path / "job")
+    with ForeignCluster(pool, os.fsencode(tmp_path)) as engine, executor_on(engine, work.folder) as running:
+        parts = [result.output for half, result in running.run(work.count_step(6), notes or Notes()) if half == 1]
+        return lines_of(parts) == work.answer()
+
+
+class TestForeignExecutor(ExecutorContract):
+    @pytest.fixture
+    def make_executor(self, engine):
+        return lambda folder: executor_on(engine, folder)
+
+
+class OnBegin(Notes):
+    """Calls something as soon as some attempts have begun."""
+
+    def __init__(self, count, call):
+        super().__init__()
+        self.count, self.call = count, call
+
+    def say(self, event):
+        super().say(event)
+        if len(self.of(AttemptBegan)) == self.count and isinstance(event, AttemptBegan):
+            self.call()
+
+
+def test_a_node_that_leaves_has_its_tasks_run_elsewhere(pool, tmp_path):
+    def leave():
+        del pool.alive["node-0"]
+        asyncio.run_coroutine_threadsafe(pool.ends["node-0"].stop(), pool.loop)
+
+    assert count_words(pool, tmp_path, OnBegin(2, leave))
+
+
+def test_attempts_wait_for_a_slot_of_the_engine(pool, tmp_path):
+    slots_are_free, work, ended = threading.Event(), Work(tmp_path / "job"), []
+    for threads in pool.threads.values():
+        threads.submit(slots_are_free.wait)
+
+    def free_later():
+        threading.Timer(0.5, lambda: (ended.append(len(notes.of(AttemptEnded))), slots_are_free.set())).start()
+
+    notes = OnBegin(2, free_later)
+    with ForeignCluster(pool, os.fsencode(tmp_path)) as engine, executor_on(engine, work.folder) as running:
+        step = Step("map", work.map_specs(4))
+        assert len(list(running.run(step, notes))) == 4
+    assert ended == [0]
+
+
+def test_attempts_that_wait_for_a_slot_can_be_stopped(pool, tmp_path, monkeypatch):
+    monkeypatch.setattr(executor, "LEAVE_S", 1e6)
+    others_are_done, work, notes = threading.Event(), Work(tmp_path / "job"), Notes()
+    for threads in pool.threads.values():
+        threads.submit(others_are_done.wait)
+
+    def check():
+        if notes.of(AttemptBegan):
+            raise KeyboardInterrupt
+
+    notes.check = check
+    with ForeignCluster(pool, os.fsencode(tmp_path)) as engine:
+        with pytest.raises(KeyboardInterrupt), executor_on(engine, work.folder) as running:
+            list(running.run(Step("map", work.map_specs(4)), notes))
+        others_are_done.set()
+
+
+def test_a_task_that_the_engine_has_lost_is_submitted_again(pool, tmp_path):
+    pool.lost = 1
+    assert count_words(pool, tmp_path)
+    assert len(pool.ran) > len(set(pool.ran))
+
+
+def test_a_driver_that_cannot_reach_the_nodes_goes_through_the_engine(pool, tmp_path, monkeypatch):
+    monkeypatch.setattr(relay, "REACH_S", 0)
+    notes = Notes()
+    assert count_words(pool, tmp_path, notes)
+    assert "take" in pool.called
+    assert len(notes.of(Noted)) == 1
+
+
+def test_an_engine_that_is_gone_ends_the_job(pool, tmp_path, monkeypatch):
+    monkeypatch.setattr(nodes, "GONE_S", 0.2)
+    work = Work(tmp_path / "job")
+
+    def leave():
+        pool.is_gone = True
+
+    with ForeignCluster(pool, os.fsencode(tmp_path)) as engine, executor_on(engine, work.folder) as running:
+        step = Step("map", [work.endless_spec(0)])
+        with pytest.raises(MrcoreError, match="the engine of this test does not answer any more"):
+            list(running.run(step, OnBegin(1, leave)))
+
+
+def test_different_versions_are_refused(pool, tmp_path, monkeypatch):
+    monkeypatch.setattr(relay, "own_build", lambda: "mrcore 0.1, Python 3.1, abacus")
+    with pytest.raises(UsageError, match=r"has mrcore .* and this program mrcore 0.1, Python 3.1, abacus: install"):
+        count_words(pool, tmp_path)
+
+
+def test_an_engine_without_workers_is_refused(tmp_path):
+    with pytest.raises(UsageError, match="has no workers: start some first"):
+        count_words(ThreadPools(tmp_path, nodes=0), tmp_path)
+
+
+@pytest.mark.parametrize(("target", "package"), [(mr.Dask("tcp://h:1"), "distributed"), (mr.Ray(), "ray")])
+def test_an_engine_that_is_not_installed_names_its_extra(monkeypatch, tmp_path, target, package):
+    monkeypatch.setitem(sys.modules, package, None)
+    for module in ("dask_pool", "ray_pool"):
+        monkeypatch.delitem(sys.modules, f"mrcore.distributed.dask_ray.{module}", raising=False)
+    (tmp_path / "in").write_text("a b")
+    with pytest.raises(UsageError, match=r"is not installed: .* run \"pip install 'mrcore\[(dask|ray)\]'\""):
+        mr.read_text(tmp_path / "in").words().count().collect(executor=target)

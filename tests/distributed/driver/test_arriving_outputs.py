@@ -1,0 +1,16 @@
+"""Outputs that come to the driver's folder while its executor looks for those of an earlier run."""
+
+import os
+from types import SimpleNamespace
+
+from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
+from mrcore.ids import AttemptId
+
+
+def test_an_output_has_arrived_though_the_executor_has_given_it_its_name(tmp_path):
+    output, arrived = AttemptId(f"j{'0' * 24}-p0", 0, 2, 1), []
+    arriving = ArrivingOutputs(os.fsencode(tmp_path), None, SimpleNamespace(arrived=arrived.append), None, sync=False)
+    arriving._fetchers[output.job] = SimpleNamespace(forget=lambda fetched: None)
+    (tmp_path / output.task_name).write_bytes(b"taken by the other thread")
+    arriving._hear(SimpleNamespace(input=SimpleNamespace(name=str(output)), path=os.fsencode(tmp_path / str(output))))
+    assert arrived == [output]

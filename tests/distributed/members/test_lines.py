@@ -1,0 +1,62 @@
+"""Connections to other members: what is still to be sent when one is closed goes out, or is lost, and harms nobody."""
+
+import os
+import select
+import socket
+import time
+
+from mrcore.distributed.members import lines as member_lines
+from mrcore.distributed.members.lines import QUEUE_BYTES, MemberLines
+from mrcore.net.event_loop import EventLoop
+from mrcore.net.process_clock import ProcessClock
+from mrcore.transfer import segment_server
+from mrcore.transfer.segment_server import SegmentServer
+from mrcore.wire.cluster_fields import PLAIN
+from mrcore.wire.member_messages import name_of
+from tests.distributed.small_cluster import wait_for
+
+KEY = b"k" * 32
+
+
+def test_a_member_that_takes_nothing(monkeypatch):
+    """The server's thread waits in its callback, so the connection fills up."""
+    heard, loop, listener = [], EventLoop(), socket.create_server(("127.0.0.1", 0))
+    go, address = os.eventfd(0), f"{PLAIN}127.0.0.1:{listener.getsockname()[1]}"
+
+    def hear(body):
+        heard.append(len(body))
+        select.select([go], [], [])
+
+    with SegmentServer(listener) as server:
+        server.hear_members({name_of(KEY): KEY}, hear)
+        lines = MemberLines(loop, lambda: KEY, lambda text: None)
+        loop.soon(lambda: lines.say((address,), b"first"))
+        wait_for(lambda: heard)
+        for _ in range(2000):
+            loop.soon(lambda: lines.say((address,), bytes(50_000)))
+        (line,) = lines._lines.values()
+        wait_for(lambda: not loop._calls and line.connection.waiting > QUEUE_BYTES // 2)
+        loop.soon(lines.close)
+        time.sleep(0.05)
+        os.eventfd_write(go, 1)
+        wait_for(lambda: len(heard) > 10)
+        assert loop.is_alive and not lines._lines
+    os.close(go)
+    loop.close()
+
+
+def test_what_a_member_hears_is_older_than_what_it_does_next(monkeypatch):
+    """Both clocks stand still, and that of the speaker is 0.4 s ahead."""
+    speaker, listener = ProcessClock(lambda: 1_400_000_000), ProcessClock(lambda: 1_000_000_000)
+    monkeypatch.setattr(member_lines, "process_clock", lambda: speaker)
+    monkeypatch.setattr(segment_server, "process_clock", lambda: listener)
+    effects, loop, port = [], EventLoop(), socket.create_server(("127.0.0.1", 0))
+    address = f"{PLAIN}127.0.0.1:{port.getsockname()[1]}"
+    with SegmentServer(port) as server:
+        server.hear_members({name_of(KEY): KEY}, lambda body: effects.append(listener.stamp()))
+        lines, cause = MemberLines(loop, lambda: KEY, lambda text: None), speaker.stamp()
+        loop.soon(lambda: lines.say((address,), b"news"))
+        wait_for(lambda: effects)
+        loop.soon(lines.close)
+    loop.close()
+    assert effects[0] > cause

@@ -1,0 +1,66 @@
+"""What a new leader waits for."""
+
+import time
+
+import pytest
+
+from mrcore.cluster.clocks.interval import IntervalClock
+from mrcore.distributed.raft import succession
+from mrcore.distributed.raft.replica import Replica
+from mrcore.distributed.raft.succession import Succession, uncertainty
+from mrcore.resources import KernelClock
+
+MS = 1_000_000
+
+
+class Leader:
+    """A coordinator that leads since just now, and answers when it is told to."""
+
+    def __init__(self, time_ns):
+        self.replica = Replica()
+        self.replica.time_ns = time_ns
+        self.reads, self.fetches = [], []
+
+    def read(self, term, told):
+        self.reads.append(told)
+
+    def fetch(self, blobs, told):
+        self.fetches.append(told)
+
+
+def test_it_must_know_all_that_was_final_and_have_the_files_of_jobs(monkeypatch):
+    monkeypatch.setattr(succession, "uncertainty", lambda: IntervalClock(0, is_exact=True))
+    leader = Leader(0)
+    waiting = Succession(leader, 1)
+    assert not waiting.is_over(7) and not leader.fetches
+    leader.reads.pop()(8)
+    assert not waiting.is_over(7)
+    assert not waiting.is_over(8)
+    leader.fetches.pop()()
+    assert waiting.is_over(8) and not leader.reads
+
+
+def test_what_it_shows_was_written_in_the_past_by_any_clock(monkeypatch):
+    """The clock of the last leader is ahead by 200 ms, and both know their clocks to 100 ms."""
+    now = [time.time_ns()]
+    monkeypatch.setattr(succession.time, "time_ns", lambda: now[0])
+    monkeypatch.setattr(succession, "uncertainty", lambda: IntervalClock(100 * MS))
+    written = IntervalClock(100 * MS).now(now[0] + 200 * MS).latest_ns
+    leader = Leader(written)
+    waiting = Succession(leader, 1)
+    waiting.is_over(1)
+    leader.reads.pop()(1)
+    waiting.is_over(1)
+    leader.fetches.pop()()
+    now[0] += 400 * MS  # the true time may be 100 ms less, and so that of the last leader what it has written
+    assert not waiting.is_over(1)
+    now[0] += 1
+    assert waiting.is_over(1)
+
+
+@pytest.mark.parametrize(("known", "wrong_ms"), [
+    (KernelClock(3 * MS, True), 3), (KernelClock(3 * MS, False), 250), (KernelClock(9000 * MS, True), 250),
+])  # fmt: skip
+def test_a_clock_is_as_wrong_as_the_system_says_but_not_more_than_a_cluster_bears(monkeypatch, known, wrong_ms):
+    monkeypatch.setattr(succession, "kernel_clock", lambda: known)
+    assert uncertainty().uncertainty_ns == wrong_ms * MS

@@ -1,0 +1,121 @@
+"""Jobs whose workers check each other's results, on real workers: some lie, some give readers other bytes."""
+
+import contextlib
+import os
+import random
+
+import pytest
+from compared_jobs import JOBS, digests, write_jobs
+
+from mrcore.distributed.driver.checked_jobs import CHECKED_BYTES, check_targets, told_cost
+from mrcore.distributed.worker.worker import Worker
+from mrcore.engine.spec import PartWrite
+from mrcore.errors import UsageError, UserCodeError
+from mrcore.executors.base import Step
+from mrcore.executors.job_events import Noted
+from mrcore.storage.runfile import RunWriter
+from mrcore.testing.executor_work import PARTITIONS, Notes, Work, lines_of
+from mrcore.wire.cluster_messages import AttemptFinished
+from tests.distributed.liars import fare, predicted
+from tests.distributed.small_cluster import SmallCluster, wait_for
+
+
+def test_a_liar_is_named_the_output_is_right_and_the_checks_cost_what_the_page_says(tmp_path):
+    found = fare(tmp_path, 60, 5, 1)
+    assert (found.is_right, found.evicted) == (True, [found.liar])
+    assert found.attempts - 63 == pytest.approx(predicted(63, 5), rel=0.2)
+
+
+def test_without_checks_the_same_liar_spoils_the_output(tmp_path):
+    found = fare(tmp_path, 60, 5, 0)
+    assert (found.is_right, found.evicted) == (False, [])
+
+
+def test_honest_workers_agree_whatever_the_job_and_write_the_bytes_of_one_machine(shell, tmp_path):
+    write_jobs(shell.folder)
+    with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
+        where = "--executor", "cluster", "--coordinator", cluster.server.addresses[0], "--token-file", "../token"
+        for number, job in enumerate(JOBS.values()):
+            found = []
+            for name, how in (("here", ("-j", "2")), ("there", (*where, "--verify-tasks", "1"))):
+                done = shell.run(*job, "-o", f"{name}-{number}", "-R", "2", "--split", "60KB", *how)
+                assert done.status == 0, done.err
+                found.append(digests(shell.folder / f"{name}-{number}"))
+            assert found[0] == found[1]
+            assert b"each task runs 2 times, on different workers" in done.err
+        assert not cluster.server.coordinator.scheduler.ledger.evicted
+
+
+def test_a_function_that_is_not_deterministic_is_named_and_nobody_is_evicted(tmp_path):
+    def moody(record, ctx):
+        yield "key", random.SystemRandom().random()
+
+    work = Work(tmp_path / "job")
+    with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
+        with (
+            pytest.raises(UserCodeError, match=r"\Amap task 0 .* gives another result each time: .*--verify-tasks"),
+            cluster.executor(work.folder, verify_tasks=1) as executor,
+        ):
+            list(executor.run(Step("map", work.python_specs(1, moody))))
+        assert not cluster.server.coordinator.scheduler.ledger.evicted
+
+
+class SwappingWorker(Worker):
+    """Says the right digest of each run file that it makes, and then gives readers another file."""
+
+    swapped = 0
+
+    def _say(self, message):
+        path = self._path_of(message) if isinstance(message, AttemptFinished) else b""
+        if path and message.attempt.job.endswith("p0") and os.path.lexists(path):
+            self.swapped += 1
+            os.unlink(path)
+            with RunWriter(path, PARTITIONS, sync=False) as run:
+                for partition in range(PARTITIONS):
+                    run.segment(partition, [b"\x03lie\x01"], lambda: 1)
+        super()._say(message)
+
+
+def test_readers_refuse_bytes_on_which_nobody_agreed(tmp_path):
+    """One of three workers holds some of twelve outputs, and gives others; those tasks run again."""
+    work = Work(tmp_path / "job")
+    with contextlib.closing(SmallCluster(tmp_path, workers=3, kinds=[SwappingWorker])) as cluster:
+        with cluster.executor(work.folder, verify_tasks=1) as executor:
+            found = list(executor.run(work.count_step(12)))
+            lines = lines_of([result.output for half, result in found if half == 1])
+        assert sorted(lines) == work.answer()
+        assert cluster.workers[0].swapped
+        said = [note for note in cluster.notes if "other bytes of" in note]  # none if the lot gave it no output to hold
+        assert all(f"worker {cluster.workers[0].name} gives" in note for note in said)
+
+
+def test_a_coordinator_that_begins_anew_goes_on_with_the_answers_that_it_has(tmp_path):
+    work, notes = Work(tmp_path / "job"), Notes()
+    with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
+        with cluster.executor(work.folder, verify_tasks=1) as executor:
+            results = executor.run(Step("map", work.map_specs(20)), notes)
+            next(results)
+            cluster.server.close()
+            cluster.start_server()
+            assert len(list(results)) == 19
+        assert not cluster.server.coordinator.scheduler.ledger.evicted
+
+
+def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_refused(tmp_path):
+    assert told_cost(2, 3).startswith("each task runs 3 times, on different workers: the job takes about 3 times")
+    work, notes = Work(tmp_path / "job"), Notes()
+    with contextlib.closing(SmallCluster(tmp_path, workers=1)) as cluster:
+        wait_for(cluster.server.coordinator.scheduler.hosts)
+        with (
+            pytest.raises(UsageError, match="--verify-tasks 1 needs 2 workers, and there is 1 worker: start more"),
+            cluster.executor(work.folder, verify_tasks=1, opener=notes),
+        ):
+            pass
+        assert not notes.of(Noted)
+
+
+def test_output_in_several_folders_is_refused(tmp_path):
+    (spec,) = Work(tmp_path).map_specs(1)
+    spec = type(spec)(0, spec.source, spec.operators, PartWrite(folders=("a",)), CHECKED_BYTES)
+    with pytest.raises(UsageError, match="several folders"):
+        check_targets([spec])

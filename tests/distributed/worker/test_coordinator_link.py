@@ -1,0 +1,41 @@
+"""What a worker says while it has no connection."""
+
+from types import SimpleNamespace
+
+from mrcore.distributed.worker.coordinator_link import CoordinatorLink, Facts
+from mrcore.ids import AttemptId
+from mrcore.net.greeting import Known
+from mrcore.net.process_clock import ProcessClock, process_clock
+from mrcore.wire import cluster_messages as wire
+from mrcore.wire.cluster_fields import NoteKind
+from mrcore.wire.stamped_frames import StampedFrames
+
+ATTEMPT = AttemptId("j", 0, 0, 0)
+
+
+class Line:
+    """A connection whose other side a test plays."""
+
+    fd = 0
+
+    def __init__(self):
+        self.sent = b""
+
+    def send(self, data):
+        self.sent += data
+
+
+def test_what_an_attempt_notes_without_a_connection_is_said_before_its_end_and_has_its_own_time():
+    loop = SimpleNamespace(soon=lambda call: None, watch=lambda *_: None)
+    owner = SimpleNamespace(running=tuple, new_files=lambda **_: (), link_changed=lambda *_: None)
+    link = CoordinatorLink(loop, Facts("w", 1, 1 << 20, "host", (), ""), owner, lambda *_: None)
+    before = process_clock().stamp()
+    link.say(wire.AttemptNoted(ATTEMPT, 1, NoteKind.LOG, "half way"))
+    link.say(wire.AttemptFinished(ATTEMPT, 1, str(ATTEMPT), 1, bytes(8), {}))
+    after = process_clock().stamp()
+    line, frames = Line(), StampedFrames(ProcessClock())
+    registered = frames.encode(wire.FROM_COORDINATOR.encode(wire.Registered(3, 10**10, 10**9)))
+    link._connected(Known(line, SimpleNamespace(identity="coordinator"), registered))
+    heard = [(wire.FROM_WORKER.decode(payload), frames.stamp) for payload in frames.feed(line.sent)]
+    assert [type(message) for message, _ in heard] == [wire.Register, wire.AttemptNoted, wire.AttemptFinished]
+    assert before < heard[1][1] < after < heard[0][1]

@@ -1,0 +1,65 @@
+"""Errors on a worker's machine that are about one job, or one message: the worker goes on."""
+
+import errno
+import os
+import shutil
+import socket
+import threading
+
+import pytest
+
+from mrcore.errors import MrcoreError
+from mrcore.executors.local.pool import worker_pool
+from mrcore.ids import AttemptId, CancelReason
+from mrcore.net.addresses import Endpoint
+from mrcore.net.dialler import Dialler
+from mrcore.wire import cluster_messages as wire
+from mrcore.wire.cluster_fields import JobKey
+from tests.distributed.small_cluster import SmallCluster, wait_for
+
+STEP = "j1-p0"
+
+
+def full(*_, **how):
+    raise OSError(errno.ENOSPC, "No space left on device")
+
+
+@pytest.mark.parametrize("message", [
+    wire.HeldKeys(1, (JobKey(STEP, bytes(32)),)),
+    wire.CancelAttempt(AttemptId(STEP, 0, 0, 0), 1, CancelReason.UNKNOWN),
+    wire.AddInputs(AttemptId(STEP, 0, 0, 0), 1, ()),
+], ids=["keys", "cancel", "inputs"])  # fmt: skip
+def test_what_cannot_be_done_for_one_job_does_not_end_the_worker(tmp_path, monkeypatch, message):
+    cluster = SmallCluster(tmp_path, workers=1)
+    loop, done = worker_pool().loop, threading.Event()
+
+    def take():
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "makedirs", full)
+            cluster.workers[0].take(message)
+        done.set()
+
+    loop.soon(take)
+    assert done.wait(10)
+    assert any("something was not done" in note for note in cluster.notes)
+    cluster.close()
+
+
+def test_a_job_whose_folder_somebody_has_removed_is_forgotten_all_the_same(tmp_path):
+    cluster = SmallCluster(tmp_path, workers=1)
+    worker, loop = cluster.workers[0], worker_pool().loop
+    loop.soon(lambda: worker.take(wire.AddInputs(AttemptId(STEP, 0, 0, 0), 1, ())))
+    wait_for(lambda: worker._jobs)
+    shutil.rmtree(worker._jobs["j1"].folder)
+    loop.soon(lambda: worker.take(wire.ForgetJob(1, STEP)))
+    wait_for(lambda: not worker._jobs)
+    cluster.close()
+
+
+def test_who_has_too_many_open_files_cannot_dial_now_and_may_try_again(monkeypatch):
+    def fail(*_):
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    monkeypatch.setattr(socket, "socket", fail)
+    with pytest.raises(MrcoreError, match="too many open files"):
+        Dialler([Endpoint(socket.AF_INET, ("127.0.0.1", 1))], None, None, None, None)

@@ -1,0 +1,146 @@
+"""Rows of spans: whatever the cuts, each row is read once, and a fault is named by its place."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from mrcore.engine.scan import row_reader
+from mrcore.engine.scan.row_reader import Doubt, RowReader, read_rows
+from mrcore.engine.spec import RowSource, Span
+from mrcore.errors import BadRecordError, BudgetError, InputError
+from mrcore.formats.row_form import Column, Csv
+from mrcore.storage.mapped import state_of
+
+COLUMNS = (Column("n", "int", True), Column("text", "string", True))
+TEXTS = ["a", "two\nlines", "", 'a "quote"', "x,y", "\n\n", "end\r\n", "z" * 40]
+MEMORY = 64 << 20
+
+
+@pytest.fixture
+def quoted(tmp_path):
+    """A file whose quotes hold what looks like rows, and its rows."""
+    path, rows = os.fsencode(tmp_path / "quoted.csv"), list(enumerate(TEXTS * 2))
+    text = "n,text\n" + "".join('{},"{}"\n'.format(number, text.replace('"', '""')) for number, text in rows)
+    with open(path, "w", encoding="utf-8", newline="") as file:
+        file.write(text)
+    return path, rows
+
+
+def rows_of(source: RowSource, path: bytes, start: int, stop: int, **more) -> tuple[list, RowReader]:
+    size = os.path.getsize(path)
+    reader = RowReader(source, MEMORY)
+    found = [tuple(row.values()) for batch in reader.batches(Span(path, start, stop, size, **more))
+             for row in batch.dicts(("n", "text"))]  # fmt: skip
+    return found, reader
+
+
+def odd_before(path: bytes, at: int) -> bool:
+    with open(path, "rb") as file:
+        return file.read(at).count(b'"') % 2 == 1
+
+
+def test_each_cut_gives_each_row_once(quoted):
+    path, rows = quoted
+    size = os.path.getsize(path)
+    for cut in range(size + 1):
+        inside = odd_before(path, cut)
+        first, reader = rows_of(RowSource((), Csv(), COLUMNS), path, 0, cut)
+        last, _ = rows_of(RowSource((), Csv(), COLUMNS, inside=inside, certain=True), path, cut, size)
+        assert first + last == rows, cut
+        assert reader.has_odd_quotes(Span(path, 0, cut, size)) == inside
+
+
+def test_a_false_assumption_is_a_doubt_or_is_seen_by_the_number_of_quotes(quoted):
+    path, _ = quoted
+    size = os.path.getsize(path)
+    doubts = 0
+    for cut in range(10, size):
+        if odd_before(path, cut):
+            try:
+                rows_of(RowSource((), Csv(), COLUMNS), path, cut, size)
+            except Doubt as doubt:
+                doubts += 1
+                assert isinstance(doubt.args[0], BadRecordError)
+    assert doubts > 50
+
+
+def test_long_rows_and_small_windows(tmp_path, monkeypatch):
+    monkeypatch.setattr(row_reader, "WINDOW", 64)
+    path = os.fsencode(tmp_path / "long.csv")
+    texts = ["x" * size for size in (1, 63, 64, 65, 5000, 2)]
+    with open(path, "w", encoding="utf-8") as file:
+        file.write("n,text\n" + "".join(f"{number},{text}\n" for number, text in enumerate(texts)))
+    found, reader = rows_of(RowSource((), Csv(), COLUMNS), path, 0, os.path.getsize(path))
+    assert found == list(enumerate(texts))
+    assert reader.rows == len(texts)
+
+
+def test_a_row_too_long_for_the_memory_is_named(tmp_path):
+    path = os.fsencode(tmp_path / "long.csv")
+    with open(path, "wb") as file:
+        file.write(b"n,text\n1,a\n2," + b"x" * (5 << 20))
+    reader = RowReader(RowSource((), Csv(), COLUMNS), 8 << 20)
+    with pytest.raises(BudgetError, match=r"a row of 2,097,152 bytes or more: .*long.csv, byte 11: .*raise --memory"):
+        list(reader.batches(Span(path, 0, 5 << 20, os.path.getsize(path))))
+
+
+@pytest.mark.parametrize(("row", "message"), [
+    (b"3\n", "a row of fewer fields than the 2 of the header: .*x.csv, row 3, byte 20"),
+    (b"3,b,c\n", "a row of more fields than the 2 of the header: .*x.csv, row 3, byte 22: '3,b,c': name more columns"),
+    (b'3,b"c\n', "a quote inside a field that is not quoted: .*x.csv, row 3, byte 22: .*--quote ''"),
+    (b'3,"b"c\n', "something behind the closing quote of a field: .*x.csv, row 3, byte 24"),
+    (b"x,b\n", "not a number of type int: .*x.csv, row 3, byte 19, column n: 'x': .*--type n=string"),
+    (b"007,b\n", "a number with a plus or zeros in front, which would be lost: .*x.csv, row 3, byte 19, column n"),
+    (b"3,\xff\n", "text that is not UTF-8: .*x.csv, row 3, byte 21, column text: .*: name the encoding"),
+])  # fmt: skip
+def test_a_faulty_row_is_named_or_left_out(tmp_path, row, message):
+    path = os.fsencode(tmp_path / "x.csv")
+    head = b'n,text\n1,a\n2,"b\nc"\n'
+    with open(path, "wb") as file:
+        file.write(head + row + b"4,d\n")
+    size = os.path.getsize(path)
+    with pytest.raises(BadRecordError, match=message):
+        rows_of(RowSource((), Csv(), COLUMNS), path, 0, size)
+    found, reader = rows_of(RowSource((), Csv(), COLUMNS, skips=1), path, 0, size)
+    assert (found, reader.skipped) == ([(1, "a"), (2, "b\nc"), (4, "d")], 1)
+
+
+def test_an_unclosed_quote_is_named_by_its_byte(tmp_path):
+    path = os.fsencode(tmp_path / "x.csv")
+    with open(path, "wb") as file:
+        file.write(b'n,text\n1,"a\n2,b\n')
+    with pytest.raises(BadRecordError, match=r"a quote that is never closed: .*x\.csv, row 1, byte 9"):
+        rows_of(RowSource((), Csv(), COLUMNS), path, 0, os.path.getsize(path))
+
+
+def test_columns_are_found_by_name_in_each_file(tmp_path):
+    path = os.fsencode(tmp_path / "x.csv")
+    with open(path, "wb") as file:
+        file.write(b"\xef\xbb\xbftext,more,n\r\na,b,1\r\n")
+    size = os.path.getsize(path)
+    assert rows_of(RowSource((), Csv(), COLUMNS), path, 0, size)[0] == [(1, "a")]
+    assert list(read_rows(path, COLUMNS[:1])) == [{"n": 1}]
+    known = "its columns are text, more, n"
+    with pytest.raises(InputError, match=rf"no column 'texts': .*x\.csv: did you mean 'text'\?: {known}"):
+        list(read_rows(path, (Column("texts", "string"),)))
+
+
+def test_a_file_that_changes_is_noticed(tmp_path):
+    path = os.fsencode(tmp_path / "x.csv")
+    with open(path, "wb") as file:
+        file.write(b"n,text\n1,a\n")
+    state = state_of(os.stat(path))
+    with open(path, "wb") as file:
+        file.write(b"2,b\n")
+    with pytest.raises(InputError, match="changed while it was read"):
+        rows_of(RowSource((), Csv(), COLUMNS), path, 0, 11, state=state)
+
+
+def test_other_forms(tmp_path):
+    path = os.fsencode(tmp_path / "x.csv")
+    with open(path, "wb") as file:
+        file.write(b"1;'a;b'\n2;NA\n")
+    form = Csv(";", "'", ("n", "text"), ("NA",))
+    assert rows_of(RowSource((), form, COLUMNS), path, 0, os.path.getsize(path))[0] == [(1, "a;b"), (2, None)]

@@ -1,0 +1,49 @@
+"""Questions to idle workers about files that pyarrow reads: the program answers them itself if nobody else does."""
+
+import subprocess
+import sys
+
+import pytest
+
+from mrcore.engine.row_spec import Grouping, RowAggregate
+from mrcore.engine.shuffle import row_sampling
+from mrcore.engine.shuffle.row_sampling import RowKeys
+from mrcore.engine.spec import RowSource
+from mrcore.executors.local import asking
+from mrcore.formats.row_form import Column, Parquet
+
+COLUMNS = (Column("k", "int"),)
+PROGRAM = """
+import sys
+import mrcore as mr
+from mrcore.plan.physical import partitions
+
+if __name__ == "__main__":
+    partitions.RANGE_BYTES = 1000
+    groups = mr.read_parquet(sys.argv[1]).group_by("k").agg(n=mr.count())
+    assert "by key range" in groups.explain()
+    assert groups.collect(mr.Local(2)) == [{"k": key, "n": 1} for key in range(5000)]
+    assert "pyarrow" not in sys.modules
+"""
+
+
+@pytest.fixture
+def path(tmp_path):
+    arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    parquet.write_table(arrow.table({"k": list(range(5000))}), tmp_path / "a.parquet", row_group_size=500)
+    return tmp_path / "a.parquet"
+
+
+def test_a_program_gets_groups_of_parquet_without_pyarrow(path, tmp_path):
+    (tmp_path / "program.py").write_text(PROGRAM)
+    subprocess.run([sys.executable, "-P", tmp_path / "program.py", path], check=True)
+
+
+@pytest.mark.parametrize("limit", [0, asking.QUESTION_BYTES], ids=["too long", "no idle worker"])
+def test_this_process_looks_itself_if_no_worker_does(path, monkeypatch, limit):
+    rows, grouping = RowSource((), Parquet(), COLUMNS), Grouping(COLUMNS, ("k",), (RowAggregate("n", "count"),))
+    wanted = RowKeys(((bytes(path), path.stat().st_size, False, None, ""),), 4, rows, grouping)
+    expected = row_sampling.plan_row_splitters(wanted)
+    monkeypatch.setattr(asking, "_may_ask", lambda: True)
+    monkeypatch.setattr(asking, "QUESTION_BYTES", limit)
+    assert len(expected) == 3 and asking.find_splitters(wanted) == expected

@@ -1,0 +1,54 @@
+"""Addresses as users write them, and where they lead."""
+
+import contextlib
+import socket
+
+import pytest
+from each import each
+
+from mrcore.errors import UsageError
+from mrcore.net.addresses import Endpoint, listen_at, parse_addresses, resolve
+
+
+@each(("text", "read"), [
+    ("db1", "db1:7461"),
+    ("db1.example.org:80", "db1.example.org:80"),
+    ("10.0.0.7:0", "10.0.0.7:0"),
+    ("[::1]:9", "[::1]:9"),
+    ("[fe80::1%eth0]", "[fe80::1%eth0]:7461"),
+    ("::1", "[::1]:7461"),
+    ("a,b:1, c", "a:7461 b:1 c:7461"),
+])  # fmt: skip
+def test_a_port_may_be_missing_and_there_may_be_several(text, read):
+    assert " ".join(map(str, parse_addresses(text, 7461))) == read
+
+
+@each("text", ["", "a,", ":80", "a:", "a:65536", "a:b", "http://a", "[::1", "a b", "a:1:2"])
+def test_what_is_no_address_is_named(text):
+    with pytest.raises(UsageError, match=r"not an address: .*write HOST, HOST:7461"):
+        parse_addresses(text, 7461)
+
+
+def test_a_name_that_leads_nowhere_is_named(monkeypatch):
+    def ask(*_, **__):
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+
+    monkeypatch.setattr(socket, "getaddrinfo", ask)
+    with pytest.raises(UsageError, match="no such host: db7: Name or service not known: check the name"):
+        resolve(parse_addresses("db7", 1)[0])
+
+
+def test_what_only_this_machine_reaches():
+    def is_loopback(text):
+        (endpoint,) = resolve(parse_addresses(text, 1)[0])
+        return endpoint.is_loopback
+
+    assert [is_loopback(text) for text in ("127.0.0.1", "127.9.9.9", "::1")] == [True] * 3
+    assert [is_loopback(text) for text in ("0.0.0.0", "::", "10.0.0.1")] == [False] * 3
+    assert not Endpoint(socket.AF_INET6, ("fe80::1%eth0", 1, 0, 2)).is_loopback
+
+
+def test_many_may_connect_while_a_process_does_something_else():
+    with listen_at(Endpoint(socket.AF_INET, ("127.0.0.1", 0))) as busy, contextlib.ExitStack() as links:
+        for _ in range(300):
+            links.enter_context(socket.create_connection(busy.getsockname(), timeout=20))

@@ -1,0 +1,186 @@
+"""Two machines that connect: both prove who they are, over TLS, and nobody gets in between."""
+
+import os
+import select
+import socket
+
+import pytest
+from cluster_ground import HERE, Ground
+
+from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
+from mrcore.net import listener as listening
+from mrcore.net.addresses import Address
+from mrcore.net.certificates import own_certificate
+from mrcore.net.listener import Listener, Security
+from mrcore.net.port_tls import dialler_context
+from mrcore.net.tls import TlsFilter, parse_pin
+from mrcore.net.tokens import TokenSource, make_file
+from mrcore.wire.greetings import UNBOUND, Role
+from mrcore.wire.handshake import Handshake
+from mrcore.wire.handshake_table import State
+
+LARGE = bytes(range(256)) * 12_000
+
+
+@pytest.fixture
+def ground(tmp_path):
+    made = Ground(tmp_path)
+    yield made
+    made.close()
+
+
+def other_tokens(folder):
+    path = os.fsencode(folder / "others")
+    make_file(path, replace=False)
+    return TokenSource(path)
+
+
+def test_both_sides_know_each_other_and_talk(ground):
+    for role in (Role.WORKER, Role.DRIVER):
+        ground.dial(role)
+        ground.loop.until(lambda: ground.admitted and ground.connected)
+        here, there = ground.admitted.pop(), ground.connected.pop()
+        assert (here.peer.role, here.peer.identity, there.peer.identity) == (role, "somebody", "the-cluster")
+        assert here.connection.binding == there.connection.binding == ground.certificate.binding
+        for one, other in ((here.connection, there.connection), (there.connection, here.connection)):
+            check_large(ground.loop, one, other)
+        here.connection.close()
+        there.connection.close()
+    assert ground.notes == []
+
+
+def check_large(loop, sender, receiver):
+    heard = bytearray()
+
+    def hear(mask):
+        while mask & select.POLLIN and (data := receiver.receive()):
+            heard.extend(data)
+
+    loop.watch(sender.fd, select.POLLIN, lambda mask: sender.go_on())
+    loop.watch(receiver.fd, select.POLLIN, hear)
+    sender.send(LARGE)
+    sender.send(b"end")
+    loop.until(lambda: len(heard) == len(LARGE) + 3)
+    assert heard == LARGE + b"end"
+
+
+def test_another_token_is_refused_and_an_old_one_as_soon_as_its_line_is_gone(ground, tmp_path):
+    ground.dial(tokens=other_tokens(tmp_path))
+    ground.loop.until(lambda: ground.errors and ground.notes)
+    error = ground.errors.pop()
+    assert type(error) is AuthenticationError
+    assert f"{ground.listener.addresses[0]}: the coordinator the-cluster refused our token" in str(error)
+    assert "the worker somebody does not hold our token" in ground.notes[0]
+
+    (tmp_path / "old").write_bytes((tmp_path / "token").read_bytes())
+    (tmp_path / "old").chmod(0o600)
+    old = TokenSource(os.fsencode(tmp_path / "old"))
+    make_file(ground.token_file, replace=True)
+    ground.dial(tokens=old)
+    ground.loop.until(lambda: ground.connected)
+    ground.dial(Role.DRIVER, old)  # whose token is replaced at once
+    ground.loop.until(lambda: ground.errors.pop() if ground.errors else None)
+    make_file(ground.token_file, replace=True)
+    ground.dial(tokens=old)
+    ground.loop.until(lambda: ground.errors)
+
+
+def test_who_relays_the_words_of_both_sides_gets_no_proof_that_holds(tmp_path):
+    """He ends the TLS of both, so each side has another certificate in its proofs."""
+    true, false = (own_certificate(os.fsencode(tmp_path / name)) for name in ("true", "false"))
+    worker_tls, relay_in = TlsFilter(dialler_context()), TlsFilter(false.context, false.binding)
+    relay_out, coordinator_tls = TlsFilter(dialler_context()), TlsFilter(true.context, true.binding)
+    for _ in range(3):
+        for one, other in ((worker_tls, relay_in), (relay_out, coordinator_tls)):
+            assert other.decrypt(one.take()) == one.decrypt(other.take()) == b""
+    assert worker_tls.binding == false.binding != coordinator_tls.binding
+
+    token = b"the token that both have"
+    worker = Handshake(Role.WORKER, "w", token, b"w" * 32, 9, binding=worker_tls.binding)
+    coordinator = Handshake(Role.COORDINATOR, "c", token, b"c" * 32, 9, binding=coordinator_tls.binding)
+
+    def carry(said, way):
+        for near, far in way:
+            near.encrypt(said)
+            said = far.decrypt(near.take())
+        return said
+
+    there = ((worker_tls, relay_in), (relay_out, coordinator_tls))
+    back = ((coordinator_tls, relay_out), (relay_in, worker_tls))
+    said = worker.handle_start(0).send
+    for _ in range(2):
+        answer = coordinator.handle_bytes(carry(said, there), 0)
+        told = worker.handle_bytes(carry(answer.send, back), 0)
+        said = told.send
+    assert worker.state is coordinator.state is State.REFUSED
+    assert "does not hold our token" in str(answer.error)
+    assert "refused our token" in str(told.error)
+
+
+def test_a_pin_is_one_certificate(ground):
+    pin = parse_pin(ground.certificate.pin)
+    assert pin == parse_pin("SHA256:" + ground.certificate.binding.hex(":").upper()) == ground.certificate.binding
+    ground.dial(pin=pin)
+    ground.loop.until(lambda: ground.connected)
+    ground.dial(pin=UNBOUND)
+    ground.loop.until(lambda: ground.errors)
+    assert "not the one of --pin" in str(ground.errors[0])
+    with pytest.raises(UsageError, match="not a pin: 'sha256:77': write"):
+        parse_pin("sha256:77")
+
+
+def test_addresses_are_tried_in_turn_and_the_most_telling_error_is_told(ground, tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as nobody:
+        closed = f"127.0.0.1:{nobody.getsockname()[1]}"
+    ground.dial(to=f"{closed},{ground.listener.addresses[0]}")
+    ground.loop.until(lambda: ground.connected)
+    ground.dial(to=closed)
+    ground.loop.until(lambda: ground.errors)
+    assert str(ground.errors.pop()).startswith(f"cannot connect: {closed}: connection refused: check the address")
+    ground.dial(to=f"{ground.listener.addresses[0]},{closed}", tokens=other_tokens(tmp_path))
+    ground.loop.until(lambda: ground.errors)
+    assert type(ground.errors[0]) is AuthenticationError
+
+
+def test_one_who_does_not_answer_is_given_up(ground):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        dialler = ground.dial(to=f"127.0.0.1:{silent.getsockname()[1]}")
+        ground.loop.turn(1000)
+        assert 5 < dialler.patience_s <= 10, "TCP has connected"
+        dialler.look_after(dialler._deadline_ns)
+    assert "the coordinator did not prove who it is in time" in str(ground.errors[0])
+    assert dialler.patience_s is None
+
+
+def test_one_who_speaks_another_protocol_is_named(ground):
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        ground.dial(to=f"127.0.0.1:{other.getsockname()[1]}")
+        link, _ = other.accept()
+        link.sendall(b"SSH-2.0-OpenSSH_9.2\r\n")
+        ground.loop.until(lambda: ground.errors)
+        link.close()
+    assert type(ground.errors[0]) is ProtocolError
+    assert "does not speak TLS 1.3" in str(ground.errors[0])
+
+
+def test_other_machines_need_tls_or_a_port_for_data_that_is_said_to_be_plain(ground):
+    everywhere = (Address("0.0.0.0", 0),)
+    rest = (lambda binding, deadline_ns: None, ground.loop.watch, None, None)
+    with pytest.raises(UsageError, match=r"other machines can reach 0\.0\.0\.0:0 without TLS"):
+        Listener(everywhere, Security(None), *rest)
+    for where, security in ((everywhere, Security(None, is_plain_data=True)), (HERE, Security(None))):
+        made = Listener(where, security, *rest)
+        assert "without TLS: whoever hears the network reads what is sent" in made.notes[0]
+        made.close()
+    assert ground.certificate.pin in ground.listener.notes[0]
+
+
+def test_a_second_worker_serves_its_data_at_the_next_free_port(ground, monkeypatch):
+    taken = int(ground.listener.addresses[0].rpartition(":")[2])
+    rest = (Security(ground.certificate), None, ground.loop.watch, None, None)
+    with pytest.raises(MrcoreError, match=f"cannot listen: 127.0.0.1:{taken}: another program listens there"):
+        Listener([Address("127.0.0.1", taken)], *rest)
+    monkeypatch.setattr(listening, "DATA_PORT", taken)
+    second = Listener([Address("127.0.0.1", taken)], *rest)
+    assert int(second.addresses[0].rpartition(":")[2]) > taken
+    second.close()

@@ -1,0 +1,113 @@
+"""Native operators and Python functions give the same rows at each moment, in whatever order files are read."""
+
+import random
+
+import pytest
+from played_operators import AGGREGATES, COLUMNS, WINDOWS, Played, by_text, play, story
+
+import mrcore as mr
+from mrcore.streaming.state.kept_groups import KeptGroups
+from mrcore.streaming.state.sorted_runs import RunsWithin
+from mrcore.windowing.times import TIME_MAX
+
+SEEDS = 12  # of stories for each program
+
+
+def several(row):
+    """What a user may write behind groups."""
+    return [{**row, "long": str(row["window_end"] - row["window_start"]), "one": one} for one in row["most"]]
+
+
+def program(windows, aggregates, grace, early="0s"):
+    source = mr.testing.stream_source(columns=COLUMNS).with_time("ts", unit="ms", disorder="4ms")
+    how = {"early": early} if early != "0s" else {}
+    made = source.window(WINDOWS[windows], grace=grace, **how).group_by("user").agg(**AGGREGATES[aggregates])
+    if aggregates == "functions":
+        return made.where(mr.col("n") > 1).flat_map(several).filter(lambda row: row["one"] != 3)
+    return made.where(mr.col("n") > 1).with_columns(twice=mr.col("n") * 2) if aggregates == "numbers" else made
+
+
+@pytest.mark.parametrize("aggregates", AGGREGATES)
+@pytest.mark.parametrize("grace", ["0s", "9ms"])
+@pytest.mark.parametrize("windows", WINDOWS)
+def test_both_give_the_same_rows_at_each_moment(tmp_path, windows, grace, aggregates):
+    sink = program(windows, aggregates, grace).write_jsonl(tmp_path / "out", run=False)
+    for seed in range(SEEDS):
+        draw = random.Random(seed)
+        steps = story(draw)
+        closings = [draw.choice((0, 1)) for _ in steps]
+        native, python = [Played(sink, tmp_path / f"{seed}-{native}", native=native) for native in (True, False)]
+        for number, found in enumerate(zip(play(native, steps, closings), play(python, steps, closings), strict=True)):
+            assert by_text(found[0]) == by_text(found[1]), (seed, number)
+        assert native.late == python.late, seed
+
+
+def test_a_session_names_those_that_it_replaces_in_their_order(tmp_path):
+    sink = program("sessions", "lists", "1s").write_jsonl(tmp_path / "out", run=False)
+    for native in (True, False):
+        played = Played(sink, tmp_path / str(native), native=native)
+        for first, time in enumerate((10, 20, 34)):
+            played.close(played.take([(time, "a", 1)] * 2, 0, 2 * first))
+        watermark = played.take([(16, "a", 1), (26, "a", 1)], 0, 6)
+        assert played.close(watermark) == []  # both sessions have become one, which is open again
+        (row,) = [row for row in played.close(TIME_MAX) if row["replaces"]]
+        assert [start[-7:] for start, _ in row["replaces"]] == [".010000", ".020000"]
+
+
+@pytest.mark.parametrize("windows", WINDOWS)
+def test_what_does_not_fit_is_on_disk_and_leaves_no_files(tmp_path, monkeypatch, windows):
+    in_memory, kept = RunsWithin.__init__, KeptGroups.__init__
+    monkeypatch.setattr(RunsWithin, "__init__", lambda runs, _, path: in_memory(runs, 0, path))
+    monkeypatch.setattr(KeptGroups, "__init__", lambda groups, states, _, path: kept(groups, states, 0, path))
+    sink = program(windows, "lists", "9ms").write_jsonl(tmp_path / "out", run=False)
+    for seed in range(SEEDS // 3):
+        draw = random.Random(seed)
+        steps = story(draw)
+        native, python = [Played(sink, tmp_path / f"{seed}-{native}", native=native) for native in (True, False)]
+        for found in zip(play(native, steps, [1] * len(steps)), play(python, steps, [1] * len(steps)), strict=True):
+            assert by_text(found[0]) == by_text(found[1]), seed
+    assert not list(tmp_path.glob("*/999*"))
+
+
+def table_of(closings):
+    """The last row of each window and key, without those that others replace."""
+    found = {}
+    for row in [row for rows in closings for row in rows]:
+        for bounds in row.pop("replaces", None) or ():
+            found.pop((*bounds, row["user"]), None)
+        row.pop("pane")
+        found[row["window_start"], row["window_end"], row["user"]] = row
+    return found
+
+
+@pytest.mark.parametrize("windows", WINDOWS)
+def test_early_rows_are_replaced_by_those_that_come_without_them(tmp_path, windows):
+    sinks = [
+        program(windows, "lists", "9ms", early).write_jsonl(tmp_path / "out", run=False) for early in ("1s", "0s")
+    ]  # fmt: skip
+    for seed in range(SEEDS):
+        draw = random.Random(seed)
+        steps = story(draw)
+        closings = [draw.choice((0, 1, 2)) for _ in steps]
+        early, plain = [Played(sink, tmp_path / f"{seed}-{at}", native=True) for at, sink in enumerate(sinks)]
+        assert table_of(play(early, steps, closings, early=True)) == table_of(play(plain, steps, closings)), seed
+
+
+def test_windows_that_have_given_early_rows_are_still_due(tmp_path):
+    sink = program("tumbling", "numbers", "0s", "1s").write_jsonl(tmp_path / "out", run=False)
+    for native in (True, False):
+        played = Played(sink, tmp_path / str(native), native=native)
+        watermark = played.take([(1, "a", 1), (2, "a", 1)], 0, 0)
+        assert [row["pane"] for row in played.close(watermark, early=True)] == ["early"]
+        assert played.operator.due <= 9999  # microseconds, although no other row comes
+        assert [row["pane"] for row in played.close(9999)] == ["on_time"]
+        assert played.operator.due == TIME_MAX
+
+
+def test_what_has_closed_stays_closed_after_a_restart(tmp_path):
+    played = Played(program("tumbling", "lists", "1s", "1s").write_jsonl(tmp_path / "out", run=False), tmp_path / "a",
+                    native=True)  # fmt: skip
+    watermark = played.take([(time, "a", 1) for time in range(30)], 0, 0)
+    assert [row["pane"] for row in played.close(watermark, early=True)] == ["on_time", "on_time", "early"]
+    played.restart(watermark)
+    assert played.close(watermark, early=True) == []
