@@ -15,14 +15,13 @@ from typing import NamedTuple
 from mrcore.wire.frames import encode_frame
 
 FREE = encode_frame(b"")
-SOCKET = b"socket"
 
 
 class Attach(NamedTuple):
     """Work for a job.
 
     Attributes:
-        folder: directory of the coordinator's socket, which is named :data:`SOCKET`.
+        folder: directory of the coordinator's socket, which is named ``socket``.
         files: directory of the job's files, where outputs go.
         token: the secret that proves that a worker belongs to the job.
         name: of the worker; no other worker of this job has had it.

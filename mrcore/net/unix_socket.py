@@ -15,12 +15,12 @@ import socket
 import struct
 
 from mrcore.errors import MrcoreError
-from mrcore.executors.attach import SOCKET
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+SOCKET = b"socket"
 _BACKLOG = 128
 _NO_SOCKETS = (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL, errno.EIO)
 _DESCRIPTORS = "/proc/self/fd"

@@ -1,1 +1,1 @@
-"""Runs jobs, from their inputs to their committed output."""
+"""Runs one batch job: its stages, sinks, progress and trace."""

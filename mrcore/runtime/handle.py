@@ -18,10 +18,9 @@ if TYPE_CHECKING:
 
     from mrcore.executors.job_events import JobEvent
     from mrcore.runtime.progress.meter import Progress
-    from mrcore.runtime.results import JobResult, JobResults
-    from mrcore.streaming.runner.run import StreamResult
+    from mrcore.runtime.results import JobResult
 
-    R = TypeVar("R", bound="JobResult | JobResults | StreamResult", default="JobResult")
+    R = TypeVar("R", default="JobResult")
 else:
     from typing import TypeVar
 

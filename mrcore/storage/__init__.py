@@ -1,1 +1,1 @@
-"""Files on disk: mapped input, run files, journals, atomic commit. Only this layer opens data files."""
+"""Files on disk: mapped input, run files, journals and atomic commit."""

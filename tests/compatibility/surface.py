@@ -18,10 +18,10 @@ OBJECTS = (
 UNNAMED = {
     "dataflow.grouped": ("Grouped",), "dataflow.expressions": ("When", "Then"), "dataflow.running": ("RunOptions",),
     "engine.context": ("Counter", "RecordInput"), "dataflow.windowed": ("Windowed", "WindowGroups"),
-    "dataflow.streams": ("StreamOptions",), "streaming.runner.handle": ("StreamHandle",),
-    "streaming.runner.run": ("StreamResult",), "streaming.view.view_reader": ("StreamView",),
+    "dataflow.streams": ("StreamOptions",), "runtime.streams.handle": ("StreamHandle",),
+    "runtime.streams.run": ("StreamResult",), "runtime.streams.view_reader": ("StreamView",),
     "client.handle": ("ServedHandle", "ServedResult"), "dataflow.view_ends": ("ViewResult",),
-    "views.reader": ("ServedView",), "views.moment": ("AsOf", "Moment"), "connectors.files.cut": ("Cut",),
+    "views.reader": ("ServedView",), "views.moment": ("AsOf", "Moment"), "streaming.sources.cut": ("Cut",),
 }  # fmt: skip
 """Classes whose objects users get, or whose fields are named arguments, by their modules. Those are not public."""
 INTERNAL = {"ask_to_end", "end_of", "parts", "pipeline", "plan", "show_steps", "start", "steps"}

@@ -1,1 +1,1 @@
-"""Jobs on the workers of another engine, such as Dask or Ray: it gives slots, and our coordinator does the rest."""
+"""Runs jobs on Dask or Ray, which provide the slots for mrcore's own workers."""

@@ -1,1 +1,1 @@
-"""Coordinators of which some may lie: workers and drivers do what enough of them say."""
+"""Hosts coordinators on PBFT, to tolerate Byzantine faults. The protocol itself is :mod:`mrcore.cluster.pbft`."""

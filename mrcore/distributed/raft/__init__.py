@@ -1,1 +1,1 @@
-"""Coordinators of one cluster that agree on a log, so that the next one goes on by itself when one dies."""
+"""Hosts coordinators on Raft, for automatic failover. The protocol itself is :mod:`mrcore.cluster.raft`."""

@@ -1,1 +1,1 @@
-"""The process of ``mrcore worker``: it runs attempts in child processes, and holds their outputs for others."""
+"""The process of ``mrcore worker``: runs attempts in child processes, and serves their output."""

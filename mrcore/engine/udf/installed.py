@@ -14,7 +14,7 @@ from typing import Any
 
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages"}
 _PYTHON_FOLDER = os.path.dirname(os.__file__) + os.sep
-_OUR_FOLDER = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
+_OUR_FOLDER = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 _OUR_VERSION = "0.9.0"
 """Stands for every release of mrcore, so that stored fingerprints stay valid after an upgrade. Whether a release
 computes other results is told by the revisions in :mod:`mrcore.runtime.identity`."""

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.engine.context import Context
     from mrcore.engine.udf.record_page import Record
 
-OURS = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
+OURS = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 TEXT_MAX = 500  # characters of an exception's text
 TRACEBACK_MAX = 20_000  # characters, of which the last ones are the exception's text
 

@@ -1,1 +1,1 @@
-"""Decides what runs where, without sockets, threads or a clock."""
+"""The coordinator, which assigns attempts to workers, as a state machine without sockets, threads or a clock."""

@@ -211,5 +211,5 @@ class Estimate(Several):
 
 def is_ours(code: Any) -> bool:
     """Whether this is a function of ours that calls none of the user's."""
-    is_made_here = str(getattr(code, "__module__", "")).startswith(("mrcore.plan.", "mrcore.engine.rows.folder_parts"))
-    return is_made_here and not getattr(code, "calls_users", False)
+    homes = ("mrcore.plan.", "mrcore.streaming.planner.", "mrcore.engine.rows.folder_parts")
+    return str(getattr(code, "__module__", "")).startswith(homes) and not getattr(code, "calls_users", False)

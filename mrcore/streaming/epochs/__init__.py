@@ -1,6 +1,5 @@
-"""How the results of a stream come out exactly once: the mind of its coordinator, which does no I/O.
+"""Exactly-once output: the state machine of a stream's coordinator, which does no I/O.
 
-An *epoch* is a small batch job: all rows that came since the last one. :mod:`mrcore.streaming.epochs.ledger` decides
-when an epoch is cut, and in which order its rows are staged, journaled and published;
-``docs/internals/design/streams.md`` has the reasons.
+An *epoch* is a small batch job over the rows that arrived since the last one. :mod:`mrcore.streaming.epochs.ledger`
+decides when an epoch ends, and in which order its rows are staged, journaled and published.
 """

@@ -32,8 +32,7 @@ from typing import Literal, TypeVar
 import msgspec
 
 from mrcore.errors import MrcoreError, ProtocolError, UsageError, plain_text, shown
-from mrcore.executors.attach import SOCKET
-from mrcore.net.unix_socket import connect, is_ours, listen
+from mrcore.net.unix_socket import SOCKET, connect, is_ours, listen
 from mrcore.runtime.handle import outcome_of
 from mrcore.storage.stream_records import begin_record, end_record, is_stream_running
 from mrcore.streaming.runner.publisher import Publisher

@@ -9,7 +9,7 @@ import stat
 import msgspec
 
 from mrcore.errors import CorruptionError, OutputExistsError, UsageError, shown
-from mrcore.executors.attach import SOCKET
+from mrcore.net.unix_socket import SOCKET
 from mrcore.storage.disk import LOCK, RealFile
 from mrcore.storage.epoch_records import Epoch, Snapshot, decode
 from mrcore.storage.files import reading
