@@ -16,9 +16,9 @@ outside: # the service, in Debian's chromium and with requests that are made fro
 	$(BIN)/python .ci/requirements.py outside | xargs -d '\n' $(BIN)/python -m pip install --quiet
 	$(BIN)/pytest -q -m outside tests/service
 
-soak: # what takes long, once before a release; its counts go to docs/soak.md
+soak: # what takes long, once before a release; its counts go to build/soak.md
 	$(BIN)/python .ci/requirements.py soak | xargs -d '\n' $(BIN)/python -m pip install --quiet
-	$(BIN)/pytest -q -m soak --soak-counts=docs/soak.md
+	mkdir -p build && $(BIN)/pytest -q -m soak --soak-counts=build/soak.md
 	$(BIN)/pytest -q --through-cluster
 
 mutants: # defects, each planted in a copy; 1 when the test that the table names does not fail of it

@@ -1,4 +1,4 @@
-"""mrcore is a MapReduce engine for large texts, with native kernels that are driven from Python.
+"""mrcore is a MapReduce and stream engine for text and tables, with native kernels that are driven from Python.
 
 >>> import mrcore as mr
 >>> counts = mr.read_text("corpus/").words(lower=True).count()
@@ -9,6 +9,8 @@ Python loads the names below when they are first used, so that importing mrcore 
 """
 
 from __future__ import annotations
+
+import sys as _sys
 
 _HOMES = {
     "__version__": "mrcore.version",
@@ -63,6 +65,8 @@ __all__ = sorted(_HOMES)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from importlib.machinery import ModuleSpec
+
     from mrcore import testing as testing
     from mrcore.client.client import Client as Client
     from mrcore.dataflow.dataset import Dataset as Dataset
@@ -145,6 +149,22 @@ if TYPE_CHECKING:
     from mrcore.windowing.windows import Sessions as Sessions
     from mrcore.windowing.windows import Sliding as Sliding
     from mrcore.windowing.windows import Tumbling as Tumbling
+
+
+class _MovedModuleFinder:
+    """The last finder on ``sys.meta_path``: see :mod:`mrcore.moved`."""
+
+    @staticmethod
+    def find_spec(name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        if not name.startswith("mrcore.") or name.count(".") != 2:
+            return None
+        import importlib
+
+        spec: ModuleSpec | None = importlib.import_module("mrcore.moved").find_moved(name)
+        return spec
+
+
+_sys.meta_path.append(_MovedModuleFinder())
 
 
 def __getattr__(name: str) -> object:

@@ -13,6 +13,7 @@ from mrcore.runtime.job_control import JobControl
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
+    from typing import Protocol
 
     from typing_extensions import TypeVar  # has a default: ``JobHandle`` alone has one result
 
@@ -20,7 +21,15 @@ if TYPE_CHECKING:
     from mrcore.runtime.progress.meter import Progress
     from mrcore.runtime.results import JobResult
 
-    R = TypeVar("R", default="JobResult")
+    class _Result(Protocol):
+        """What the results of jobs and of streams have in common."""
+
+        @property
+        def outputs(self) -> tuple[str, ...]: ...
+        @property
+        def counters(self) -> Mapping[str, int]: ...
+
+    R = TypeVar("R", bound=_Result, default="JobResult")
 else:
     from typing import TypeVar
 

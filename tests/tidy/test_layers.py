@@ -3,32 +3,48 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import pytest
 from source_tree import Breach, Rule, Tree, breaches, imports, module_name, read_tree
 
 LAYERS = {
     "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
-    "terminal": 0, "skip_limit": 0,
+    "terminal": 0, "skip_limit": 0, "moved": 0,
     "kernels": 1, "scheduler": 1, "cluster": 1, "wire": 1, "windowing": 1, "findings": 1,
-    "epochs": 2,
-    "storage": 3,
-    "formats": 4, "telemetry": 4, "views": 4,
-    "engine": 5,
-    "executors": 6, "streaming": 6,
+    "storage": 2,
+    "formats": 3, "telemetry": 3, "views": 3,
+    "engine": 4,
+    "net": 5,
+    "transfer": 6, "connectors": 6,
     "plan": 7,
-    "runtime": 8,
-    "dataflow": 9,
-    "testing": 10, "service": 10,
-    "client": 11,
-    "cli": 12,
-    "__main__": 13,
+    "executors": 8,
+    "distributed": 9,
+    "runtime": 10,
+    "streaming": 11,
+    "dataflow": 12,
+    "testing": 13, "service": 13,
+    "client": 14,
+    "cli": 15,
+    "__main__": 16,
 }  # fmt: skip
+FORWARDING = ("mrcore.runtime.streams.", "mrcore.streaming.sources.")
+"""Import paths of earlier releases. They are above all layers: only users' programs import them."""
 
-NEVER_TOGETHER = {"scheduler": {"engine", "streaming", "storage", "kernels"}}
+NEVER_IMPORTS = {  # further bans, between packages that the layers do not separate
+    "scheduler": "engine streaming storage kernels",
+    "engine": "scheduler",
+    "storage": "scheduler",
+    "streaming": "scheduler",
+    **{  # what a worker of a stream loads
+        f"streaming.{name}": "plan executors distributed runtime streaming.planner streaming.runner"
+        for name in ("epochs", "operators", "state", "worker")
+    },
+    "testing.world": " ".join([*(name for name in LAYERS if name != "testing"), "testing.stories", "testing.checkers"]),
+    "testing.stories": "testing.checkers",
+}
 
-SANS_IO = ("scheduler", "cluster", "wire", "windowing", "epochs")
+SANS_IO = ("scheduler", "cluster", "wire", "windowing", "streaming.epochs")
 IMPURE = {
     "_thread", "asyncio", "concurrent", "datetime", "io", "mmap", "multiprocessing", "os", "pathlib", "random",
     "secrets", "select", "selectors", "shutil", "signal", "socket", "ssl", "subprocess", "tempfile", "threading",
@@ -54,7 +70,6 @@ THIRD_PARTY = {  # packages that name what they use; all others may use all of C
     ),
     "cluster": frozenset({"msgspec"}),  # states that are sent and kept
     "scheduler": frozenset({"msgspec"}),  # its journal records
-    "epochs": frozenset({"msgspec"}),  # the same
     "wire": frozenset({"msgspec"}),
     "findings": frozenset({"msgspec"}),
 }
@@ -84,6 +99,10 @@ def package_of(module: str) -> str:
     return [*module.split("."), ""][1]
 
 
+def is_in(module: str, packages: Iterable[str]) -> bool:
+    return f"{module}.".startswith(tuple(f"mrcore.{package}." for package in packages))
+
+
 def all_imports(tree: Tree) -> Iterator[tuple[str, str, str, str, bool]]:
     """Path, importing package, imported module and its package or top name, and whether for types only."""
     for path, text in tree.items():
@@ -97,11 +116,13 @@ def all_imports(tree: Tree) -> Iterator[tuple[str, str, str, str, bool]]:
 
 def imports_go_downward(tree: Tree) -> Iterator[Breach]:
     for path, package, module, target, _ in all_imports(tree):
-        if not module.startswith("mrcore.") or target == package:
+        if module.startswith(FORWARDING):
+            yield Breach(path, f"imports {module}, a forwarding module")
+        if not module.startswith("mrcore.") or target == package or module_name(path).startswith(FORWARDING):
             continue
         if (package and package not in LAYERS) or target not in LAYERS:
             yield Breach(path, f"{module}: no layer is known for {package or 'mrcore'} or {target}")
-        elif package and LAYERS[target] >= max(1, LAYERS[package]):  # layer 0 is one package in five files
+        elif package and LAYERS[target] >= max(1, LAYERS[package]):  # modules of layer 0 may import each other
             yield Breach(path, f"imports {module}, layer {LAYERS[target]}, from layer {LAYERS[package]}")
 
 
@@ -111,11 +132,11 @@ def relative_imports(tree: Tree) -> Iterator[Breach]:
             yield Breach(path, f"relative import of {module}: write it from mrcore on")
 
 
-def scheduler_stands_alone(tree: Tree) -> Iterator[Breach]:
-    for path, package, module, target, _ in all_imports(tree):
-        for one, others in NEVER_TOGETHER.items():
-            if (package == one and target in others) or (package in others and target == one):
-                yield Breach(path, f"imports {module}: {one} and {package} or {target} know nothing of each other")
+def banned_imports(tree: Tree) -> Iterator[Breach]:
+    for path, _, module, _, _ in all_imports(tree):
+        for package, banned in NEVER_IMPORTS.items():
+            if is_in(module_name(path), [package]) and is_in(module, banned.split()):
+                yield Breach(path, f"imports {module}, which {package} must not know")
 
 
 def service_knows_only_the_history(tree: Tree) -> Iterator[Breach]:
@@ -127,7 +148,7 @@ def service_knows_only_the_history(tree: Tree) -> Iterator[Breach]:
 
 def sans_io_is_pure(tree: Tree) -> Iterator[Breach]:
     for path, package, module, target, typing_only in all_imports(tree):
-        named = package in SANS_IO and target in IMPURE and not module.startswith("mrcore.")
+        named = is_in(module_name(path), SANS_IO) and target in IMPURE and not module.startswith("mrcore.")
         if named and not (typing_only and target == "random"):  # random.Random is injected, and annotated
             yield Breach(path, f"imports {module}: {package} takes time and randomness as arguments and does no I/O")
 
@@ -153,7 +174,7 @@ def dependencies_stay_home(tree: Tree) -> Iterator[Breach]:
 
 def root_imports_nothing(tree: Tree) -> Iterator[Breach]:
     for found in imports("mrcore/__init__.py", tree.get("mrcore/__init__.py", "")):
-        if not found.typing_only and found.module.split(".")[0] not in ("__future__", "importlib"):
+        if not found.typing_only and found.module.split(".")[0] not in ("__future__", "importlib", "sys"):
             yield Breach("mrcore/__init__.py", f"imports {found.module} when it is imported")
 
 
@@ -182,11 +203,15 @@ RULES: dict[Rule, dict[str, str]] = {  # each rule with sources that break it
         "mrcore/kernels/table.pyx": "from mrcore.storage.files cimport reading",
         "mrcore/cluster/ring.py": "if TYPE_CHECKING:\n    from mrcore.wire.frames import FrameDecoder",
         "mrcore/errors.py": "import mrcore.kernels.cpu",
+        "mrcore/runtime/driver.py": "from mrcore.runtime.streams.handle import StreamHandle",
         "mrcore/novelty/idea.py": "import mrcore.errors",
         "mrcore/engine/task.py": "from mrcore import read_text",
     },
     relative_imports: {"mrcore/engine/task.py": "from . import spec"},
-    scheduler_stands_alone: {
+    banned_imports: {
+        "mrcore/streaming/state/changes.py": "from mrcore.plan import nodes",
+        "mrcore/testing/world/host.py": "from mrcore.scheduler.attempt import AttemptId",
+        "mrcore/testing/stories/cluster.py": "def f():\n    from mrcore.testing.checkers import laws",
         "mrcore/scheduler/job.py": "from mrcore.engine.spec import TaskSpec",
         "mrcore/engine/task.py": "import mrcore.scheduler.job",
     },
@@ -196,6 +221,7 @@ RULES: dict[Rule, dict[str, str]] = {  # each rule with sources that break it
     },
     sans_io_is_pure: {
         "mrcore/wire/frames.py": "import socket",
+        "mrcore/streaming/epochs/ledger.py": "import time",
         "mrcore/cluster/raft.py": "from random import Random",
         "mrcore/scheduler/job.py": "def f():\n    import os.path",
         "mrcore/windowing/trigger.py": "if TYPE_CHECKING:\n    import time",

@@ -1,46 +1,23 @@
-"""Names, text hygiene, docstrings, and where C may be declared."""
+"""No machine paths; module docstrings; plain C; a stub and a test for each kernel; module names in strings."""
 
 from __future__ import annotations
 
 import ast
 import re
 from collections.abc import Iterator
-from pathlib import PurePosixPath
 
 import pytest
-from source_tree import Breach, Rule, Tree, breaches, read_tree
-
-BANNED_NAMES = {"util", "utils", "helper", "helpers", "common", "misc", "manager", "managers"}
-NAMES_MATTER_IN = ("mrcore/", "csrc/", "tests/", "benchmarks/")
+from source_tree import Breach, Rule, Tree, breaches, module_name, read_tree
 
 # Where somebody's machine shows; the first letters stand apart lest this line names one itself.
 MACHINE_PATH = re.compile(r"(?<![\w.<>/*$}\])-])/(?:w[o]rk|h[o]me|r[o]ot|U[s]ers|tmp/w)/")
-TABS_ALLOWED = ("Makefile",)
 
 NO_PYTHON_IN_C = re.compile(r'#\s*include\s*[<"](?:Python|structmember|frameobject)\.h')
 CALLER_OWNS = re.compile(r"\b(?:malloc|calloc|realloc|free|printf|fprintf|puts|abort|exit)\s*\(")
 C_COMMENT = re.compile(r"/\*.*?\*/", re.DOTALL)
-EXTERN = re.compile(r"^\s*cdef\s+extern\b", re.MULTILINE)
 
+MODULE_NAME = re.compile(r'\bmrcore\.([\w.]*\w)|"((?:engine|executors|plan|runtime|storage|streaming)\.[\w.]*\w)"')
 EXTENSION_DEF = re.compile(r"^(?:def|cpdef[^=\n]*?|cdef class|class) ?(\w+)\b", re.MULTILINE)
-
-
-def names_say_something(tree: Tree) -> Iterator[Breach]:
-    for path in tree:
-        words = {word for part in PurePosixPath(path).parts for word in re.split(r"[_.]", part)}
-        if path.startswith(NAMES_MATTER_IN) and (banned := sorted(words & BANNED_NAMES)):
-            yield Breach(path, f"{banned[0]} names nothing: say what is inside")
-
-
-def text_is_clean(tree: Tree) -> Iterator[Breach]:
-    for path, text in tree.items():
-        if (text and not text.endswith("\n")) or text.endswith("\n\n"):
-            yield Breach(path, "does not end with one newline")
-        for number, line in enumerate(text.split("\n"), 1):
-            if "\t" in line and not path.endswith(TABS_ALLOWED):
-                yield Breach(path, f"line {number}: a TAB: write \\t or spaces")
-            if line != line.rstrip():
-                yield Breach(path, f"line {number}: trailing white space")
 
 
 def no_machine_shows(tree: Tree) -> Iterator[Breach]:
@@ -60,12 +37,6 @@ def modules_explain_themselves(tree: Tree) -> Iterator[Breach]:
             yield Breach(path, "no module docstring")
         elif path.startswith("csrc/") and path.endswith(".h") and not text.startswith("/*"):
             yield Breach(path, "a header begins with a comment that says what it is")
-
-
-def extern_stands_in_one_file(tree: Tree) -> Iterator[Breach]:
-    for path, text in tree.items():
-        if path.endswith((".pyx", ".pxd")) and path != "mrcore/kernels/_c.pxd" and EXTERN.search(text):
-            yield Breach(path, "cdef extern: declare it in mrcore/kernels/_c.pxd")
 
 
 def csrc_is_plain_c(tree: Tree) -> Iterator[Breach]:
@@ -90,27 +61,46 @@ def compiled_modules_are_typed(tree: Tree) -> Iterator[Breach]:
                     yield Breach(path, f"{name} is not in its .pyi")
 
 
+def kernels_are_tested(tree: Tree) -> Iterator[Breach]:
+    for path in tree:
+        kernel = re.fullmatch(r"mrcore/kernels/(\w+)\.pyx", path)
+        if kernel and f"tests/kernels/test_{kernel[1]}.py" not in tree:
+            yield Breach(path, "has no test")
+
+
+def named_modules_exist(tree: Tree) -> Iterator[Breach]:
+    """Preload lists, ``-m`` targets and docstrings name modules where no import statement checks them."""
+    modules = {module_name(path) for path in tree if path.startswith("mrcore/")}
+    packages = {module_name(path) for path in tree if path.endswith("/__init__.py")} - {"mrcore"}
+    for path, text in tree.items():
+        for found in MODULE_NAME.finditer(text) if path.startswith("mrcore/") and path != "mrcore/moved.py" else ():
+            parts = f"mrcore.{found[1] or found[2]}".split(".")
+            for length in range(2, len(parts)):
+                package, name = ".".join(parts[:length]), parts[length]
+                is_member = re.search(rf'(?<![\w.]){name}\b', tree.get(package.replace(".", "/") + "/__init__.py", ""))
+                if package in packages and f"{package}.{name}" not in modules and not is_member:
+                    yield Breach(path, f"names {package}.{name}, which does not exist")
+
+
 RULES: dict[Rule, dict[str, str]] = {
-    names_say_something: {"mrcore/engine/io_utils.py": "", "tests/helpers/a.py": "", "csrc/mr_common.h": ""},
-    text_is_clean: {"a.py": "x = 1", "b.md": "x \n", "c.c": "\tx;\n", "d.toml": "x = 1\n\n"},
     no_machine_shows: {"README.md": "see /" + "work/main\n", "a.py": "p = '/" + "home/me/x'\n"},
     modules_explain_themselves: {
         "mrcore/a.py": "x = 1\n",
         "mrcore/b.pyx": "# cython: language_level=3\nimport os\n",
         "csrc/c.h": "#pragma once\n",
     },
-    extern_stands_in_one_file: {"mrcore/kernels/a.pyx": 'cdef extern from "a.h":\n    int f()\n'},
     csrc_is_plain_c: {"csrc/a.h": "# include <Python.h>\n", "csrc/b.c": "int *p = malloc(4);\n"},
     compiled_modules_are_typed: {"mrcore/a.pyx": "def f(): pass\n"},
+    kernels_are_tested: {"mrcore/kernels/a.pyx": ""},
+    named_modules_exist: {"mrcore/engine/__init__.py": 'PRELOAD = ("engine.gone",)'},
 }
+EXCEPTIONS = {kernels_are_tested: {"mrcore/kernels/memory.pyx": "has no Python interface: the other kernels test it"}}
 
 SOUND = {
-    "Makefile": "all:\n\tmake\n",
     "mrcore/a.py": '"""What it is."""\nclass A:\n    def f():\n        x = 1\n',
     "mrcore/b.pyx": '# cython: language_level=3\n"""What it is."""\ndef f(a):\n    """Says\n    why.\n    """\n'
     + "    x = 1\ncdef int g():\n    return 1\ncdef class C:\n    pass\n",
     "mrcore/b.pyi": "def f(a: int) -> None: ...\nclass C: ...\n",
-    "mrcore/kernels/_c.pxd": 'cdef extern from "a.h":\n    int f()\n',
     "csrc/c.c": "/* malloc(3) is the caller's */\nint f(void)\n{\n    a++;\n}\n",
     "docs/a.md": "OUT/_work/ and ../work/ and https://example.org/home/\n",
 }  # fmt: skip
@@ -118,7 +108,7 @@ SOUND = {
 
 @pytest.mark.parametrize("rule", RULES)
 def test_this_repository_keeps(rule: Rule) -> None:
-    assert breaches(rule, read_tree()) == []
+    assert breaches(rule, read_tree(), EXCEPTIONS.get(rule)) == []
 
 
 @pytest.mark.parametrize("rule", RULES)

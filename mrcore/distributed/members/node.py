@@ -50,7 +50,7 @@ class Self(NamedTuple):
     """Who a node is.
 
     Attributes:
-        name: as in :class:`mrcore.cluster.membership.Membership`.
+        name: as in :class:`mrcore.cluster.Membership`.
         host: what it dies with.
         addresses: of its data port.
     """

@@ -13,6 +13,8 @@ import types
 from typing import Any
 
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages"}
+from mrcore.moved import original_name
+
 _PYTHON_FOLDER = os.path.dirname(os.__file__) + os.sep
 _OUR_FOLDER = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 _OUR_VERSION = "0.9.0"
@@ -48,7 +50,7 @@ class LibraryModules:
             return None
         if isinstance(value, types.FunctionType) and self.version(value.__globals__.get("__name__")) is None:
             return None  # a user's function, with the name of the one that it wraps or replaces
-        return (module, name, version) if _found(module, name) is value else None
+        return (original_name(module), name, version) if _found(module, name) is value else None
 
 
 def is_installed(path: str | None) -> bool:

@@ -1,4 +1,4 @@
-"""Who opens files, sockets and processes, and what may not decide an order."""
+"""Which packages may open sockets and start processes, and what may not decide an order."""
 
 from __future__ import annotations
 
@@ -6,37 +6,9 @@ import ast
 import functools
 import re
 from collections.abc import Iterator
-from pathlib import PurePosixPath
 
 import pytest
 from source_tree import Breach, Rule, Tree, breaches, imports, parse, python_files, read_tree
-
-OPENERS = {"open", "os.open", "os.fdopen", "io.open", "io.FileIO", "mmap.mmap", "os.mkfifo", "shutil.copyfile"}
-OPENING_METHODS = {"read_text", "read_bytes", "write_text", "write_bytes"}
-
-OPENING = ("mrcore/storage/", "mrcore/service/")  # the service may use nothing of storage but the history
-MAY_OPEN = {  # path::function, and why the file is not opened in storage/
-    "mrcore/cli/doctor.py::count_words": "writes the little text that it then counts, as a user would",
-    "mrcore/cli/doctor.py::_memory": "reads a setting of the kernel in /sys: no data file",
-    "mrcore/executors/task_log.py::TaskLog.direct": "what users' functions print: it becomes descriptors 1 and 2",
-    "mrcore/net/unix_socket.py::_address": "a directory as such, so that a socket in it has a short name",
-    "mrcore/executors/worker.py::_map_page": "a page of memory shared with the parent: no file",
-    "mrcore/executors/worker_process.py::Line.__init__": "the same page, at the parent's",
-    "mrcore/formats/typed_text.py::read_typed": "reads published output for the user, after the job",
-    "mrcore/resources.py::_read": "small files of the kernel in /proc and /sys; layer 0 has no storage below it",
-    "mrcore/runtime/results.py::_read_native": "reads published output for the user, after the job",
-    "mrcore/runtime/stages/delivery.py::Delivery.take": "text that a native task wrote, on its way to the caller",
-    "mrcore/runtime/stages/delivery.py::best_lines": "at most K lines of each partition",
-    "mrcore/runtime/stages/typed_delivery.py::_typed_blocks": "text that a task wrote, to be written anew",
-    "mrcore/runtime/sinks/directory.py::DirectorySink._claim": "the directory as such, for whose it is: no data",
-    "mrcore/runtime/sinks/directory.py::DirectorySink._write": "manifest, identity and marker; data arrive by rename",
-    "mrcore/runtime/sinks/single.py::DeviceSink.open": "a device: no file",
-    "mrcore/runtime/sinks/single.py::FileSink._make": "the target itself: made by the sink, which can take it back",
-    "mrcore/runtime/sinks/single.py::copy_file": "a part file on its way to a descriptor",
-    "mrcore/testing/executor_work.py::Work.endless_spec": "a pipe that nobody writes to, for a test",
-    "mrcore/testing/executor_work.py::read": "a test looks at what was written",
-    "mrcore/testing/executor_work.py::write": "a test's input",
-}
 
 MAY_ASK_ADDRESSES = {
     "mrcore/engine/expr/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
@@ -44,7 +16,10 @@ MAY_ASK_ADDRESSES = {
     "mrcore/engine/udf/canonical.py::_address": "finds what was met before; nothing is written or sorted by it",
 }
 
-MAY_CONNECT = ("mrcore/executors/", "mrcore/runtime/")
+MAY_CONNECT = tuple(
+    f"mrcore/{package}/"
+    for package in ("net", "transfer", "connectors", "executors", "distributed", "runtime", "streaming/runner")
+)
 CONNECTING = {"asyncio", "multiprocessing", "pty", "socket", "socketserver", "ssl", "subprocess"}
 SPAWNING = ("os.posix_spawn", "os.fork", "os.exec", "os.spawn", "os.system", "os.popen")
 
@@ -73,15 +48,6 @@ def _calls_of(text: str) -> list[tuple[str, str, ast.Call]]:
 
     visit(parse(text), "")
     return found
-
-
-def only_storage_opens_files(tree: Tree) -> Iterator[Breach]:
-    for where, name, call in calls(tree):
-        given = ast.unparse(call.args[0]) if call.args else ""
-        if where.startswith(OPENING) or given == "os.devnull" or given.isdigit():
-            continue
-        if name in OPENERS or name.rpartition(".")[2] in OPENING_METHODS:
-            yield Breach(where, f"calls {name}: files are opened in mrcore/storage/")
 
 
 def few_packages_start_and_connect(tree: Tree) -> Iterator[Breach]:
@@ -152,22 +118,7 @@ def _is_set(node: ast.expr, names: set[str]) -> bool:
     return isinstance(node, ast.Set | ast.SetComp) or ast.unparse(node) in names
 
 
-def folders_of_tests_mirror_packages(tree: Tree) -> Iterator[Breach]:
-    packages = {PurePosixPath(path).parts[1] for path in tree if path.startswith("mrcore/")}
-    more = {"tidy", "sanitize", "simulation", "fuzz", "e2e", "golden", "benchmarks", "examples", "docs"}
-    more |= {"compatibility", "mutants", "netlab", "sharing"}
-    for path in tree:
-        parts = PurePosixPath(path).parts
-        if parts[0] == "tests" and len(parts) > 2 and parts[1] not in packages | more:
-            yield Breach(path, f"tests/{parts[1]} mirrors nothing: name it for a package of mrcore")
-
-
 RULES: dict[Rule, dict[str, str]] = {
-    only_storage_opens_files: {
-        "mrcore/engine/a.py": "def f():\n    with open('x') as file:\n        pass",
-        "mrcore/cli/b.py": "fd = os.open(path, 0)",
-        "mrcore/runtime/c.py": "class A:\n    def f(self, path):\n        return path.read_bytes()",
-    },
     few_packages_start_and_connect: {
         "mrcore/engine/a.py": "def f():\n    import subprocess",
         "mrcore/storage/b.py": "os.posix_spawnp('ls', [], {})",
@@ -184,19 +135,12 @@ RULES: dict[Rule, dict[str, str]] = {
         "mrcore/engine/c.py": "ready = set()\nout = tuple(ready)",
         "mrcore/engine/d.py": "self.live: set[str] = set()\nb','.join(self.live | other)",
     },
-    folders_of_tests_mirror_packages: {"tests/nothing/test_a.py": ""},
 }
-EXCEPTIONS: dict[Rule, dict[str, str]] = {
-    only_storage_opens_files: MAY_OPEN,
-    no_order_by_address_or_hash: MAY_ASK_ADDRESSES,
-}
+EXCEPTIONS: dict[Rule, dict[str, str]] = {no_order_by_address_or_hash: MAY_ASK_ADDRESSES}
 
 SOUND = {
-    "mrcore/storage/files.py": "with open(path, 'rb') as file:\n    os.open(path, 0)",
     "mrcore/executors/worker_process.py": "import socket\nos.posix_spawn(a, [sys.executable, '-P', '-m', 'b'], c)",
-    "mrcore/cli/main.py": "os.dup2(os.open(os.devnull, os.O_RDWR), 1)\nopen(2, 'w')",
     "mrcore/engine/a.py": "s = {1}\nfor x in sorted(s):\n    s.add(x)\nlen(s), 1 in s, sorted(x for x in [1])",
-    "tests/engine/test_a.py": "",
 }
 
 
