@@ -13,8 +13,6 @@ import types
 from typing import Any
 
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages"}
-from mrcore.moved import original_name
-
 _PYTHON_FOLDER = os.path.dirname(os.__file__) + os.sep
 _OUR_FOLDER = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 _OUR_VERSION = "0.9.0"
