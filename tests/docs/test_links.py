@@ -37,13 +37,13 @@ def test_links_lead_somewhere(page: Path) -> None:
 
 
 def test_a_broken_link_is_found() -> None:
-    page = ROOT / "docs" / "guide.md"
-    text = "[a](guide.md) [b](#3-datasets) [c](gone.md)\n[d](limits.md#gone)\n```\n[e](code)\n```\n"
-    assert broken(page, text) == ["gone.md", "limits.md#gone"]
+    page = ROOT / "docs" / "guides" / "datasets.md"
+    text = "[a](cli.md) [b](#joins) [c](gone.md)\n[d](../reference/limits.md#gone)\n```\n[e](code)\n```\n"
+    assert broken(page, text) == ["gone.md", "../reference/limits.md#gone"]
 
 
 def test_the_index_names_each_page() -> None:
     index = ROOT / "docs" / "index.md"
     linked = {(index.parent / path).resolve() for path, _ in LINK.findall(index.read_text())}
-    missing = [page.name for page in (ROOT / "docs").glob("*.md") if page not in linked and page != index]
-    assert missing == []
+    pages = [*index.parent.glob("*.md"), *index.parent.glob("*/*.md")]
+    assert [str(page.relative_to(ROOT)) for page in pages if page not in linked and page != index] == []

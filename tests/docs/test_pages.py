@@ -24,11 +24,13 @@ from typing import NamedTuple
 import pytest
 
 import mrcore
+from tests.service.running_service import wait_for
 
 ROOT = Path(__file__).parents[2]
 EXAMPLES = ROOT / "docs" / "examples"
 VISITS = "ann /home 120\nbob /about 80\nann /about 45\ncid /home 300\nbob /home 15\nann /home 60\n"
 SALES = "country,year,amount\nDE,2025,40.0\nFR,2025,7.25\nDE,2026,12.5\nDE,2026,8.0\n"
+CLICKS = "ts,user\n2026-03-02T10:00:01,ann\n2026-03-02T10:02:00,bob\n"
 EVENTS = """\
 {"user": {"name": "ann", "country": "DE"}, "amount": 40.0}
 {"user": {"name": "cid", "country": "FR"}, "amount": 7.25}
@@ -42,8 +44,8 @@ class How(NamedTuple):
     """What a block is."""
 
     action: str
-    """save, append: it is the content of a file; replace: of a class's ``map``; not: it is not run; anew: it is run
-    without a folder that an earlier block made; shown: it is what a command prints."""
+    """save, append: it is the content of a file; not: it is not run; stream: it runs until it has written rows into a
+    folder; shown: it is what a command prints."""
     what: str = ""  # the file or folder; or why it is not run; or what prints what is shown
     status: int = 0
 
@@ -55,20 +57,17 @@ PAGES: dict[str, dict[str, How]] = {
     "README.md": {
         "pip install . &&": How(NOT, "installs: .ci/run runs it"),
         "pip install '.[test]'": How(NOT, "installs, and runs these tests: .ci/run runs it"),
-        "import mrcore as mr\\n\\n\\nclass MeanSeconds": How("save", "visits.py"),
-        "mrcore run visits.py -o means/ visits/ --resume": How("anew", "means"),
-        " input ──split": How(NOT, "a picture"),
+        "import mrcore as mr\\n\\nclicks": How("stream", "counts"),
     },
     "docs/getting-started.md": {
         "python3 -m venv": How(NOT, "installs: .ci/run does the same, and test_main runs doctor"),
         "import mrcore as mr\\n\\n\\nclass PageSeconds": How("save", "visits.py"),
-        "class MeanVisit": How("append", "visits.py"),
+        "class Path": How("append", "visits.py"),
         "echo 'dan /home soon'": How("sh", status=1),
-        "    def map(self, record, ctx):\\n": How("replace", "MeanVisit"),
-        "mrcore: log: visits.txt": How("shown", "mrcore run visits.py:MeanVisit visits.txt"),
-        "mrcore: interrupted": How(NOT, "needs a Ctrl-C: tests/e2e/test_signals.py presses it"),
-        "import mrcore as mr\\n\\n\\ndef clicks": How("save", "clicks.py"),
     },
+    "docs/guides/cli.md": {},
+    "docs/guides/datasets.md": {},
+    "docs/guides/parquet.md": {},
     "CONTRIBUTING.md": {"make develop": How(NOT, "installs, and runs these tests")},
     "docs/operations/tuning.md": {},
     "docs/internals/architecture.md": {" inputs  ": How(NOT, "a picture"), " calling thread": How(NOT, "a picture")},
@@ -89,16 +88,12 @@ PAGES: dict[str, dict[str, How]] = {
         "    def combine(self, key": How("save", "combine.py"),
         "mrcore: combine() is not": How("shown", "mrcore run --verify combine.py visits.txt"),
     },
-    "docs/guides/files.md": {"printf 'day,seconds": How("sh", status=3)},
     "docs/examples/README.md": {},
     "docs/reference/expressions.md": {},
     "docs/guides/cookbook.md": {},
     "docs/guides/windows.md": {" time ─": How(NOT, "a picture")},
-    "docs/guides/streams.md": {
-        " clicks    01": How(NOT, "a picture"),
-        "counts/epoch-": How(NOT, "names of files"),
-    },
-    "docs/guides/views.md": {" input    ━": How(NOT, "a picture")},
+    "docs/guides/streams.md": {},
+    "docs/guides/views.md": {},
     "docs/operations/high-availability.md": {
         "mrcore token new": How(NOT, HOSTS),
         "mrcore coordinator": How(NOT, HOSTS),
@@ -200,13 +195,14 @@ class Reader:
         self._prepare()
 
     def _prepare(self) -> None:
-        for name in ("corpus", "more", "src", "logs", "visits", "sales"):
+        for name in ("corpus", "more", "src", "logs", "visits", "sales", "clicks"):
             (self.here / name).mkdir()
         for name in ("book.txt", "corpus/a.txt", "corpus/b.txt", "more/c.txt", "src/d.c"):
             (self.here / name).write_text(BOOK)
         for name in ("sales.csv", "sales/all.csv"):
             (self.here / name).write_text(SALES)
         (self.here / "events.jsonl").write_text(EVENTS)
+        (self.here / "clicks" / "monday.csv").write_text(CLICKS)
         (self.here / "visits.txt").write_text(VISITS)
         (self.here / "visits" / "day.log").write_text(VISITS)
         (self.here / "access.log").write_text(BOOK)
@@ -235,6 +231,16 @@ class Reader:
         (self.here / "block.py").write_text(text)
         return self.run("python", "block.py")
 
+    def stream(self, text: str, output: Path) -> None:
+        """Runs a program that does not end by itself, and interrupts it when it has published an epoch."""
+        (self.here / "block.py").write_text(text)
+        with subprocess.Popen([sys.executable, "block.py"], cwd=self.here, env=self.env) as program:
+            try:
+                wait_for(lambda: program.poll() is not None or any(output.glob("epoch-*/part-*")))
+                assert program.poll() is None
+            finally:
+                program.terminate()
+
     def compare(self, block: Block) -> None:
         """Compares what others answer with what mrcore has printed."""
         if not has_libraries("import duckdb" if block.language == "sql" else block.text):
@@ -257,19 +263,10 @@ class Reader:
             file.write_text(CONTEXT.get(how.what, "") + block.text)
         elif how.action == "append":
             file.write_text(file.read_text() + "\n\n" + block.text)
-        elif how.action == "replace":
-            source = (self.here / "visits.py").read_text()
-            head, rest = source.split(f"class {how.what}", 1)
-            old = re.search(r"    def map\(.*?(?=\n\n|\Z)", rest, re.DOTALL)
-            assert old is not None
-            (self.here / "visits.py").write_text(
-                f"{head}class {how.what}" + rest.replace(old[0], block.text.rstrip(), 1)
-            )
         elif how.action == "shown":
             check_shown(block, self.sh(how.what, status=int("combine" in how.what)))
-        elif how.action == "anew":
-            shutil.rmtree(self.here / how.what)
-            return self.sh(block.text)
+        elif how.action == "stream":
+            self.stream(block.text, file)
         elif is_of_others(block):
             self.compare(block)
         elif block.language == "sh":

@@ -57,7 +57,8 @@ assert_type(ORMap(ORSet()).update("key", ORSet.add, Replica(1, "a"), "x"), ORMap
 def snippets() -> dict[str, str]:
     """The blocks that are whole programs, as files; the guide's own module is what its programs import."""
     found = {}
-    for page in ("README.md", "docs/getting-started.md", "docs/internals/architecture.md", "docs/guides/functions.md", "docs/guides/files.md"):
+    guides = [f"docs/guides/{name}.md" for name in ("datasets", "functions", "malformed-rows")]
+    for page in ("README.md", "docs/getting-started.md", "docs/internals/architecture.md", *guides):
         for match in re.finditer(r"^```python\n(import .*?)^```$", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL):
             name = "visits" if "class PageSeconds" in match[1] else f"{Path(page).stem.lower()}_{match.start()}"
             found[f"{name}.py"] = match[1]
