@@ -12,6 +12,8 @@ import sys
 import types
 from typing import Any
 
+from mrcore.moved import original_name
+
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages"}
 _PYTHON_FOLDER = os.path.dirname(os.__file__) + os.sep
 _OUR_FOLDER = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
