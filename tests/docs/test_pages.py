@@ -133,10 +133,6 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/library/crdts.md": {},
     "docs/library/membership.md": {},
     "docs/operations/fault-tolerance.md": {},
-    "docs/benchmarks.md": {
-        "pip install '.[bench]'": How(NOT, "installs, and takes an hour: tests/benchmarks runs parts"),
-        "file, 1,000,000 events": How(NOT, "what a benchmark printed in a minute"),
-    },
 }
 CONTEXT = {  # what stands around a block that shows a part of a class
     "combine.py": "import mrcore as mr\n\n\nclass Means(mr.MapReduce):\n    encoding = 'utf-8'\n\n"
