@@ -1,8 +1,8 @@
 """An attempt: one execution of a task by one worker, under one generation of that worker.
 
-When an attempt says that it has finished, its output is not yet the task's: it is once the journal says so. When one of
-two attempts is committed, the scheduler tells the other to stop. Whatever that one says afterwards changes nothing, but
-its slot is taken until its worker says that it has ended.
+A finished attempt's output counts only once the journal records the commit. If the task has a speculative attempt (its
+*twin*), the scheduler stops whichever did not commit. Its later messages are ignored, but it holds its slot until its
+worker reports that it has ended.
 """
 
 from __future__ import annotations

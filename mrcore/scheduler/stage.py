@@ -1,6 +1,6 @@
 """A stage: the tasks between two shuffles, which read the outputs of the stages before it.
 
-Its tasks are arrays: their states are here, and what is durable of them is in the ledger.
+Its tasks are stored as arrays. Their states are here, and their durable state is in :mod:`mrcore.scheduler.ledger`.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""How far event time has come: in each partition of a stream, and in all together.
+"""Watermarks: the progress of event time in each partition of a stream, and in the whole stream.
 
-A partition is a part of the input whose events have an order, such as one file. Its watermark says: no event up to this
-time is expected here any more. It follows from the partition's events alone (Akidau et al., *The Dataflow Model*, VLDB
-2015, section 2.3): it is behind the greatest time so far by the disorder that the user allows, and by one microsecond.
+A partition is an ordered part of the input, such as one file. Its watermark says that no more events up to that time
+are expected. It depends only on the partition's events (Akidau et al., *The Dataflow Model*, VLDB 2015, section 2.3):
+it trails the greatest event time by the out-of-orderness bound (``disorder``), plus one microsecond.
 
-The watermark of all is the least of them. Windows close when it passes their end. But the watermark of its own
-partition decides whether an event is late, so that it does not matter which partition was read first.
+The stream's watermark is the minimum over its partitions, and windows close when it passes their end. An event is late
+relative to the watermark of its own partition, so the order in which partitions are read does not matter.
 """
 
 from __future__ import annotations

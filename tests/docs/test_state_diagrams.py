@@ -52,4 +52,4 @@ def test_a_page_has_every_row_and_no_markup_of_docstrings() -> None:
         assert row.why in page
     assert "| shut | pushed | the same | it opens the other way |\n" in page
     assert "`house/door.py`" in page
-    assert "It begins as open. Final: bricked up." in page
+    assert "Initial state: open. Final states: bricked up." in page

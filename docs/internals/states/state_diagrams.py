@@ -36,12 +36,12 @@ def draw_page(table: Table, path: str, introduction: str) -> str:
         path: of the file that has it.
         introduction: a docstring, its first paragraph ``Name: what it is``; roles become plain code.
     """
-    final = ", ".join(table.final) if table.final else "none: each may be left again"
+    final = ", ".join(table.final) if table.final else "none"
     parts = [
         f"# States of {_article(table.name)} {table.name}",
         _plain(introduction),
-        f"Drawn from the table in `{path}` by `docs/internals/states/make.py`. "
-        f"It begins as {table.initial}. Final: {final}.",
+        f"Generated from the table in `{path}` by `docs/internals/states/make.py`. "
+        f"Initial state: {table.initial}. Final states: {final}.",
         "\n".join(["```mermaid", *draw_picture(table), "```"]),
         "\n".join(["| state | event | next | why |", "|---|---|---|---|", *map(_line, table.rows)]),
     ]

@@ -1,7 +1,7 @@
-"""An epoch: a small batch job, made of all rows that came since the last one.
+"""An epoch: a micro-batch of all rows that arrived since the previous one.
 
-Workers read until they are cut. Then they wait until the rows of the epoch can be seen, so a slow reader of the output
-holds up the input, and not the memory. An epoch that is read again, because somebody has died, goes the same way.
+Workers read until the coordinator asks for their source offsets (the *cut*). They then wait until the epoch's output is
+published, so a slow sink causes backpressure. An epoch that is replayed after a failure takes the same transitions.
 """
 
 from __future__ import annotations
