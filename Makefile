@@ -9,8 +9,8 @@ develop: # an environment with mrcore built in place; again after a change to cs
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install --editable '.[test,lint]'
 
-test:
-	$(BIN)/pytest -q
+test: # the README's tests, and the slow ones
+	$(BIN)/pytest -q -n auto --slow
 
 outside: # the service, in Debian's chromium and with requests that are made from its OpenAPI document
 	$(BIN)/python .ci/requirements.py outside | xargs -d '\n' $(BIN)/python -m pip install --quiet
@@ -19,7 +19,7 @@ outside: # the service, in Debian's chromium and with requests that are made fro
 soak: # what takes long, once before a release; its counts go to build/soak.md
 	$(BIN)/python .ci/requirements.py soak | xargs -d '\n' $(BIN)/python -m pip install --quiet
 	mkdir -p build && $(BIN)/pytest -q -m soak --soak-counts=build/soak.md
-	$(BIN)/pytest -q --through-cluster
+	$(BIN)/pytest -q --slow --through-cluster
 
 mutants: # defects, each planted in a copy; 1 when the test that the table names does not fail of it
 	$(BIN)/python .ci/requirements.py build | xargs -d '\n' $(BIN)/python -m pip install --quiet

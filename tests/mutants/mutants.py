@@ -4,8 +4,9 @@
 
 A suite that is cut down could lose its power without anybody seeing it: coverage says what runs, not what is
 checked. So ``table.toml`` holds defects of engine, kernels, storage and runtime as old and new text of a file, and
-the test that sees it. Each is planted in a copy of mrcore, which is built, and its test is run there and must fail;
-before that, all the tests must pass on a copy without any. It needs what builds mrcore, in this environment.
+the test that sees it, which is never a slow one. Each is planted in a copy of mrcore, which is built, and its test is
+run there and must fail; before that, all the tests must pass on a copy without any. It needs what builds mrcore, in
+this environment.
 
 Exit status 1 when one lives. Costs about five seconds each.
 """

@@ -21,6 +21,7 @@ def test_its_test_is_there(mutant):
     for name in names:
         (found,) = (node for node in body if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name == name)
         body = found.body
+        assert not {"pytest.mark.slow", "pytest.mark.soak"} & set(map(ast.unparse, found.decorator_list))
     assert names
 
 

@@ -1,8 +1,10 @@
-"""The marker ``soak``: tests that take long, which ``make soak`` runs, and the page that their counts go to.
+"""The markers that keep the usual run short, and the report of a soak run.
 
-A test that carries it is deselected unless the command line asks for it (``-m soak``), and so is one that
-carries ``outside``. What it counted it tells by
-pytest's own ``record_property("soak", "10,000 seeds: ...")``; ``--soak-counts=FILE`` writes these lines, by test.
+- ``slow``: a scenario that takes seconds. ``--slow`` adds these tests, and ``-m slow`` runs them alone, as CI does.
+- ``soak``: repetitions with more seeds, sizes or combinations. Only ``-m soak`` runs them, as ``make soak`` does.
+- ``outside``: needs a browser or the extra of that name. Only ``-m outside`` runs them.
+
+A soak test reports its counts with ``record_property("soak", "10,000 seeds: ...")``; ``--soak-counts=FILE`` lists them.
 """
 
 from __future__ import annotations
@@ -13,16 +15,13 @@ import pytest
 
 HEAD = """# Soak
 
-`make soak` runs the tests that take too long for each change and writes this page: for each of them how long it took
-last time, and what it counted. A test belongs to it by the marker `soak` and tells its counts by
-`record_property("soak", "...")`.
-
 | test | seconds | counted |
 |---|---|---|
 """
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--slow", action="store_true", help="also run the tests marked slow")
     parser.addoption("--soak-counts", metavar="FILE", help="write what the tests of `-m soak` counted to this page")
 
 
@@ -33,9 +32,11 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Not by ``-m`` in addopts: any other ``-m`` of the command line would take its place and let them in."""
-    for marker in ("soak", "outside"):
+    expression = config.getoption("markexpr")
+    has_slow = config.getoption("--slow") or "soak" in expression or "outside" in expression
+    for marker in ("soak", "outside", *(() if has_slow else ("slow",))):
         left_out = [item for item in items if item.get_closest_marker(marker)]
-        if left_out and marker not in config.getoption("markexpr"):
+        if left_out and marker not in expression:
             items[:] = [item for item in items if not item.get_closest_marker(marker)]
             config.hook.pytest_deselected(items=left_out)
 

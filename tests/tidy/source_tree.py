@@ -65,41 +65,33 @@ def python_files(tree: Tree, under: str = "mrcore/") -> Iterator[tuple[str, str]
     return ((path, text) for path, text in tree.items() if path.startswith(under) and path.endswith(".py"))
 
 
-@functools.lru_cache(maxsize=256)  # about as many as mrcore/ has, which most rules look at
-def parse(text: str) -> ast.Module:
-    """A file's syntax tree, not to be changed."""
-    return ast.parse(text)
-
-
+@functools.cache
 def module_name(path: str) -> str:
     """``mrcore/engine/task.py`` is ``mrcore.engine.task``."""
     return re.sub(r"(/__init__)?\.\w+$", "", path).replace("/", ".")
 
 
-@functools.lru_cache(maxsize=1024)
+@functools.cache
 def imports(path: str, text: str) -> tuple[Import, ...]:
     """Everything that a Python or Cython file imports, wherever in it."""
-    return tuple(_python_imports(parse(text)) if path.endswith((".py", ".pyi")) else _cython_imports(text))
+    is_python = path.endswith((".py", ".pyi"))
+    return tuple(_python_imports(ast.parse(text).body) if is_python else _cython_imports(text))
 
 
-def _python_imports(tree: ast.Module) -> Iterator[Import]:
-    typing_only = {
-        id(inner)
-        for node in ast.walk(tree)
-        if isinstance(node, ast.If) and ast.unparse(node.test).endswith("TYPE_CHECKING")
-        for statement in node.body
-        for inner in ast.walk(statement)
-    }
-    for node in ast.walk(tree):
+def _python_imports(statements: list[ast.stmt], typing_only: bool = False) -> Iterator[Import]:
+    for node in statements:
         if isinstance(node, ast.Import):
-            for alias in node.names:
-                yield Import(alias.name, node.lineno, id(node) in typing_only)
+            yield from (Import(alias.name, node.lineno, typing_only) for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
             module = "." * node.level + (node.module or "")
-            for alias in node.names:
-                yield Import(f"{module}.{alias.name}", node.lineno, id(node) in typing_only)
+            yield from (Import(f"{module}.{alias.name}", node.lineno, typing_only) for alias in node.names)
+        is_guard = isinstance(node, ast.If) and getattr(node.test, "id", getattr(node.test, "attr", "")) == _GUARD
+        for field in ("body", "orelse", "handlers", "finalbody", "cases"):
+            if inner := getattr(node, field, None):
+                yield from _python_imports(inner, typing_only or (is_guard and field == "body"))
 
 
+_GUARD = "TYPE_CHECKING"
 _CYTHON_IMPORT = re.compile(r"^\s*(?:from\s+([\w.]+)\s+)?c?import\s+([\w., ]+)")
 
 

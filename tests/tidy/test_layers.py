@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterable, Iterator
 
 import pytest
-from source_tree import Breach, Rule, Tree, breaches, imports, module_name, read_tree
+from source_tree import Breach, Rule, Tree, breaches, imports, module_name, python_files, read_tree
 
 LAYERS = {
     "errors": 0, "notes": 0, "ids": 0, "version": 0, "config": 0, "resources": 0, "states": 0, "urls": 0,
@@ -133,10 +133,11 @@ def relative_imports(tree: Tree) -> Iterator[Breach]:
 
 
 def banned_imports(tree: Tree) -> Iterator[Breach]:
-    for path, _, module, _, _ in all_imports(tree):
-        for package, banned in NEVER_IMPORTS.items():
-            if is_in(module_name(path), [package]) and is_in(module, banned.split()):
-                yield Breach(path, f"imports {module}, which {package} must not know")
+    for package, banned in NEVER_IMPORTS.items():
+        for path, text in python_files(tree, f"mrcore/{package.replace('.', '/')}/"):
+            for found in imports(path, text):
+                if is_in(found.module, banned.split()):
+                    yield Breach(path, f"imports {found.module}, which {package} must not know")
 
 
 def service_knows_only_the_history(tree: Tree) -> Iterator[Breach]:
@@ -148,7 +149,7 @@ def service_knows_only_the_history(tree: Tree) -> Iterator[Breach]:
 
 def sans_io_is_pure(tree: Tree) -> Iterator[Breach]:
     for path, package, module, target, typing_only in all_imports(tree):
-        named = is_in(module_name(path), SANS_IO) and target in IMPURE and not module.startswith("mrcore.")
+        named = target in IMPURE and is_in(module_name(path), SANS_IO) and not module.startswith("mrcore.")
         if named and not (typing_only and target == "random"):  # random.Random is injected, and annotated
             yield Breach(path, f"imports {module}: {package} takes time and randomness as arguments and does no I/O")
 

@@ -12,6 +12,11 @@ import pytest
 def test_short():
     pass
 
+@pytest.mark.slow
+def test_slow():
+    pass
+
+@pytest.mark.slow
 @pytest.mark.soak
 def test_long(record_property):
     record_property("soak", "10,000 seeds")
@@ -20,18 +25,19 @@ def test_long(record_property):
 
 @pytest.fixture
 def here(pytester: pytest.Pytester) -> pytest.Pytester:
-    pytester.makeini("[pytest]\nmarkers = soak: long\naddopts = -p soak_counts -p no:cacheprovider\n")
+    pytester.makeini("[pytest]\nmarkers = soak\n slow\naddopts = -p soak_counts -p no:cacheprovider\n")
     pytester.makepyfile(test_it=TESTS)
     return pytester
 
 
-@pytest.mark.parametrize("words", [[], ["-m", "not slow"], ["-k", "test_"], ["-m", "soak"]])
-def test_long_ones_run_when_asked_for(here: pytest.Pytester, words: list[str]) -> None:
+@pytest.mark.parametrize(("words", "run"), [
+    ([], "short"), (["-m", "not other"], "short"), (["-k", "test_"], "short"), (["-m", "soak"], "long"),
+    (["--slow"], "short slow"), (["-m", "slow"], "slow"),
+])  # fmt: skip
+def test_long_ones_run_when_asked_for(here, words, run):
     done = here.inline_run(*words)
-    done.assertoutcome(passed=1)
-    assert [call.item.name for call in done.getcalls("pytest_runtest_setup")] == [
-        "test_long" if "soak" in words else "test_short"
-    ]
+    assert done.ret == 0
+    assert [call.item.name[5:] for call in done.getcalls("pytest_runtest_setup")] == run.split()
 
 
 def test_counts_are_written_when_all_passed(here: pytest.Pytester) -> None:

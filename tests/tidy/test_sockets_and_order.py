@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import ast
-import functools
 import re
 from collections.abc import Iterator
 
 import pytest
-from source_tree import Breach, Rule, Tree, breaches, imports, parse, python_files, read_tree
+from source_tree import Breach, Rule, Tree, breaches, imports, python_files, read_tree
 
 MAY_ASK_ADDRESSES = {
     "mrcore/engine/expr/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
@@ -26,14 +25,13 @@ SPAWNING = ("os.posix_spawn", "os.fork", "os.exec", "os.spawn", "os.system", "os
 TAKES_IN_ORDER = {"list", "tuple", "iter", "next", "enumerate", "map", "zip", "join", "dict", "fromkeys", "reversed"}
 
 
-def calls(tree: Tree, under: str = "mrcore/") -> Iterator[tuple[str, str, ast.Call]]:
-    """path::function of the innermost function, dotted name of what is called, and the call."""
-    for path, text in python_files(tree, under):
-        for where, name, call in _calls_of(text):
+def calls(tree: Tree, pattern: str) -> Iterator[tuple[str, str, ast.Call]]:
+    """path::function, dotted name of what is called, and the call; only of files that match the pattern."""
+    for path, text in python_files(tree):
+        for where, name, call in _calls_of(text) if re.search(pattern, text) else ():
             yield f"{path}::{where}", name, call
 
 
-@functools.lru_cache(maxsize=1024)
 def _calls_of(text: str) -> list[tuple[str, str, ast.Call]]:
     found: list[tuple[str, str, ast.Call]] = []
 
@@ -46,7 +44,7 @@ def _calls_of(text: str) -> list[tuple[str, str, ast.Call]]:
                 inner = f"{where}.{child.name}" if where else child.name
             visit(child, inner)
 
-    visit(parse(text), "")
+    visit(ast.parse(text), "")
     return found
 
 
@@ -56,7 +54,7 @@ def few_packages_start_and_connect(tree: Tree) -> Iterator[Breach]:
             for found in imports(path, text):
                 if found.module.split(".")[0] in CONNECTING and not found.typing_only:
                     yield Breach(path, f"imports {found.module}: sockets and processes are opened in {MAY_CONNECT}")
-    for where, name, _ in calls(tree):
+    for where, name, _ in calls(tree, "|".join(SPAWNING)):
         if name.startswith(SPAWNING) and not where.startswith(MAY_CONNECT):
             yield Breach(where, f"calls {name}: processes are started in {MAY_CONNECT}")
 
@@ -64,7 +62,7 @@ def few_packages_start_and_connect(tree: Tree) -> Iterator[Breach]:
 def new_interpreters_look_past_the_current_folder(tree: Tree) -> Iterator[Breach]:
     """In a clone it holds an mrcore without its kernels; anywhere, some file that poses as a module."""
     for path, text in tree.items():
-        for node in ast.walk(parse(text)) if path.endswith(".py") and "sys.executable" in text else ():
+        for node in ast.walk(ast.parse(text)) if path.endswith(".py") and "sys.executable" in text else ():
             if isinstance(node, ast.List | ast.Tuple):
                 words = [ast.unparse(element) for element in node.elts]
                 first = words.index("sys.executable") if "sys.executable" in words else len(words)
@@ -74,7 +72,7 @@ def new_interpreters_look_past_the_current_folder(tree: Tree) -> Iterator[Breach
 
 
 def no_order_by_address_or_hash(tree: Tree) -> Iterator[Breach]:
-    for where, name, _ in calls(tree):
+    for where, name, _ in calls(tree, r"\b(hash|id)\("):
         if name in ("hash", "id"):
             yield Breach(where, f"calls {name}(), which differs from process to process")
 
@@ -82,23 +80,27 @@ def no_order_by_address_or_hash(tree: Tree) -> Iterator[Breach]:
 def no_set_decides_an_order(tree: Tree) -> Iterator[Breach]:
     """Sees sets that are displayed, called for, annotated, or bound to a name in the same file."""
     for path, text in python_files(tree):
-        module = parse(text)
-        names = _set_names(module)
-        for node in ast.walk(module):
+        nodes = list(ast.walk(ast.parse(text)))
+        names = _set_names(nodes)
+        for node in nodes:
             if isinstance(node, ast.For | ast.comprehension) and _is_set(node.iter, names):
                 yield Breach(path, f"iterates over the set {ast.unparse(node.iter)}: sort it")
-            elif isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in TAKES_IN_ORDER:
+            elif isinstance(node, ast.Call) and _last_name(node.func) in TAKES_IN_ORDER:
                 for argument in node.args:
                     if _is_set(argument, names):
                         yield Breach(path, f"takes the set {ast.unparse(argument)} in its order: sort it")
 
 
+def _last_name(node: ast.expr) -> str:
+    return getattr(node, "id", None) or getattr(node, "attr", "")
+
+
 _SET_TYPE = re.compile(r"(?:frozen)?set\b")
 
 
-def _set_names(module: ast.Module) -> set[str]:
+def _set_names(nodes: list[ast.AST]) -> set[str]:
     names = set()
-    for node in ast.walk(module):
+    for node in nodes:
         if isinstance(node, ast.Assign) and _is_set(node.value, set()):
             names |= {ast.unparse(target) for target in node.targets}
         elif isinstance(node, ast.AnnAssign) and _SET_TYPE.match(ast.unparse(node.annotation)):
@@ -114,8 +116,8 @@ def _is_set(node: ast.expr, names: set[str]) -> bool:
     if isinstance(node, ast.BinOp):
         return _is_set(node.left, names) or _is_set(node.right, names)
     if isinstance(node, ast.Call):
-        return ast.unparse(node.func) in ("set", "frozenset")
-    return isinstance(node, ast.Set | ast.SetComp) or ast.unparse(node) in names
+        return getattr(node.func, "id", "") in ("set", "frozenset")
+    return isinstance(node, ast.Set | ast.SetComp) or (bool(names) and ast.unparse(node) in names)
 
 
 RULES: dict[Rule, dict[str, str]] = {
