@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Writes ``reference.md`` from the docstrings of the public names and from the parsers of the command.
+"""Writes ``reference/python.md`` from the public docstrings, and ``reference/cli.md`` from the argument parsers.
 
-The page must be the same on every machine and with every Python. So signatures and docstrings come from the source text
-and not from objects, and options come from the arguments of the parsers and not from argparse's formatter.
+The pages must be the same on every machine and with every Python. So signatures and docstrings come from the source
+text and not from objects, and options come from the arguments of the parsers and not from argparse's formatter.
 """
 
 from __future__ import annotations
@@ -22,28 +22,35 @@ import mrcore
 from mrcore.cli.parser import below
 from mrcore.cli.parsing import build_parser
 
-PAGE = Path(__file__).parent / "reference" / "python.md"
-HEAD = """\
-# Reference
+FOLDER = Path(__file__).parent / "reference"
+PYTHON_HEAD = """\
+# Python API reference
 
-All public names of `import mrcore as mr`, and all verbs and options of the command. An entry has the first paragraph of
-its documentation; `help(mr.read_csv)` and `mrcore help VERB` have the rest, with examples and whatever an entry calls
-"above" or "below". The [guide](../getting-started.md) is the place to begin, and the HTTP API of the service has
-[a document of its own](openapi.json).
+This page lists every public name of `import mrcore as mr` with its signature, summary and arguments. For the full
+docstring with examples, use `help(mr.read_csv)`. New users should read [Getting started](../getting-started.md) first.
+The [command line](cli.md) and the [HTTP API](openapi.json) have their own references.
 
-`docs/make_reference.py` writes this page from the code, so change the docstring or the parser, and run that script.
+The page is generated. To change it, edit the docstring and run `python docs/make_reference.py`.
+"""
+CLI_HEAD = """\
+# Command-line reference
+
+This page lists every `mrcore` command with its arguments and options. `mrcore help COMMAND` prints the same options in
+a terminal, with examples and notes. The [command-line guide](../guides/cli.md) covers common tasks and exit codes.
+
+The page is generated. To change it, edit the parser in `mrcore/cli/` and run `python docs/make_reference.py`.
 """
 SECTIONS = {
-    "Sources": ("dataflow.sources", "dataflow.listening"),
-    "Datasets": ("dataflow.dataset", "dataflow.grouped", "dataflow.sink"),
+    "Data sources": ("dataflow.sources", "dataflow.listening"),
+    "Datasets and sinks": ("dataflow.dataset", "dataflow.grouped", "dataflow.sink"),
     "Expressions": ("dataflow.expressions",),
-    "Aggregates": ("engine.aggregates",),
-    "Jobs": ("dataflow.mapreduce", "dataflow.running", "engine.context", "runtime.handle", "runtime.results"),
+    "Aggregations": ("engine.aggregates",),
+    "Batch jobs": ("dataflow.mapreduce", "dataflow.running", "engine.context", "runtime.handle", "runtime.results"),
     "Executors": ("dataflow.executors",),
     "Windows and streams": ("windowing", "dataflow.windowed", "dataflow.stream", "streaming"),
-    "The service": ("client",),
-    "Tests of streams": ("testing",),
-    "Errors": ("errors",),
+    "Service client": ("client",),
+    "Testing utilities": ("testing",),
+    "Exceptions": ("errors",),
     "Other names": ("",),
 }
 """The first section that has a pattern for the module of a name gets the name."""
@@ -69,12 +76,15 @@ SHARED_FROM = 3
 Definition = ast.FunctionDef | ast.ClassDef
 
 
-def draw_page() -> str:
-    """Returns the whole page."""
-    blocks = ["## Python", *_python(), "## The command", *_command(build_parser())]
-    titles = [block[4:] for block in blocks[: blocks.index("## The command")] if block.startswith("### ")]
-    links = [f"- [{title}](#{title.lower().replace(' ', '-')})" for title in (*titles, "The command")]
-    return "\n\n".join([HEAD.strip(), "\n".join(links), *blocks]) + "\n"
+def draw_pages() -> dict[str, str]:
+    """Returns the text of each page by its file name."""
+    return {"python.md": _page(PYTHON_HEAD, [*_python()]), "cli.md": _page(CLI_HEAD, [*_command(build_parser())])}
+
+
+def _page(head: str, blocks: list[str]) -> str:
+    titles = [block[3:] for block in blocks if block.startswith("## ")]
+    links = [f"- [{title}](#{title.lower().replace(' ', '-').replace('`', '')})" for title in titles]
+    return "\n\n".join([head.strip(), "\n".join(links), *blocks]) + "\n"
 
 
 # ---- Python ---------------------------------------------------------------------------------
@@ -96,11 +106,11 @@ def _python() -> Iterator[str]:
     for title in SECTIONS:
         values = [value for value in names_of if _section_of(value) == title]
         if values:
-            yield f"### {title}"
+            yield f"## {title}"
         for value in values:
-            yield "#### " + ", ".join([f"`{name}`" for name in names_of[value]])
+            yield "### " + ", ".join([f"`{name}`" for name in names_of[value]])
             if inspect.isclass(value):
-                yield from _class(names_of[value][0], value, has_members=title != "Aggregates", others=names_of)
+                yield from _class(names_of[value][0], value, has_members=title != "Aggregations", others=names_of)
             else:
                 yield from _function(names_of[value][0], _definition(value))
 
@@ -118,7 +128,7 @@ def _class(name: str, kind: type, *, has_members: bool, others: dict[Any, list[s
     if is_made and (parameters := _constructor(bases)) is not None:
         yield f"`{name}({parameters})`"
     if issubclass(kind, dict):
-        yield "Named arguments: " + ", ".join([f"`{field}`" for field in _fields(definition)]) + "."
+        yield "Keyword arguments: " + ", ".join([f"`{field}`" for field in _fields(definition)]) + "."
     if documented is not None:
         yield f"A subclass of `{others[documented][0]}`."
     yield from _text(definition, tuple([part for part in PARTS if part != "Args" or is_made or _fields(definition)]))
@@ -128,7 +138,7 @@ def _class(name: str, kind: type, *, has_members: bool, others: dict[Any, list[s
     for member, function in sorted(members.items()):
         text = ast.get_docstring(function) or ""
         if text and not member.startswith("_") and member not in INNER and "(for the engine)" not in text:
-            yield f"##### `{name.rpartition('.')[2]}.{member}`"
+            yield f"#### `{name.rpartition('.')[2]}.{member}`"
             yield from _function(member, function)
 
 
@@ -231,24 +241,24 @@ def _command(top: argparse.ArgumentParser) -> Iterator[str]:
             groups.setdefault(tuple(names), []).append(option)
     for name, parser in parsers.items():
         options = list(_options(parser))
-        yield f"### `{name}`"
+        yield f"{'###' if name.count(' ') > 1 else '##'} `{name}`"
         yield _plain((parser.description or "").partition("\n\n")[0])
         if inner := below(parser):
-            yield "Then one of: " + ", ".join([f"`{word}`" for word in inner]) + "."
+            yield "Subcommands: " + ", ".join([f"`{word}`" for word in inner]) + "."
         if own := [option for option in options if option not in shared]:
             yield _table(own)
         if more := [f"`{option.name}`" for option in options if option in shared]:
             yield f"[Shared options](#shared-options): {', '.join(more)}."
-    yield "### Shared options"
+    yield "## Shared options"
     yield "Every command also has `-h`, `--help`."
     for commands, options in groups.items():
-        yield "Of " + ", ".join([f"`{name.removeprefix('mrcore ')}`" for name in commands]) + ":"
+        yield "Options of " + ", ".join([f"`{name.removeprefix('mrcore ')}`" for name in commands]) + ":"
         yield _table(options)
 
 
 def _parsers(name: str, parser: argparse.ArgumentParser) -> Iterator[tuple[str, argparse.ArgumentParser]]:
     yield name, parser
-    if name != "mrcore submit":  # which has the verbs once more
+    if name != "mrcore submit":  # its subcommands repeat the top-level ones
         for word, inner in below(parser).items():
             yield from _parsers(f"{name} {word}", inner)
 
@@ -268,7 +278,7 @@ def _options(parser: argparse.ArgumentParser) -> Iterator[Option]:
 def _table(options: list[Option]) -> str:
     rows = [(f"`{option.usage}`", option.about) for option in options]
     lines = ["| " + " | ".join([cell.replace("|", r"\|") for cell in row]) + " |" for row in rows]
-    return "\n".join(["| argument | meaning |", "|---|---|", *lines])
+    return "\n".join(["| Argument | Description |", "|---|---|", *lines])
 
 
 def _plain(text: str) -> str:
@@ -277,4 +287,5 @@ def _plain(text: str) -> str:
 
 
 if __name__ == "__main__":
-    PAGE.write_text(draw_page(), encoding="utf-8")
+    for name, text in draw_pages().items():
+        (FOLDER / name).write_text(text, encoding="utf-8")
