@@ -20,7 +20,10 @@ SPLIT_PACKAGES = {
     "mrcore.streaming": ("mrcore.streaming.operators", "mrcore.streaming.state", "mrcore.streaming.worker"),
 }
 """Packages of 0.9.0, and the packages to which their modules have moved under the same names."""
-RENAMED_MODULES: dict[str, str] = {}
+RENAMED_MODULES: dict[str, str] = {
+    "mrcore.plan.part_nodes": "mrcore.plan.nodes",
+    "mrcore.plan.time_nodes": "mrcore.plan.nodes",
+}
 """Modules that were merged or renamed, and the modules that have their classes and functions."""
 
 

@@ -88,7 +88,7 @@ def follow(keys: KeyExtraction, arguments: argparse.Namespace) -> int:
 def _text_of(arguments: argparse.Namespace, spool: bytes) -> Scan:
     from mrcore.cli.graph_run import text_of
     from mrcore.dataflow.listening import listen
-    from mrcore.plan.time_nodes import FollowedScan
+    from mrcore.plan.nodes import FollowedScan
 
     scan = text_of(arguments)
     paths = scan.paths
@@ -104,8 +104,7 @@ def _text_of(arguments: argparse.Namespace, spool: bytes) -> Scan:
 def _sink_of(keys: KeyExtraction, text: Scan, arguments: argparse.Namespace) -> Sink:
     from mrcore.dataflow.ends import place_at
     from mrcore.dataflow.sink import Sink, in_memory
-    from mrcore.plan.nodes import Counting, Group, Tokens, Write
-    from mrcore.plan.time_nodes import Changes
+    from mrcore.plan.nodes import Changes, Counting, Group, Tokens, Write
     from mrcore.runtime.sinks.names import target_of
     from mrcore.runtime.sinks.spelling import COMMAND
     from mrcore.streaming.sinks.printed import PrintedEnd

@@ -9,7 +9,7 @@ from mrcore.dataflow.row_making import RowMaking
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Columnar
 from mrcore.plan import nodes
-from mrcore.plan.part_nodes import RowBatches
+from mrcore.plan.nodes import RowBatches
 from mrcore.plan.properties import columns_of
 
 TYPE_CHECKING = False

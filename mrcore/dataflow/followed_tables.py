@@ -18,8 +18,7 @@ from mrcore.errors import InputError, UsageError
 from mrcore.formats.inputs import walk_folder
 from mrcore.formats.paths import followed_paths
 from mrcore.formats.skipping import Skipping
-from mrcore.plan.nodes import Table
-from mrcore.plan.time_nodes import FollowedTable
+from mrcore.plan.nodes import FollowedTable, Table
 from mrcore.storage.stream_records import list_records
 from mrcore.streaming.planner.kept_schema import with_kept_schema
 from mrcore.streaming.runner.state_folder import read_begun

@@ -86,7 +86,7 @@ class Grouped(Generic[DatasetT]):
             UsageError: there is no such column, or it has values of several types.
         """
         from mrcore.dataflow.arguments import whole_number
-        from mrcore.plan.part_nodes import Best
+        from mrcore.plan.nodes import Best
 
         order = order_of("top", self._plan, columns, descending)
         count = whole_number(count, 1, "top of")

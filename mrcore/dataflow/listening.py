@@ -82,8 +82,8 @@ def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
 
     from mrcore.formats.csv_dialect import CsvOptions
     from mrcore.formats.csv_header import encode_row
+    from mrcore.plan.nodes import FollowedScan, FollowedTable
     from mrcore.plan.tables import csv_table, json_table
-    from mrcore.plan.time_nodes import FollowedScan, FollowedTable
 
     paths = (listener.spool,)
     if form == "text":

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 from mrcore.dataflow.arguments import whole_number
 from mrcore.dataflow.row_ends import RowEnds
 from mrcore.errors import UsageError
-from mrcore.plan.part_nodes import Limit, Sample
+from mrcore.plan.nodes import Limit, Sample
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -19,8 +19,7 @@ from mrcore.formats.inputs import find_inputs
 from mrcore.formats.row_form import Parquet
 from mrcore.plan.explain import show_chain
 from mrcore.plan.functions import is_ours
-from mrcore.plan.nodes import Apply, Scan, Table
-from mrcore.plan.part_nodes import Limit, SampledTable
+from mrcore.plan.nodes import Apply, Limit, SampledTable, Scan, Table
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.rules import forget_times

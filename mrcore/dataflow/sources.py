@@ -65,7 +65,7 @@ def read_text(
     from mrcore.plan.nodes import Scan
 
     if follow:
-        from mrcore.plan.time_nodes import FollowedScan as Scan
+        from mrcore.plan.nodes import FollowedScan as Scan
     return _dataset(Scan(text_paths(paths_of(paths), all_files=all_files), encoding, is_raw(compression)))
 
 

@@ -10,9 +10,8 @@ from mrcore.dataflow.batch_methods import BatchMethods
 from mrcore.engine.row_spec import Clock
 from mrcore.errors import UsageError
 from mrcore.plan.clocks import clocked
-from mrcore.plan.nodes import Node, Scan, Table, walk
+from mrcore.plan.nodes import PLAYED, EventTime, Node, Scan, Table, walk
 from mrcore.plan.properties import fields_of
-from mrcore.plan.time_nodes import PLAYED, EventTime
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -167,7 +166,7 @@ class TimeMethods(BatchMethods[T_co]):
         Args:
             every: the least time between two epochs with rows.
         """
-        from mrcore.plan.time_nodes import Changes
+        from mrcore.plan.nodes import Changes
         from mrcore.windowing.times import parse_duration
 
         return self._step(Changes, parse_duration(every, "every", least=1))

@@ -8,8 +8,7 @@ from mrcore.dataflow.grouped import Grouped, check_keys_of
 from mrcore.engine.row_spec import BOUNDS
 from mrcore.engine.row_spec import Windows as WindowsStep
 from mrcore.errors import UsageError
-from mrcore.plan.nodes import GroupBy, Node
-from mrcore.plan.time_nodes import InSessions, InWindows, LateForSessions
+from mrcore.plan.nodes import GroupBy, InSessions, InWindows, LateForSessions, Node
 from mrcore.windowing.windows import Sessions, Sliding, Tumbling
 
 TYPE_CHECKING = False

@@ -11,10 +11,23 @@ from mrcore.engine.row_spec import TIMES
 from mrcore.engine.rows.untimed import PARSED
 from mrcore.errors import UsageError
 from mrcore.plan.functions.window_functions import visible
-from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, on_top_of, rebuild
-from mrcore.plan.part_nodes import RowBatches, Sample
+from mrcore.plan.nodes import (
+    Apply,
+    Batches,
+    Clocked,
+    EventTime,
+    Node,
+    RowBatches,
+    Sample,
+    Scan,
+    Select,
+    Table,
+    Tokens,
+    Where,
+    on_top_of,
+    rebuild,
+)
 from mrcore.plan.properties import columns_of
-from mrcore.plan.time_nodes import Clocked, EventTime
 
 
 def leave_out_repeats(plan: Node) -> Node:

@@ -1,4 +1,8 @@
-"""Shows a plan as text: in one line, as the chain of calls that made it; as a tree; or as stages with their tiers."""
+"""Renders a plan as text: as the chain of calls that built it, as a tree, or as stages with their execution tiers.
+
+The text of :func:`show_chain` is a stored format: a stream saves it in ``program.json`` and compares it on resume. It
+includes every event-time argument that affects the result, and must not change.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,8 @@ from typing import Any
 import msgspec
 
 from mrcore.config import show_size
-from mrcore.engine.expr.expressions import SHOWN_WHOLE, show
+from mrcore.engine.expr import expressions
+from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping
 from mrcore.engine.udf.program import BatchFunction
 from mrcore.formats.row_form import Arrow, Csv, JsonLines, Parquet
@@ -20,18 +25,30 @@ from mrcore.plan.functions.sampled import ByContent, ByPlace
 from mrcore.plan.nodes import (
     Apply,
     Batches,
+    Best,
     Cached,
+    Changes,
+    Clocked,
     Collect,
     Counting,
     Distinct,
+    EventTime,
+    FollowedTable,
     Group,
     GroupBy,
+    InSessions,
+    InWindows,
     Items,
     Join,
+    LateForDays,
+    LateForSessions,
+    Limit,
     Node,
     Order,
     Postings,
     Repartition,
+    RowBatches,
+    Sample,
     Scan,
     Select,
     Sort,
@@ -42,7 +59,6 @@ from mrcore.plan.nodes import (
     Where,
     Write,
 )
-from mrcore.plan.part_nodes import Best, Limit, RowBatches, Sample
 from mrcore.plan.physical.map_joins import map_join_of
 from mrcore.plan.physical.native_rows import LEFT_ROWS, conditions_on
 from mrcore.plan.physical.stages import (
@@ -65,12 +81,11 @@ from mrcore.plan.physical.stages import (
     Text,
     Top,
 )
-from mrcore.plan.time_nodes import FollowedTable
-from mrcore.plan.time_text import TimeNode, show_given, show_time
+from mrcore.windowing.times import UNITS, show_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.row_spec import RowAggregate
+    from mrcore.engine.row_spec import Clock, RowAggregate
     from mrcore.engine.spec import KeyExtraction
 
 SHOWN_MAX = 200  # characters of a chain in one line
@@ -79,9 +94,15 @@ PATHS_SHOWN = 2
 STEPS_SHOWN = 12
 DEPTH_MAX = 30  # nodes below this depth are not indented further
 
-_KINDS = {"map_record": "map", "batches": "map_batches"}  # what users call these steps
-_ENDS = {"arrow": "ipc", "tabs": "tsv"}  # what the methods are called that write these forms, if not like them
+_KINDS = {"map_record": "map", "batches": "map_batches"}  # the public names of these calls
+_WRITE_METHODS = {"arrow": "ipc", "tabs": "tsv"}  # formats whose write_*() method has another name
 _FORMS = {Csv: "csv", JsonLines: "jsonl", Parquet: "parquet", Arrow: "ipc"}
+_TimeNode = Changes | EventTime | Clocked | InWindows | InSessions | LateForDays | LateForSessions
+_DISORDER, _FUTURE = 5 * UNITS["s"], UNITS["h"]  # the defaults of with_time()
+_LATER_OPTIONS = (
+    "fills", "skip_lines", "escape", "comment", "lazy_quotes", "skip_spaces", "decimal", "thousands", "drop_empty_rows"
+)  # fmt: skip
+_NUMBERS = {(1_000_000, 1): "s", (1000, 1): "ms", (1, 1000): "ns"}
 
 
 def show_chain(plan: Node, *, is_whole: bool = False) -> str:
@@ -95,24 +116,24 @@ def show_chain(plan: Node, *, is_whole: bool = False) -> str:
     while plan.inputs and (is_whole or size < SHOWN_MAX):
         calls.append(f".{show_node(plan, SHOWN_WHOLE if is_whole else EXPRESSION_MAX)}")
         size += len(calls[-1])
-        plan = _seen(plan.inputs[0])
+        plan = _skip_hidden(plan.inputs[0])
     return (f"{show_node(plan)}" if not plan.inputs else "...") + "".join(reversed(calls))
 
 
 def show_steps(plan: Node) -> str:
-    """Returns the names of a plan's steps without its end, ``read_text.words.count.filter``, as a name for its job.
+    """Returns a job name of the plan's calls without its sink, such as ``read_text.words.count.filter``.
 
     The name has no paths and no arguments, so that it is the same on every machine.
     """
     names: list[str] = []
     while plan.inputs and len(names) < STEPS_SHOWN:
-        plan = _seen(plan.inputs[0])
+        plan = _skip_hidden(plan.inputs[0])
         names.append(show_node(plan).partition("(")[0])
     return ("..." if plan.inputs else "") + ".".join(reversed(names))
 
 
 def show_tree(plan: Node) -> str:
-    """Returns one line per node: the end first, and the inputs of each node below it, where it stands first."""
+    """Returns one line per node, root first. A shared node is expanded only at its first occurrence."""
     lines: list[str] = []
     left, seen = [(plan, 0)], dict[bytes, None]()
     while left:
@@ -121,18 +142,18 @@ def show_tree(plan: Node) -> str:
         seen[node.digest] = None
         start = "  " * max(0, min(depth, DEPTH_MAX) - 1) + ("└ " if depth else "")
         lines.append(start + show_node(node) + (", as above" if is_known else ""))
-        left += [] if is_known else [(_seen(one), depth + 1) for one in reversed(node.inputs)]
+        left += [] if is_known else [(_skip_hidden(one), depth + 1) for one in reversed(node.inputs)]
     return "\n".join(lines)
 
 
 def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
-    """Returns the call that made a node, with ``most`` characters of each expression."""
+    """Returns the call that built a node, with at most ``most`` characters of each expression."""
     if isinstance(node, Scan) and node.form is not None and node.column is not None:
         return f"read_{_FORMS[type(node.form)]}({_show_paths(node.paths)}).field({node.column.name!r})"
     if isinstance(node, Scan):
         return f"read_text({_show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
     if isinstance(node, Table):
-        given = show_given(node) if isinstance(node, FollowedTable) else ""
+        given = _show_read_options(node) if isinstance(node, FollowedTable) else ""
         return f"read_{_FORMS[type(node.form)]}({_show_paths(node.paths)}{given})"
     if isinstance(node, Where):
         return f"where({show(node.condition, most)})"
@@ -141,8 +162,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     if isinstance(node, Join):
         on = [a if a == b else f"{a}={b}" for a, b in zip(node.left_on, node.right_on, strict=True)]
         return f"join(on={', '.join(on)}, how={node.how!r})"
-    if isinstance(node, TimeNode):
-        return show_time(node)
+    if isinstance(node, _TimeNode):
+        return _show_time(node)
     if isinstance(node, Select):
         columns = ", ".join(f"{name}={show(one, most)}" for name, one in node.columns if not name.startswith(HIDDEN))
         return f"{'with_columns' if node.keeps else 'select'}({columns})"
@@ -175,11 +196,11 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return _show_part(node)
     if isinstance(node, Distinct):
         return f"distinct({'approx=True' if node.approx else ''})"
-    return _show_end(node)
+    return _show_sink(node)
 
 
-def _seen(node: Node) -> Node:
-    """Returns the node itself, or the one below if it only makes columns that nobody sees."""
+def _skip_hidden(node: Node) -> Node:
+    """Skips projections that only add hidden columns."""
     while isinstance(node, Select) and node.keeps and all(name.startswith(HIDDEN) for name, _ in node.columns):
         node = node.input
     return node
@@ -199,9 +220,63 @@ def _show_part(node: Limit | Best | Sample) -> str:
     return f"group_by({', '.join(map(repr, node.by))}).top({node.limit}, {order})"
 
 
-def _show_end(node: Node) -> str:
+def _show_read_options(table: FollowedTable) -> str:
+    """Returns the reader arguments of a stream that differ from their defaults."""
+    shown = f", types={dict(table.given)}" if table.given else ""
+    if isinstance(table.form, Csv):
+        usual = Csv()
+        for name in ("delimiter", "quote", "names", "nulls", "encoding", *_LATER_OPTIONS):
+            if (value := getattr(table.form, name)) != getattr(usual, name) and name not in table.form.detected:
+                shown += f", {'header' if name == 'names' else name}={value!r}"
+    return shown
+
+
+def _show_time(node: _TimeNode) -> str:
+    """Returns the calls that built an event-time node."""
+    if isinstance(node, Changes):
+        return "changes()"
+    if isinstance(node, EventTime | Clocked):
+        clock = node.clock if isinstance(node, EventTime) else node.step
+        name = clock.time
+        form: object = node.format if isinstance(node, EventTime) else ""
+        if name.startswith(HIDDEN) and isinstance(node.input, Select):
+            parsed = dict(node.input.columns)[name]
+            (name,) = columns_in(parsed)
+            stated = parsed.arguments[-1] if isinstance(parsed, expressions.Call) else None
+            form = stated.value if isinstance(stated, Lit) else ""
+        return f"with_time({name!r}{f', format={form!r}' * bool(form)}{_show_clock(clock)}){_show_deduplication(clock)}"
+    if isinstance(node, InWindows):
+        return f"window({node.shown}{_show_lateness(node.step.grace, node.step.early)})"
+    if isinstance(node, LateForDays):
+        return f"window({node.shown}{_show_lateness(node.step.windows.grace, 0)}).late()"
+    when = _show_lateness(node.grace, node.early if isinstance(node, InSessions) else 0)
+    late = f".group_by({', '.join(map(repr, node.by))}).late()" if isinstance(node, LateForSessions) else ""
+    return f"window(Sessions(gap={show_duration(node.gap)!r}){when}){late}"
+
+
+def _show_clock(clock: Clock) -> str:
+    unit = _NUMBERS.get((clock.multiply, clock.divide))
+    shown = f", unit={unit!r}" if unit else ""
+    if clock.disorder != _DISORDER:
+        shown += f", disorder={None if clock.disorder < 0 else show_duration(clock.disorder)!r}"
+    if clock.disorder >= 0 and clock.future != _FUTURE:
+        shown += f", future={None if clock.future < 0 else show_duration(clock.future)!r}"
+    return shown
+
+
+def _show_lateness(grace: int, early: int) -> str:
+    shown = f", grace={show_duration(grace)!r}" if grace else ""
+    return shown + (f", early={show_duration(early)!r}" if early else "")
+
+
+def _show_deduplication(clock: Clock) -> str:
+    ids = ", ".join(map(repr, clock.ids))
+    return f".distinct({ids}, within={show_duration(clock.within)!r})" if ids else ""
+
+
+def _show_sink(node: Node) -> str:
     if isinstance(node, Write):
-        return f"write_{_ENDS.get(node.format, node.format)}({'single=True' if node.single else ''})"
+        return f"write_{_WRITE_METHODS.get(node.format, node.format)}({'single=True' if node.single else ''})"
     if isinstance(node, Collect):
         return "collect()" if node.limit is None else f"take({node.limit})"
     return "sum()" if isinstance(node, Total) else f"{type(node).__name__.lower()}()"
@@ -244,7 +319,7 @@ def show_code(code: Any) -> str:
 
 
 def show_stages(graph: StageGraph) -> str:
-    """Returns what runs: the tier of each stage, what its map tasks do and, behind an exchange, its reduce tasks."""
+    """Returns the physical plan: the tier of each stage, its map side and, after an exchange, its reduce side."""
     lines = []
     for index, (stage, told) in enumerate(zip(graph.stages, told_stages(graph), strict=True)):
         lines += [f"stage {index}    {told['tier']}", *[f"  map      {text}" for text in told["maps"]]]
@@ -273,7 +348,7 @@ def told_stages(graph: StageGraph) -> list[dict[str, Any]]:
 
 
 def _opaque_type(graph: StageGraph, index: int) -> str:
-    """Returns the type of an object for which a resumed job compares files; empty if it compares all functions."""
+    """Returns the type of an object that cannot be fingerprinted, so that resuming compares files; or ``""``."""
     from mrcore.plan.physical.programs import is_ours_alone, programs_of
 
     stage = graph.stages[index]

@@ -6,12 +6,12 @@ A node refers to its inputs, so a plan is represented by its last node::
     top        Collect(Sort(Group(Tokens(Scan(paths), keys), Counting()), limit=20))
     index      Write(Group(Tokens(Scan(paths), keys, document=True), Postings()))
     aggregate  Write(GroupBy(Table(paths, form, columns), by, aggregates))
-    own steps  Collect(Group(Apply(Scan(paths), "map", function), mr.Sum()))
+    UDFs       Collect(Group(Apply(Scan(paths), "map", function), mr.Sum()))
 
 Each node has a digest of its class, its fields and its inputs' digests. Nodes with the same digest are equal, and this
-is how :mod:`mrcore.plan.rewrite` finds what two branches share. The digest covers a user's function by identity, which
-is enough while the plan is alive. :mod:`mrcore.plan.properties` computes what follows from a node, such as the type of
-its elements.
+is how :mod:`mrcore.plan.rewrite` finds what two branches share. The digest covers a UDF by identity, which is
+enough while the plan is alive. :mod:`mrcore.plan.properties` derives a node's properties, such as its element type.
+Service bundles contain pickled plans, so class names and field order are a stored format.
 """
 
 from __future__ import annotations
@@ -22,31 +22,37 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from mrcore.engine.expr.expressions import Expression
-from mrcore.engine.row_spec import RowAggregate, RowStep
 from mrcore.engine.spec import LINES as LINES
 from mrcore.engine.spec import KeyExtraction
-from mrcore.formats.row_form import Column, RowForm
-from mrcore.formats.text_options import TextOptions
 from mrcore.plan.digests import Digested, Identity, digest_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from mrcore.connectors.listen.listener import Listener
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.engine.row_spec import Clock, RowAggregate, RowStep, Sampling, TooLate, Windows
+    from mrcore.engine.udf.program import BatchFunction
+    from mrcore.formats.row_form import Column, RowForm
+    from mrcore.formats.text_options import TextOptions
+
 T = TypeVar("T")
+
+PLAYED = "the rows of a test, which only a mrcore.testing.StreamDriver plays"
+"""The placeholder path of a table whose rows come from a ``StreamDriver``."""
 
 
 class Counting(msgspec.Struct, frozen=True):
-    """Counts how often each element occurs, and leaves out elements that occur fewer than ``least`` times."""
+    """Counts the occurrences of each element, and drops elements that occur fewer than ``least`` times."""
 
     least: int = 1
 
 
 class Postings(msgspec.Struct, frozen=True):
-    """Lists the files of each token in path order, given pairs of a token and its file."""
+    """Builds an inverted index from ``(token, file)`` pairs: the files of each token, in path order."""
 
-    counts: bool = False  # also say how often the token occurs in each file
+    counts: bool = False  # include the token's frequency in each file
 
 
 class Hooks(msgspec.Struct, frozen=True):
@@ -57,11 +63,11 @@ class Hooks(msgspec.Struct, frozen=True):
 
 
 class Node(Digested, frozen=True, eq=False, kw_only=True, dict=True):
-    """A part of a plan. Its ``__dict__`` holds the results of :func:`cached_in_nodes`."""
+    """Base class of logical operators. Its ``__dict__`` holds the results of :func:`cached_in_nodes`."""
 
     @property
     def is_bounded(self) -> bool:
-        """Whether its elements end some time."""
+        """Whether the input is finite, as opposed to a stream."""
         return not self.inputs or _is_bounded(self)
 
     @property
@@ -90,6 +96,9 @@ def _connected(alone: list[Any], inputs: list[list[int]]) -> Node:
     return made[-1]
 
 
+# ---- sources
+
+
 class Scan(Node, frozen=True, eq=False):
     """The lines of text files: bytes, or str if an encoding is given.
 
@@ -101,24 +110,60 @@ class Scan(Node, frozen=True, eq=False):
     raw: bool = False  # read the bytes as they are, even if a file looks compressed
     form: RowForm | None = None
     column: Column | None = None
-    cut: bytes = b""  # of a stream, encoded: the files count up to there; empty: all of them does
+    cut: bytes = b""  # encoded source offsets of a stream, at which reading stops; empty: read everything
 
 
 class Table(Node, frozen=True, eq=False):
-    """The rows of files: dicts of the values of their columns, by name."""
+    """The rows of files, as dicts by column name."""
 
     paths: tuple[str | bytes, ...]
     form: RowForm
     columns: tuple[Column, ...]
     raw: bool = False
-    inner: tuple[Column, ...] = ()  # columns inside the values of these, by which rows can be grouped
-    steps: tuple[RowStep, ...] = ()  # what native code does with the rows; only GroupBy reads them then
-    size: int | None = None  # about how many bytes of text the files have; None: nobody knows
-    cut: bytes = b""  # of a stream, encoded: the files count up to there; empty: all of them does
+    inner: tuple[Column, ...] = ()  # nested fields, which can be grouping keys
+    steps: tuple[RowStep, ...] = ()  # native steps fused into the scan; if there are any, the consumer is a GroupBy
+    size: int | None = None  # estimated bytes of text in the files; None: unknown
+    cut: bytes = b""  # encoded source offsets of a stream, at which reading stops; empty: read everything
+
+
+class SampledTable(Table, frozen=True, eq=False, kw_only=True):
+    """A table scan that reads a sample of the rows."""
+
+    sample: Sampling
+
+
+class FollowedTable(Table, frozen=True, eq=False):
+    """An unbounded table: the rows of growing and new files.
+
+    Attributes:
+        listener: the listener whose spool the files are; None if another program writes them.
+        given: names and types of the columns that are declared, not inferred.
+        arguments: see :class:`mrcore.streaming.planner.kept_schema.KeptSchema`.
+    """
+
+    listener: Listener | None = None
+    given: tuple[tuple[str, str], ...] = ()
+    arguments: str = ""
+
+    @property
+    def is_bounded(self) -> bool:
+        """Always false."""
+        return False
+
+
+class FollowedScan(Scan, frozen=True, eq=False):
+    """An unbounded text scan: the lines of growing and new files. ``listener`` is as in :class:`FollowedTable`."""
+
+    listener: Listener | None = None
+
+    @property
+    def is_bounded(self) -> bool:
+        """Always false."""
+        return False
 
 
 class Items(Node, frozen=True, eq=False):
-    """Objects of the program, in their order. The digest covers them by identity, because there may be millions."""
+    """In-memory objects, in order. The digest covers them by identity, because there may be millions."""
 
     items: tuple[Any, ...]
 
@@ -126,8 +171,11 @@ class Items(Node, frozen=True, eq=False):
         msgspec.structs.force_setattr(self, "digest", digest_of(["Items", Identity(self.items)]))
 
 
+# ---- transformations
+
+
 class Step(Node, frozen=True, eq=False):
-    """A node with one input."""
+    """Base class of operators with one input."""
 
     input: Node
 
@@ -150,7 +198,7 @@ class Tokens(Step, frozen=True, eq=False):
 
 
 class Apply(Step, frozen=True, eq=False):
-    """Calls a function with each element."""
+    """Calls a UDF for each element."""
 
     kind: str  # map, filter, flat_map, key_by; map_record: a flat_map whose function also gets ctx
     code: Callable[..., Any]
@@ -158,43 +206,84 @@ class Apply(Step, frozen=True, eq=False):
 
 
 class Batches(Step, frozen=True, eq=False):
-    """Calls a function with arrays that hold many lines or words at a time."""
+    """Calls a vectorized UDF with arrays of lines or words."""
 
     code: Callable[..., Any]
     hooks: Hooks = Hooks()
 
 
+class RowBatches(Step, frozen=True, eq=False):
+    """Calls a vectorized UDF with Arrow record batches."""
+
+    code: BatchFunction
+
+
 class Where(Step, frozen=True, eq=False):
-    """The rows for which a condition is true, and not null."""
+    """Keeps the rows for which a predicate is true, and not null."""
 
     condition: Expression
 
 
 class Select(Step, frozen=True, eq=False):
-    """Rows of new columns; with ``keeps``, the other columns of each row stay, too."""
+    """A projection; with ``keeps``, the input columns are kept as well."""
 
     columns: tuple[tuple[str, Expression], ...]
     keeps: bool = False
 
 
 class Order(Step, frozen=True, eq=False):
-    """The rows sorted by the values of columns, each with whether it descends; equal ones stay in their order."""
+    """A stable sort of rows. ``by`` has pairs of a column and whether it is descending."""
 
     by: tuple[tuple[str, bool], ...]
-    names: tuple[str, ...] = ()  # of all columns, as state_columns() finds them
-    columns: tuple[Column, ...] = ()  # the same, if rows have no others
+    names: tuple[str, ...] = ()  # of all columns; set by state_columns()
+    columns: tuple[Column, ...] = ()  # the schema, if rows have no other columns
+
+
+class FirstOfOrder(Order, frozen=True, eq=False, kw_only=True):
+    """A sort of which only the first ``limit`` rows are read (top-N). It may produce more."""
+
+    limit: int
+
+
+class Best(Step, frozen=True, eq=False):
+    """The top ``limit`` rows of each group; the groups are sorted by key.
+
+    Attributes:
+        by: the grouping columns.
+        order: as ``by`` of :class:`Order`.
+        names, columns: as in :class:`Order`.
+    """
+
+    by: tuple[str, ...]
+    order: tuple[tuple[str, bool], ...]
+    limit: int
+    names: tuple[str, ...] = ()
+    columns: tuple[Column, ...] = ()
+
+
+class Limit(Step, frozen=True, eq=False):
+    """The first ``limit`` elements, in the order of :class:`Collect`."""
+
+    limit: int
+
+
+class Sample(Step, frozen=True, eq=False):
+    """A Bernoulli sample of the elements. :mod:`mrcore.plan.rewrite.samples` replaces this node."""
+
+    fraction: float
+    seed: int
 
 
 class Group(Step, frozen=True, eq=False):
-    """Brings equal keys together, sorted by key. Without an aggregate and ``combine``, a key has all of its values.
+    """Groups pairs by key, sorted by key. Without ``aggregate`` and ``combine``, a key keeps all of its values.
 
     Attributes:
         aggregate: :class:`Counting`, :class:`Postings`, or an aggregate of the pairs' values, such as ``mr.Sum()``.
         combine: ``combine(key, values, ctx)`` yields pairs of the same key; it may be called any number of times.
-        reduce: ``reduce(key, values, ctx)`` yields the elements that come out.
-        partitioner: ``partitioner(key, partitions)`` returns the partition of a key; by default a hash decides.
-        partitions: how many partitions; None: the engine chooses.
-        early: map tasks fold their own values, so that less is shuffled; see :func:`mrcore.plan.rewrite.rules.lift`.
+        reduce: ``reduce(key, values, ctx)`` yields the output elements.
+        partitioner: ``partitioner(key, partitions)`` returns the partition of a key; by default keys are hashed.
+        partitions: their number; None: the engine chooses.
+        early: map tasks pre-aggregate, so that less is shuffled; see :func:`mrcore.plan.rewrite.rules.lift`.
     """
 
     aggregate: Any = None
@@ -207,12 +296,12 @@ class Group(Step, frozen=True, eq=False):
 
 
 class GroupBy(Step, frozen=True, eq=False):
-    """Groups rows by the values of columns: a row of the key and the aggregates for each group, sorted by key."""
+    """Aggregates rows: one row of the key and the aggregates for each group, sorted by key."""
 
     by: tuple[str, ...]
     aggregates: tuple[RowAggregate, ...]
-    columns: tuple[Column, ...] = ()  # of the rows, as state_columns() finds them
-    shown: tuple[str, ...] = ()  # the columns of the key as rows have them, if not in the order of ``by``
+    columns: tuple[Column, ...] = ()  # the input schema; set by state_columns()
+    shown: tuple[str, ...] = ()  # the key columns in output order, if that differs from ``by``
 
 
 class Repartition(Step, frozen=True, eq=False):
@@ -230,13 +319,13 @@ class Sort(Step, frozen=True, eq=False):
 
 
 class Distinct(Step, frozen=True, eq=False):
-    """Each distinct element once, sorted. With ``approx``, only their number is wanted, and an estimate is enough."""
+    """Each distinct element once, sorted. With ``approx``, only an estimate of their number is needed."""
 
     approx: bool = False
 
 
 class Branches(Node, frozen=True, eq=False):
-    """A node with any number of inputs."""
+    """Base class of operators with any number of inputs."""
 
     branches: tuple[Node, ...]
 
@@ -254,9 +343,9 @@ class Union(Branches, frozen=True, eq=False):
     """The elements of all branches, one branch after the other.
 
     Attributes:
-        columns: those of the rows, if there are any and ``is_known``. Loops make unions of unions, so that to look for
-            them in all branches again and again would take exponential time. A changed node has to be looked at anew.
-        inner: the same of the columns inside their values.
+        columns: the cached schema, valid if ``is_known``. Loops nest unions, so deriving it from the branches each time
+            would take exponential time. :meth:`reading` discards it when a branch changes.
+        inner: the cached nested fields.
     """
 
     columns: tuple[Column, ...] | None = None
@@ -265,7 +354,7 @@ class Union(Branches, frozen=True, eq=False):
 
 
 class Join(Node, frozen=True, eq=False):
-    """Rows of two datasets whose keys are equal; ``how`` is one of :data:`mrcore.plan.joins.HOWS`."""
+    """An equi-join of two datasets of rows; ``how`` is one of :data:`mrcore.plan.joins.HOWS`."""
 
     left: Node
     right: Node
@@ -273,12 +362,12 @@ class Join(Node, frozen=True, eq=False):
     right_on: tuple[str, ...]
     how: str = "inner"
     suffix: str = "_right"
-    columns: tuple[tuple[Column, ...], tuple[Column, ...]] | None = None  # of both, as state_columns() finds them
-    floats: tuple[bool, ...] = ()  # whether ints meet floats, for each column of the key
+    columns: tuple[tuple[Column, ...], tuple[Column, ...]] | None = None  # both schemas; set by state_columns()
+    floats: tuple[bool, ...] = ()  # for each key column, whether ints are compared with floats
     whole: tuple[bool, bool] = (False, False)  # whether the rows of each side have no other columns
-    held: bool = False  # each process holds the right rows in memory; see mrcore.plan.rewrite.held_sides
-    first: str = ""  # which side is to be shuffled first, if any; see mrcore.plan.rewrite.first_sides
-    table_bytes: int = 0  # up to which size its rows may be held instead; 0: never; see mrcore.plan.physical.map_joins
+    held: bool = False  # a broadcast hash join of the right side; see mrcore.plan.rewrite.held_sides
+    first: str = ""  # the build side of a runtime filter, if any; see mrcore.plan.rewrite.first_sides
+    table_bytes: int = 0  # broadcast the build side up to this size; 0: never; see mrcore.plan.physical.map_joins
 
     @property
     def inputs(self) -> tuple[Node, ...]:
@@ -294,24 +383,24 @@ class Join(Node, frozen=True, eq=False):
 
 
 class Verify(Step, frozen=True, eq=False):
-    """The same elements. The job also tests whether the plan's aggregates keep their promises."""
+    """Passes its input on, and makes the job test the algebraic properties that its aggregates declare."""
 
 
 class Checkpoint(Step, frozen=True, eq=False):
-    """The same elements, kept on disk until the job is done."""
+    """Materializes its input on disk until the job is done."""
 
-    columns: tuple[Column, ...] = ()  # of rows that have no others, as state_columns() finds them
+    columns: tuple[Column, ...] = ()  # the schema, if rows have no other columns; set by state_columns()
 
 
 class Cache(Step, frozen=True, eq=False):
-    """The same elements, kept on disk in ``cell`` for later jobs of the program."""
+    """Materializes its input on disk, in ``cell``, for later jobs of the program."""
 
     cell: Any  # a mrcore.runtime.cache.CacheCell
-    columns: tuple[Column, ...] = ()  # of rows that have no others, as state_columns() finds them
+    columns: tuple[Column, ...] = ()  # the schema, if rows have no other columns; set by state_columns()
 
 
 class Cached(Node, frozen=True, eq=False):
-    """The elements that an earlier job has left in a cell."""
+    """Reads the elements that an earlier job has stored in a cache cell."""
 
     stored: Any  # a mrcore.plan.physical.stages.Stored
     type: str | None = None  # of its elements, as mrcore.plan.properties.element_type() returns it
@@ -319,19 +408,97 @@ class Cached(Node, frozen=True, eq=False):
 
 
 class InOrder(Step, frozen=True, eq=False):
-    """The same elements sorted by key, where another reader wants them in part files. Only lowering makes this node."""
+    """Sorts by key for one consumer of a shared node, where another wants part files. Only lowering inserts it."""
 
 
 class InParts(Step, frozen=True, eq=False):
-    """The same keys of native code in so many partitions, where another reader wants another number. As above."""
+    """Repartitions a shared native stage for a consumer that needs ``parts`` partitions. Only lowering inserts it."""
 
     parts: int | None
 
 
-class End(Step, frozen=True, eq=False, kw_only=True):
-    """The last node of a plan, or one of several: see :class:`Ends`."""
+# ---- event time
 
-    number: int = 0  # index among the ends of a job, so that two equal ends stay apart
+
+class Changes(Step, frozen=True, eq=False):
+    """The changelog of a running aggregate: a key and its number, whenever the number has changed.
+
+    Attributes:
+        every: the minimum interval between two updates, in microseconds.
+    """
+
+    every: int
+
+
+class EventTime(Step, frozen=True, eq=False):
+    """Declares the event-time column of its input. Only downstream windows use it.
+
+    Attributes:
+        is_text: the column has text, such as ``2026-01-31T12:30:00Z``.
+        format: of that text; see :mod:`mrcore.formats.time_formats`.
+        counts: the text is a number in the clock's unit.
+    """
+
+    clock: Clock
+    is_text: bool = False
+    format: str = ""
+    counts: bool = False
+
+
+class Clocked(Step, frozen=True, eq=False):
+    """Adds the columns :data:`mrcore.engine.row_spec.TIMES` to each row; see :class:`mrcore.engine.row_spec.Clock`."""
+
+    step: Clock
+
+
+class InWindows(Step, frozen=True, eq=False):
+    """Assigns windows: emits a row once for each window that it is in; see :class:`mrcore.engine.row_spec.Windows`.
+
+    Attributes:
+        shown: the windows as the user wrote them.
+    """
+
+    step: Windows
+    shown: str = ""
+
+
+class LateForDays(Step, frozen=True, eq=False):
+    """The rows that are too late for their calendar-day windows. ``shown`` is as in :class:`InWindows`."""
+
+    step: TooLate
+    shown: str = ""
+
+
+class InSessions(Step, frozen=True, eq=False):
+    """Assigns session windows: emits the rows that have an event time by session, with its start and end.
+
+    Attributes:
+        by: the key columns; each key has its own sessions.
+        gap, grace: the session gap and the allowed lateness, in microseconds; see :mod:`mrcore.windowing.sessions`.
+        early: as in :class:`mrcore.engine.row_spec.Windows`.
+    """
+
+    by: tuple[str, ...]
+    gap: int
+    grace: int
+    early: int = 0
+
+
+class LateForSessions(Step, frozen=True, eq=False):
+    """The rows that are too late for the sessions of their key. The fields are as in :class:`InSessions`."""
+
+    by: tuple[str, ...]
+    gap: int
+    grace: int
+
+
+# ---- actions and sinks
+
+
+class End(Step, frozen=True, eq=False, kw_only=True):
+    """Base class of actions and sinks: the root of a plan, or one of the branches of :class:`Ends`."""
+
+    number: int = 0  # position among the job's sinks, which keeps two equal sinks distinct
 
 
 class Write(End, frozen=True, eq=False):
@@ -340,16 +507,16 @@ class Write(End, frozen=True, eq=False):
     format: str = "tsv"  # tsv: key TAB value; text: each element; jsonl: each as JSON; others: rows
     single: bool = False
     partitions: int | None = None
-    columns: tuple[Column, ...] = ()  # of rows in the files; empty if they are not known, as those of JSON may be
-    folders: tuple[Column, ...] = ()  # further columns, whose values are names of folders; rows come sorted by them
+    columns: tuple[Column, ...] = ()  # the schema of the files; empty if unknown, as it may be for JSON
+    folders: tuple[Column, ...] = ()  # Hive partition columns; the rows arrive sorted by them
     text: TextOptions | None = None  # compression, and escaping of formulas
 
 
 class Collect(End, frozen=True, eq=False):
-    """The elements themselves, in order; with a limit, only the first ones."""
+    """Returns the elements in order; with a limit, only the first ones."""
 
     limit: int | None = None
-    columns: tuple[Column, ...] = ()  # of rows that have no others, as state_columns() finds them
+    columns: tuple[Column, ...] = ()  # the schema, if rows have no other columns; set by state_columns()
 
 
 class Size(End, frozen=True, eq=False):
@@ -361,24 +528,27 @@ class Total(End, frozen=True, eq=False):
 
 
 class Ends(Branches, frozen=True, eq=False):
-    """Several ends of one job. What they share is computed once."""
+    """The root of a job with several actions or sinks. Shared subplans are computed once."""
 
 
 def ends_of(ends: Sequence[End]) -> Node:
-    """Returns the plan of a job with these ends."""
+    """Returns the plan of a job with these actions and sinks."""
     numbered = (msgspec.structs.replace(end, number=number) for number, end in enumerate(ends))
     return ends[0] if len(ends) == 1 else Ends(tuple(numbered))
+
+
+# ---- traversal
 
 
 def cached_in_nodes(
     needs: Callable[[Node], Sequence[Node]] = operator.attrgetter("inputs"),
 ) -> Callable[[Callable[[Node], T]], Callable[[Node], T]]:
-    """Decorates a function of a node that calls itself for the node's inputs, so that it runs once for each node.
+    """Memoizes a recursive function of a node, so that it runs once for each node.
 
-    It runs for the inputs first, so a plan of any depth takes no more of the stack than a short one.
+    The inputs are evaluated first and iteratively, so the stack does not grow with the depth of the plan.
 
     Args:
-        needs: returns the inputs for which the function calls itself.
+        needs: returns the inputs on which the function recurses.
     """
 
     def decorate(compute: Callable[[Node], T]) -> Callable[[Node], T]:
@@ -407,7 +577,7 @@ def _is_bounded(node: Node) -> bool:
 
 
 def walk(plan: Node) -> list[Node]:
-    """Returns each node of a plan once, inputs before the nodes that read them."""
+    """Returns each node of a plan once, in topological order: inputs first."""
     found: dict[bytes, Node] = {}
     left = [plan]
     while left:

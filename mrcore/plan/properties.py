@@ -13,19 +13,30 @@ from mrcore.engine.row_spec import Grouping, columns_after, columns_made, column
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, JsonLines
 from mrcore.plan.nodes import (
     Apply,
+    Best,
     Cache,
     Cached,
+    Changes,
     Checkpoint,
+    Clocked,
     Collect,
     Counting,
     Distinct,
+    EventTime,
     Group,
     GroupBy,
+    InSessions,
+    InWindows,
     Join,
+    LateForDays,
+    LateForSessions,
+    Limit,
     Node,
     Order,
     Postings,
     Repartition,
+    RowBatches,
+    Sample,
     Scan,
     Select,
     Size,
@@ -38,9 +49,7 @@ from mrcore.plan.nodes import (
     Write,
     cached_in_nodes,
 )
-from mrcore.plan.part_nodes import Best, Limit, RowBatches, Sample
 from mrcore.plan.schemas import Schema
-from mrcore.plan.time_nodes import Changes, Clocked, EventTime, InSessions, InWindows, LateForDays, LateForSessions
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

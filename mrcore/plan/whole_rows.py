@@ -6,8 +6,7 @@ from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.plan.functions.other_keys import unused_name
 from mrcore.plan.functions.row_functions import result_of_nothing
 from mrcore.plan.functions.row_makers import Named
-from mrcore.plan.nodes import Apply, GroupBy, Items, Node, Select, Union
-from mrcore.plan.part_nodes import Limit
+from mrcore.plan.nodes import Apply, GroupBy, Items, Limit, Node, Select, Union
 from mrcore.plan.properties import columns_of, fields_of
 
 TYPE_CHECKING = False

@@ -24,9 +24,8 @@ from mrcore.formats.record_batches import columns_stated
 from mrcore.formats.row_form import Csv
 from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup
 from mrcore.plan.functions.window_functions import bounds_of, id_of, layout_of, time_of
-from mrcore.plan.nodes import Table
+from mrcore.plan.nodes import PLAYED, InSessions, Table
 from mrcore.plan.rewrite.row_columns import state_columns
-from mrcore.plan.time_nodes import PLAYED, InSessions
 from mrcore.streaming.operators.row_windows import Due, FixedWindows, SessionWindows
 from mrcore.streaming.planner.row_streams import row_steps, run_steps, steps_behind
 from mrcore.testing.driven_rows import microseconds_of, row_of

@@ -16,7 +16,7 @@ from mrcore.engine.context import Context
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan import nodes
 from mrcore.plan.functions import with_file
-from mrcore.plan.part_nodes import Limit
+from mrcore.plan.nodes import Limit
 
 Texts = dict[str, bytes]  # by path
 

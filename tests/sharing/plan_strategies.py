@@ -9,8 +9,7 @@ import hypothesis.strategies as st
 import mrcore as mr
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan import nodes
-from mrcore.plan.nodes import Apply, Collect, Counting, Distinct, Group, Items, Node, Scan, Size, Sort, Tokens
-from mrcore.plan.part_nodes import Limit
+from mrcore.plan.nodes import Apply, Collect, Counting, Distinct, Group, Items, Limit, Node, Scan, Size, Sort, Tokens
 from mrcore.runtime.cache import CacheCell
 
 WORDS = ["a", "b", "ab", "B", "c_1", "é", "to", "be"]

@@ -5,16 +5,15 @@ from __future__ import annotations
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import HIDDEN, TIMES, TooLate, Windows
 from mrcore.plan.functions.window_functions import visible
-from mrcore.plan.nodes import Apply, Node, Select, Where
+from mrcore.plan.nodes import Apply, LateForDays, Node, Select, Where
 from mrcore.plan.properties import columns_of
-from mrcore.plan.time_nodes import LateForDays
 
 
 def late_rows(rows: Node, step: Windows, shown: str) -> Node:
     """Returns the rows that no window takes, as they were before.
 
     Args:
-        rows: with times, of which :class:`mrcore.plan.time_nodes.InWindows` would make windows.
+        rows: with times, of which :class:`mrcore.plan.nodes.InWindows` would make windows.
         shown: the windows as the user wrote them.
     """
     late = LateForDays(rows, TooLate(step), shown) if step.zone else Where(rows, _is_late(step))

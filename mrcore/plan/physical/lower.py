@@ -1,13 +1,13 @@
-"""Cuts a rewritten plan into stages. A stage ends where equal keys come together, or where several nodes read it.
+"""Lowers a rewritten plan to stages. A stage ends at a shuffle, or at a node with several consumers.
 
-Steps behind an exchange run in the reduce tasks of the same stage. Behind native code they begin a stage of their own
-instead, which reads the output of the native one, so that the longest native part of a chain stays native.
+Transformations after an exchange run in the reduce tasks of the same stage. After native code they start a new stage
+instead, which reads the native stage's output, so that the longest possible part of a chain stays native.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -33,9 +33,12 @@ from mrcore.plan.nodes import (
     InParts,
     Items,
     Join,
+    Limit,
     Node,
     Postings,
     Repartition,
+    RowBatches,
+    SampledTable,
     Scan,
     Size,
     Sort,
@@ -47,10 +50,8 @@ from mrcore.plan.nodes import (
     Write,
     walk,
 )
-from mrcore.plan.part_nodes import Limit, RowBatches, SampledTable
 from mrcore.plan.physical.bucket_steps import with_buckets
 from mrcore.plan.physical.grouped_stages import group_where_made
-from mrcore.plan.physical.open_stage import OpenStage, with_call
 from mrcore.plan.physical.orders import SHUFFLES, below_clocks, in_order, part_orders
 from mrcore.plan.physical.session_stages import find_sessions
 from mrcore.plan.physical.shared_shuffles import is_side, share_shuffles
@@ -92,9 +93,9 @@ def graph_of(
     """Rewrites a plan and returns its stages.
 
     Args:
-        plan: its last node is an end.
-        name: of the job, for people, if Python functions run in it; by default the names of its steps.
-        memory, workers: bytes and processes that the user allows the job; None: the user did not say.
+        plan: its root is an action or a sink.
+        name: the job's display name if it runs UDFs; by default the names of its transformations.
+        memory, workers: the user's limits in bytes and processes; None if not given.
         attachments: the job's variables and data files, on which cached elements may depend.
     """
     graph = lower(prepare(choose_cells(plan, attachments), memory, workers))
@@ -106,7 +107,7 @@ def graph_of(
 
 
 def lower(plan: Node, *, native: bool = True) -> StageGraph:
-    """Returns the stages of a plan whose last node is an end.
+    """Returns the stages of a plan whose root is an action or a sink.
 
     Args:
         plan: as :func:`mrcore.plan.rewrite.rewrite` returns it.
@@ -118,42 +119,71 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
 
 
 FLAT_MAPS_MAX = 5000  # in one chain: each takes some hundred bytes of the stack
-HELD_MAX = 32  # joins in one stage whose rows each process holds; each also takes a batch of all columns
+HELD_MAX = 32  # broadcast joins in one stage; each also takes a batch of all columns
 NESTED_MAX = 32  # unions with steps between them in one stage, whose size is the square of that
 _NOT_CLOSED = (Scan, Table, Items, Tokens, Cached, Limit)  # several stages can read these as they are
 
 
+class OpenStage(NamedTuple):
+    """A stage under construction, which the next node may extend."""
+
+    sources: tuple[Source, ...]
+    exchange: Exchange | None = None
+    fold: Fold | None = None
+    after: Chain = Chain()
+    native: bool = False
+    top: int | None = None
+
+    @property
+    def grouping(self) -> Grouping | None:
+        """The native row aggregation, if any; see :attr:`mrcore.plan.physical.stages.Stage.grouping`."""
+        found = self.fold and self.fold.aggregate
+        return found if isinstance(found, Grouping) else None
+
+    def add(self, call: Call, hooks: Hooks) -> OpenStage:
+        """Returns the stage with a call appended."""
+        if self.exchange is not None:
+            return self._replace(after=_with_call(self.after, call, hooks))
+        each = (msgspec.structs.replace(one, chain=_with_call(one.chain, call, hooks)) for one in self.sources)
+        return self._replace(sources=tuple(each))
+
+
+def _with_call(chain: Chain, call: Call, hooks: Hooks) -> Chain:
+    """Returns the chain with a call appended."""
+    return Chain((*chain.calls, call), chain.hooks if hooks == Hooks() else hooks)
+
+
 class _Lowering:
-    """Goes through a plan, inputs first, and collects its stages."""
+    """Visits the nodes of a plan in topological order, and collects its stages."""
 
     def __init__(self, plan: Node) -> None:
         self.stages: list[Stage] = []
         self.ends: list[int] = []
         self.verify = False
         nodes = walk(plan)
-        self._readers = Counter(one.digest for node in nodes for one in node.inputs)
+        self._consumers = Counter(one.digest for node in nodes for one in node.inputs)
         self._ordered = in_order(nodes)
         self._timed = below_clocks(nodes)
         self._found: dict[bytes, OpenStage] = {}
         self._closed: dict[tuple[bytes, bool, int | None], OpenStage] = {}
         for node in nodes:
             made = self._lower(node, [self._input(one, node) for one in node.inputs])
-            is_shared = self._readers[node.digest] > 1 and not isinstance(node, _NOT_CLOSED) and not is_side(node)
+            is_shared = self._consumers[node.digest] > 1 and not isinstance(node, _NOT_CLOSED) and not is_side(node)
             if is_shared and not made.native and node.digest not in self._timed:
                 made = self._close(made, ordered=node.digest in self._ordered)
             self._found[node.digest] = made
 
-    def _input(self, node: Node, reader: Node) -> OpenStage:
+    def _input(self, node: Node, consumer: Node) -> OpenStage:
         """Returns the stage that a node reads.
 
-        A native stage with several readers stays open, because each native reader gets a stage of its own.
+        A native stage with several consumers stays open, because each native consumer gets its own copy.
         """
-        if self._readers[node.digest] == 1:
-            return self._found.pop(node.digest)  # so that a long chain does not hold all of its beginnings
+        if self._consumers[node.digest] == 1:
+            return self._found.pop(node.digest)  # so that a long chain does not retain all of its prefixes
         found = self._found[node.digest]
-        if not found.native or is_native(reader):
+        if not found.native or is_native(consumer):
             return found
-        at = node.digest, self._takes_in_order(reader), reader.parts if isinstance(reader, InParts) else None
+        at = node.digest, self._takes_in_order(consumer), consumer.parts if isinstance(consumer, InParts) else None
         if at not in self._closed:
             self._closed[at] = self._finish(found, ordered=at[1])
         return self._closed[at]
@@ -167,7 +197,7 @@ class _Lowering:
         """Completes a stage, and returns a new one that reads its output.
 
         Args:
-            ordered: its parts, one after the other, must be in the order of their keys.
+            ordered: the concatenation of its partitions must be sorted by key.
         """
         emit, exchange = emit or Elements(), stage.exchange
         if stage.top is not None:
@@ -200,7 +230,7 @@ class _Lowering:
         if isinstance(node, Cached):
             stored = OpenStage((Source(node.stored),))
             columns = node.stored.columns
-            return self._leave(stored, columns, ordered=True, kept=True) if columns else stored
+            return self._close_as_rows(stored, columns, ordered=True, kept=True) if columns else stored
         ordered = self._takes_in_order(node)
         if isinstance(node, Union):
             # A branch that ends in a shuffle becomes a stage of its own; the others become sources of this one.
@@ -210,7 +240,7 @@ class _Lowering:
             return OpenStage(tuple(source for one in opened for source in one.sources))
         stage = inputs[0]
         if isinstance(node, Join):
-            return self._look_up(node, *inputs)
+            return self._broadcast_join(node, *inputs)
         if isinstance(node, Tokens):
             (source,) = stage.sources
             return OpenStage((Source(msgspec.structs.replace(source.read, keys=node.keys)),))
@@ -222,30 +252,30 @@ class _Lowering:
         if isinstance(node, Checkpoint | Cache):
             cell, ordered = (node.cell, True) if isinstance(node, Cache) else (None, ordered)
             if node.columns and can_be_left(node.columns):
-                return self._left(stage, node.columns, ordered=ordered, kept=True, cell=cell)
+                return self._materialize(stage, node.columns, ordered=ordered, kept=True, cell=cell)
             return self._close(stage, ordered=ordered, kept=True, cell=cell)
         if isinstance(node, End):
-            return self._end(node, stage, ordered=ordered)
+            return self._sink(node, stage, ordered=ordered)
         if isinstance(node, RowBatches):
             return self._batches(node, stage, ordered=ordered)
         if isinstance(node, Apply | Batches):
             if stage.native:  # it stays native, because the function gets a stage of its own
                 stage = self._finish(stage, ordered=ordered)
             elif (stage.exchange is not None and not ordered) or isinstance(stage.sources[0].read, Output):
-                stage = self._cut(node.code, stage)
+                stage = self._split_before(node.code, stage)
             kind = node.kind if isinstance(node, Apply) else "batches"
             return stage.add(Call(kind, node.code), node.hooks)
         return self._shuffle(node, stage)
 
     def _finish(self, stage: OpenStage, *, ordered: bool, kept: bool = False, cell: Any = None) -> OpenStage:
-        """Completes a stage, and returns a new one that reads its output: rows, if native code makes groups."""
+        """Like :meth:`_close`, but the output of a native aggregation is read as rows."""
         columns = () if stage.grouping is None else stage.grouping.results
         if columns and can_be_left(columns):
-            return self._leave(stage, columns, ordered=ordered, kept=kept, cell=cell)
+            return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell)
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
 
-    def _cut(self, code: Any, stage: OpenStage) -> OpenStage:
-        """Has a stage leave its rows before a function of ours makes pairs of them, so that native code does that."""
+    def _split_before(self, code: Any, stage: OpenStage) -> OpenStage:
+        """Materializes rows before a built-in function that turns them into pairs, so that native code can do that."""
         from mrcore.plan.functions.best_rows import GroupedPair
         from mrcore.plan.functions.row_functions import CsvLine, FirstPairs, SortedPair
         from mrcore.plan.joins import Side
@@ -254,36 +284,36 @@ class _Lowering:
         if not is_pair or not code.columns or not can_be_left(code.columns):
             return stage
         line = CsvLine(tuple([column.name for column in code.columns]))
-        return self._leave(stage.add(Call("map", line), Hooks()), code.columns)
+        return self._close_as_rows(stage.add(Call("map", line), Hooks()), code.columns)
 
-    def _look_up(self, node: Join, stage: OpenStage, side: OpenStage) -> OpenStage:
-        """Joins rows with those of another stage, which each process holds."""
+    def _broadcast_join(self, node: Join, stage: OpenStage, side: OpenStage) -> OpenStage:
+        """Lowers a broadcast hash join: each process holds the rows of ``side`` in memory."""
         from mrcore.plan.joins import Looked, lookup_of
         from mrcore.plan.physical.native_rows import is_taken
 
         assert node.columns is not None
-        side = self._left(side, node.columns[1])
+        side = self._materialize(side, node.columns[1])
         is_full = any(len(source.sides) >= HELD_MAX for source in stage.sources)
         if stage.native or stage.exchange is not None or is_full or not all(map(is_taken, stage.sources)):
-            stage = self._left(stage, node.columns[0])
+            stage = self._materialize(stage, node.columns[0])
         held = side.sources[0].read
         assert isinstance(held, LeftRows)
         made = []
         for source in stage.sources:
             call = Call("flat_map", Looked(lookup_of(node, len(source.sides))))
-            chain = with_call(source.chain, call, Hooks())
+            chain = _with_call(source.chain, call, Hooks())
             made.append(msgspec.structs.replace(source, chain=chain, sides=(*source.sides, held)))
         return stage._replace(sources=tuple(made))
 
     def _batches(self, node: RowBatches, stage: OpenStage, *, ordered: bool) -> OpenStage:
-        """Has a function take rows in batches where they are read: from files, or from what an earlier stage left."""
+        """Lowers a vectorized UDF. It runs where its rows are scanned: from files, or from an earlier stage."""
         given = node.code.given
         are_read = [isinstance(one.read, Rows | LeftRows) and not one.chain.calls for one in stage.sources]
         if stage.exchange is not None or not all(are_read):
             if can_be_left(given):
-                stage = self._left(stage, given, ordered=ordered)
+                stage = self._materialize(stage, given, ordered=ordered)
             else:
-                if stage.native:  # it leaves lines, of which another stage makes rows
+                if stage.native:  # it writes lines, which another stage converts to rows
                     stage = self._close(stage, ordered=ordered)
                 stage = self._close(stage, ordered=ordered)
         sources = []
@@ -296,11 +326,11 @@ class _Lowering:
             sources.append(source)
         return stage._replace(sources=tuple(sources)).add(Call("batches", node.code), Hooks())  # type: ignore[arg-type]
 
-    def _left(
+    def _materialize(
         self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
         cell: Any = None,
     ) -> OpenStage:  # fmt: skip
-        """Has a stage leave rows of these columns, and returns a new one that reads them."""
+        """Makes a stage write rows with these columns, and returns a new one that reads them."""
         from mrcore.plan.functions.row_functions import Computed, CsvLine
 
         names = tuple([column.name for column in columns])
@@ -308,24 +338,24 @@ class _Lowering:
             stage = self._finish(stage, ordered=ordered, kept=kept, cell=cell)
             kept = False
         read = stage.sources[0].read
-        if not kept and isinstance(read, LeftRows) and stage == OpenStage((Source(read),)):  # they are left already
+        if not kept and isinstance(read, LeftRows) and stage == OpenStage((Source(read),)):  # already materialized
             return OpenStage((Source(msgspec.structs.replace(read, columns=columns)),))
         stage = stage.add(Call("map", Computed(tuple([(name, Col(name)) for name in names]), keeps=False)), Hooks())
         stage = stage.add(Call("map", CsvLine(names)), Hooks())
-        return self._leave(stage, columns, ordered=ordered, kept=kept, cell=cell)
+        return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell)
 
-    def _leave(
+    def _close_as_rows(
         self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
         cell: Any = None,
     ) -> OpenStage:  # fmt: skip
-        """Completes a stage that leaves lines of CSV, and returns a new one that reads their rows."""
-        columns = tuple([Column(column.name, column.type) for column in columns])  # not what is special in their files
+        """Completes a stage that produces CSV lines, and returns a new one that reads them as rows."""
+        columns = tuple([Column(column.name, column.type) for column in columns])  # drop file-specific details
         self._close(stage, Lines("rows", columns=columns), ordered=ordered, kept=kept, cell=cell)
         names = tuple([column.name for column in columns])
         return OpenStage((Source(LeftRows(len(self.stages) - 1, Csv(names=names, is_left=True), columns)),))
 
     def _rows_of(self, node: GroupBy, stage: OpenStage) -> OpenStage:
-        """Returns a stage that reads the rows of groups, with those steps that native code takes."""
+        """Returns a stage that scans the input of an aggregation, with the steps that can run natively."""
         used = columns_used(node.by, node.aggregates)
         columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used])
         (source, *others) = stage.sources
@@ -336,7 +366,7 @@ class _Lowering:
             if found is not None:
                 read = msgspec.structs.replace(source.read, columns=found[0], steps=found[1])
                 return OpenStage((Source(read, sides=source.sides),))
-        return self._left(stage, columns)
+        return self._materialize(stage, columns)
 
     def _shuffle(self, node: Any, stage: OpenStage) -> OpenStage:
         if isinstance(node, GroupBy) and not isinstance(node.input, Table):
@@ -356,10 +386,10 @@ class _Lowering:
             return stage._replace(exchange=exchange, fold=Fold(each=True), after=after)
         assert isinstance(node, Group)
         fold = Fold(node.aggregate, node.combine, node.reduce, early=node.early)
-        native = isinstance(node.aggregate, Counting | Postings)  # these are left only where native code runs them
+        native = isinstance(node.aggregate, Counting | Postings)  # choose_tiers() keeps these only for native code
         return stage._replace(exchange=exchange, fold=fold, after=after, native=native)
 
-    def _end(self, node: End, stage: OpenStage, *, ordered: bool) -> OpenStage:
+    def _sink(self, node: End, stage: OpenStage, *, ordered: bool) -> OpenStage:
         emit: Emit = Number()
         if isinstance(node, Size | Total):
             stage = stage._replace(native=isinstance(node, Size))
@@ -369,8 +399,8 @@ class _Lowering:
                 from mrcore.plan.physical.native_rows import leaves_merged
 
                 tried = Stage(stage.sources, stage.exchange, stage.fold, stage.after)
-                if leaves_merged(tried, node.columns):  # so that functions make nothing but objects
-                    stage = self._left(stage, node.columns, ordered=ordered)
+                if leaves_merged(tried, node.columns):  # so that Python only builds the result objects
+                    stage = self._materialize(stage, node.columns, ordered=ordered)
         else:
             assert isinstance(node, Write)
             emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
@@ -381,7 +411,7 @@ class _Lowering:
                 stage = self._finish(stage, ordered=ordered) if stage.native else stage
                 is_table = node.single and node.format in ("arrow", "parquet") and can_be_left(node.columns)
                 if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
-                    stage = self._left(stage, node.columns, ordered=ordered)
+                    stage = self._materialize(stage, node.columns, ordered=ordered)
                 if node.folders:
                     from mrcore.engine.rows.folder_parts import FolderRow
 
@@ -401,12 +431,12 @@ def _check_depth(stage: Stage) -> None:
 
 
 def _is_nested(stage: OpenStage) -> bool:
-    """Whether many unions with steps between them made a stage. Each of its sources has all the later steps."""
+    """Whether a stage results from many nested unions. Each of its sources has a copy of all later steps."""
     return len({len(source.chain.calls) for source in stage.sources}) > NESTED_MAX
 
 
 def _grouped(node: GroupBy, stage: OpenStage) -> OpenStage:
-    """Returns the stage that groups the rows of files, or of an earlier stage. It reads only the columns it needs."""
+    """Returns the stage that aggregates rows from files or an earlier stage, with projection pushdown."""
     (source,) = stage.sources
     read = source.read
     assert isinstance(read, Rows | LeftRows)

@@ -24,13 +24,13 @@ from mrcore.plan.nodes import (
     GroupBy,
     InOrder,
     InParts,
+    Limit,
     Node,
     Repartition,
     Sort,
     Write,
     walk,
 )
-from mrcore.plan.part_nodes import Limit
 from mrcore.plan.properties import is_native
 
 TYPE_CHECKING = False

@@ -18,15 +18,16 @@ from mrcore.plan.nodes import (
     Group,
     GroupBy,
     Join,
+    Limit,
     Node,
     Order,
+    RowBatches,
     Size,
     Sort,
     Table,
     Where,
     rebuild,
 )
-from mrcore.plan.part_nodes import Limit, RowBatches
 from mrcore.plan.properties import before_steps, fields_of
 
 _TYPES = ("int", "string", "date", "timestamp", "bool", "binary", *DECIMALS)

@@ -11,9 +11,8 @@ from collections import Counter
 
 from mrcore.engine.expr.expressions import Call, Expression, columns_in, compact
 from mrcore.engine.expr.pruning import may_fail, renamed
-from mrcore.plan.nodes import GroupBy, Join, Node, Order, Where, walk
+from mrcore.plan.nodes import GroupBy, InSessions, Join, Node, Order, Where, walk
 from mrcore.plan.properties import columns_of
-from mrcore.plan.time_nodes import InSessions
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

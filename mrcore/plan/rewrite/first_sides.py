@@ -14,8 +14,7 @@ import msgspec
 
 from mrcore.engine.expr.expressions import IS_IN, Call, Col, Lit, entries_of, fold
 from mrcore.plan.joins import SPARED
-from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, cached_in_nodes, rebuild
-from mrcore.plan.part_nodes import Limit
+from mrcore.plan.nodes import GroupBy, Join, Limit, Node, Order, Select, Table, Where, cached_in_nodes, rebuild
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,10 +12,21 @@ from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col,
 from mrcore.engine.expr.json_values import key_of
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
 from mrcore.formats.row_form import JsonLines
-from mrcore.plan.nodes import GroupBy, Join, Node, Select, Table, Where, rebuild
-from mrcore.plan.part_nodes import Best
+from mrcore.plan.nodes import (
+    Best,
+    Changes,
+    Clocked,
+    GroupBy,
+    InSessions,
+    InWindows,
+    Join,
+    Node,
+    Select,
+    Table,
+    Where,
+    rebuild,
+)
 from mrcore.plan.properties import columns_of, fields_of
-from mrcore.plan.time_nodes import Changes, Clocked, InSessions, InWindows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

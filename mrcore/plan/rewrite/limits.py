@@ -7,8 +7,20 @@ from typing import Any
 
 import msgspec
 
-from mrcore.plan.nodes import Apply, Collect, Hooks, Node, Order, Select, Sort, Verify, on_top_of, walk
-from mrcore.plan.part_nodes import FirstOfOrder, Limit
+from mrcore.plan.nodes import (
+    Apply,
+    Collect,
+    FirstOfOrder,
+    Hooks,
+    Limit,
+    Node,
+    Order,
+    Select,
+    Sort,
+    Verify,
+    on_top_of,
+    walk,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

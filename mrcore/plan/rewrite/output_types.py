@@ -35,10 +35,31 @@ from mrcore.plan.functions.known_columns import KnownColumns
 from mrcore.plan.functions.other_keys import KeysAsText, KeysOfText
 from mrcore.plan.functions.row_makers import Named
 from mrcore.plan.joins import renamed
-from mrcore.plan.nodes import Apply, GroupBy, Items, Join, Node, Order, Select, Table, Union, Where, Write, walk
-from mrcore.plan.part_nodes import Best, Limit, RowBatches, Sample
+from mrcore.plan.nodes import (
+    Apply,
+    Best,
+    Clocked,
+    EventTime,
+    GroupBy,
+    InSessions,
+    InWindows,
+    Items,
+    Join,
+    LateForDays,
+    LateForSessions,
+    Limit,
+    Node,
+    Order,
+    RowBatches,
+    Sample,
+    Select,
+    Table,
+    Union,
+    Where,
+    Write,
+    walk,
+)
 from mrcore.plan.properties import columns_of, has_all_columns, maker_of
-from mrcore.plan.time_nodes import Clocked, EventTime, InSessions, InWindows, LateForDays, LateForSessions
 from mrcore.plan.unions import union_of
 
 TYPE_CHECKING = False

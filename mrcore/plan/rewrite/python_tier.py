@@ -12,8 +12,10 @@ from mrcore.plan import functions
 from mrcore.plan.functions import row_functions
 from mrcore.plan.nodes import (
     Apply,
+    Best,
     Counting,
     Distinct,
+    FirstOfOrder,
     Group,
     GroupBy,
     Join,
@@ -30,7 +32,6 @@ from mrcore.plan.nodes import (
     Union,
     Where,
 )
-from mrcore.plan.part_nodes import Best, FirstOfOrder
 
 _COUNT = Count()
 

@@ -11,9 +11,8 @@ from mrcore.plan.functions.window_functions import (
     RowsTooLate,
     SessionPair,
 )
-from mrcore.plan.nodes import Apply, Group, Node
+from mrcore.plan.nodes import Apply, Clocked, Group, InSessions, InWindows, LateForDays, LateForSessions, Node
 from mrcore.plan.properties import columns_of
-from mrcore.plan.time_nodes import Clocked, InSessions, InWindows, LateForDays, LateForSessions
 
 
 def step_of(

@@ -6,8 +6,7 @@ import msgspec
 
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.row_spec import TypesOf
-from mrcore.plan.nodes import Cache, Checkpoint, Collect, GroupBy, Join, Node, Order, Select, Where, rebuild, walk
-from mrcore.plan.part_nodes import Best
+from mrcore.plan.nodes import Best, Cache, Checkpoint, Collect, GroupBy, Join, Node, Order, Select, Where, rebuild, walk
 from mrcore.plan.properties import columns_of, fields_of, has_all_columns, schema_of
 
 TYPE_CHECKING = False

@@ -18,6 +18,7 @@ from mrcore.plan.nodes import (
     GroupBy,
     Join,
     Node,
+    RowBatches,
     Select,
     Size,
     Table,
@@ -27,7 +28,6 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.part_nodes import RowBatches
 from mrcore.plan.properties import before_steps, columns_of
 
 _ALL = "all rows"  # the key of the group

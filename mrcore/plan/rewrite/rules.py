@@ -10,12 +10,19 @@ from mrcore.plan.clocks import leave_out_repeats
 from mrcore.plan.nodes import (
     LINES,
     Apply,
+    Changes,
+    Clocked,
     Counting,
     Distinct,
+    EventTime,
     Group,
     GroupBy,
+    InSessions,
+    InWindows,
+    LateForDays,
     Node,
     Postings,
+    RowBatches,
     Scan,
     Select,
     Size,
@@ -27,12 +34,10 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.part_nodes import RowBatches
 from mrcore.plan.properties import maker_of, partitioned_by
 from mrcore.plan.rewrite.limits import push_limit
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.samples import place_samples
-from mrcore.plan.time_nodes import Changes, Clocked, EventTime, InSessions, InWindows, LateForDays
 
 
 def forget_times(plan: Node) -> Node:

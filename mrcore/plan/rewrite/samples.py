@@ -18,6 +18,8 @@ from mrcore.plan.nodes import (
     Node,
     Order,
     Repartition,
+    Sample,
+    SampledTable,
     Scan,
     Select,
     Table,
@@ -28,7 +30,6 @@ from mrcore.plan.nodes import (
     on_top_of,
     walk,
 )
-from mrcore.plan.part_nodes import Sample, SampledTable
 from mrcore.plan.properties import maker_of
 
 _PASSED = (Where, Select, Order, Repartition, Verify)

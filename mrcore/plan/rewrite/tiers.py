@@ -6,10 +6,16 @@ Both ways give the same elements in the same order; tests run each chain in both
 from __future__ import annotations
 
 from mrcore.plan.nodes import (
+    Best,
+    Clocked,
     Distinct,
     Group,
     GroupBy,
+    InSessions,
+    InWindows,
     Join,
+    LateForDays,
+    LateForSessions,
     Node,
     Order,
     Select,
@@ -19,9 +25,7 @@ from mrcore.plan.nodes import (
     Where,
     rebuild,
 )
-from mrcore.plan.part_nodes import Best
 from mrcore.plan.properties import is_native
-from mrcore.plan.time_nodes import Clocked, InSessions, InWindows, LateForDays, LateForSessions
 
 
 def choose_tiers(plan: Node, *, native: bool = True) -> Node:

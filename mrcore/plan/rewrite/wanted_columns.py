@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
-from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Where, walk
-from mrcore.plan.part_nodes import Best, Limit
+from mrcore.plan.nodes import Best, GroupBy, InSessions, Join, Limit, Node, Order, Select, Where, walk
 from mrcore.plan.properties import columns_of
-from mrcore.plan.time_nodes import InSessions
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

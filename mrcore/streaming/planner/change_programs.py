@@ -15,12 +15,27 @@ from mrcore.errors import UsageError
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
 from mrcore.plan.clocks import leave_out_repeats
 from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup, value_of_column, wide_names
-from mrcore.plan.nodes import LINES, Counting, Distinct, Group, GroupBy, Node, Table, Tokens, Write, walk
+from mrcore.plan.nodes import (
+    LINES,
+    Changes,
+    Clocked,
+    Counting,
+    Distinct,
+    EventTime,
+    FollowedScan,
+    FollowedTable,
+    Group,
+    GroupBy,
+    Node,
+    Table,
+    Tokens,
+    Write,
+    walk,
+)
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.physical.stages import Rows
 from mrcore.plan.properties import is_native
 from mrcore.plan.rewrite.row_columns import state_columns
-from mrcore.plan.time_nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable
 from mrcore.streaming.operators.python_groups import GroupFunctions
 from mrcore.streaming.planner.native_streams import steps_after
 from mrcore.streaming.planner.pair_programs import pairs_code

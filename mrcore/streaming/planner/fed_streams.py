@@ -21,9 +21,8 @@ from mrcore.plan.functions.row_makers import Named
 from mrcore.plan.functions.row_writes import may_write
 from mrcore.plan.functions.untyped_columns import UntypedGroups
 from mrcore.plan.functions.window_functions import id_of, time_of
-from mrcore.plan.nodes import Apply, GroupBy, Node, Select, Table, Where, Write, rebuild, walk
+from mrcore.plan.nodes import Apply, Clocked, GroupBy, InSessions, Node, Select, Table, Where, Write, rebuild, walk
 from mrcore.plan.properties import before_steps, columns_of, fields_of
-from mrcore.plan.time_nodes import Clocked, InSessions
 from mrcore.streaming.operators.fed_rows import Feeding
 from mrcore.streaming.operators.group_functions import FunctionsBehind
 from mrcore.streaming.planner.row_streams import run_steps, step_of

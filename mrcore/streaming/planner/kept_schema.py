@@ -6,8 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from mrcore.formats.row_form import Column, Csv, RowForm
-from mrcore.plan.nodes import walk
-from mrcore.plan.time_nodes import FollowedTable
+from mrcore.plan.nodes import FollowedTable, walk
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ import functools
 from mrcore.engine.row_spec import TIMES
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
-from mrcore.plan import time_nodes
+from mrcore.plan import nodes
 from mrcore.plan.functions.row_functions import KeyOfRow, line_of, value_of_column
 from mrcore.plan.functions.window_functions import time_of, visible
 from mrcore.plan.rewrite.row_columns import state_columns
@@ -34,10 +34,10 @@ def late_code(end: Node) -> StreamCode:
     """
     end = check_end(end)
     functions: list[Callable[..., Any]] = []
-    after, late = steps_behind(state_columns(end).inputs[0], time_nodes.LateForSessions, functions)
-    assert isinstance(late, time_nodes.LateForSessions)
-    between, clocked = steps_behind(late.input, time_nodes.Clocked, functions)
-    assert isinstance(clocked, time_nodes.Clocked)
+    after, late = steps_behind(state_columns(end).inputs[0], nodes.LateForSessions, functions)
+    assert isinstance(late, nodes.LateForSessions)
+    between, clocked = steps_behind(late.input, nodes.Clocked, functions)
+    assert isinstance(clocked, nodes.Clocked)
     source, reading = source_of(end), reading_of(clocked.input)
     step, output = clocked.step, output_of(end)
     if step.ids:

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.udf.fingerprint import fingerprint_of
-from mrcore.plan.nodes import Distinct, Write
-from mrcore.plan.time_nodes import Changes
+from mrcore.plan.nodes import Changes, Distinct, Write
 from mrcore.streaming.operators.running_pairs import PairFunctions
 from mrcore.streaming.planner.stream_programs import StreamCode, output_of
 from mrcore.streaming.planner.stream_reading import as_lines, listener_of, reading_of, source_of

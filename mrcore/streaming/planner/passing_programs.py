@@ -12,11 +12,25 @@ from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Csv
 from mrcore.plan.clocks import leave_out_repeats
-from mrcore.plan.nodes import Apply, Batches, Node, Scan, Select, Table, Tokens, Where, Write, walk
-from mrcore.plan.part_nodes import RowBatches
+from mrcore.plan.nodes import (
+    Apply,
+    Batches,
+    Clocked,
+    EventTime,
+    FollowedTable,
+    LateForDays,
+    Node,
+    RowBatches,
+    Scan,
+    Select,
+    Table,
+    Tokens,
+    Where,
+    Write,
+    walk,
+)
 from mrcore.plan.properties import can_be_left, has_all_columns
 from mrcore.plan.rewrite.row_columns import state_columns
-from mrcore.plan.time_nodes import Clocked, EventTime, FollowedTable, LateForDays
 from mrcore.streaming.operators.passed_elements import PassedFunctions
 from mrcore.streaming.planner.pair_programs import FORMS
 from mrcore.streaming.planner.stream_programs import StreamCode, check_end, output_of

@@ -6,8 +6,7 @@ from typing import Any, NamedTuple
 
 from mrcore.errors import UsageError
 from mrcore.plan.functions.row_functions import Computed, Condition
-from mrcore.plan.nodes import Apply, GroupBy, Node, Select, Where
-from mrcore.plan.time_nodes import Clocked, EventTime, InSessions, InWindows
+from mrcore.plan.nodes import Apply, Clocked, EventTime, GroupBy, InSessions, InWindows, Node, Select, Where
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,8 +6,7 @@ import msgspec
 
 from mrcore.engine import row_spec
 from mrcore.engine.expr.expressions import Col
-from mrcore.plan.nodes import Apply, Node, Select, Table, Where, walk
-from mrcore.plan.time_nodes import Clocked, EventTime
+from mrcore.plan.nodes import Apply, Clocked, EventTime, Node, Select, Table, Where, walk
 from mrcore.streaming.worker.partition_time import StreamClock
 
 

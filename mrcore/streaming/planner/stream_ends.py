@@ -7,10 +7,9 @@ import msgspec
 from mrcore.errors import UsageError
 from mrcore.formats.csv_header import head_of
 from mrcore.formats.row_form import Column, TableForm
-from mrcore.plan.nodes import Node, Write, walk
+from mrcore.plan.nodes import Changes, InSessions, InWindows, LateForSessions, Node, Write, walk
 from mrcore.plan.rewrite import keep_types
 from mrcore.plan.rewrite.json_columns import key_json_values
-from mrcore.plan.time_nodes import Changes, InSessions, InWindows, LateForSessions
 from mrcore.streaming.planner.change_programs import changes_code
 from mrcore.streaming.planner.late_streams import late_code
 from mrcore.streaming.planner.passing_programs import beside, is_passing, passing_code

@@ -19,10 +19,9 @@ from mrcore.formats.csv_header import head_of
 from mrcore.formats.row_form import Column, TableForm
 from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column, wide_names
 from mrcore.plan.functions.window_functions import bounds_of, id_of, layout_of, time_of
-from mrcore.plan.nodes import GroupBy, Table, Write, walk
+from mrcore.plan.nodes import GroupBy, InSessions, Table, Write, walk
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.row_columns import state_columns
-from mrcore.plan.time_nodes import InSessions
 from mrcore.streaming.operators.fed_rows import FedFunctions
 from mrcore.streaming.operators.group_functions import FunctionsBehind
 from mrcore.streaming.operators.operator_choice import is_shared

@@ -8,14 +8,25 @@ from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import JsonLines
 from mrcore.plan.functions import alone
-from mrcore.plan.nodes import Apply, Batches, Collect, Node, Scan, Table, Write, walk
-from mrcore.plan.part_nodes import RowBatches
+from mrcore.plan.nodes import (
+    Apply,
+    Batches,
+    Collect,
+    EventTime,
+    FollowedScan,
+    FollowedTable,
+    Node,
+    RowBatches,
+    Scan,
+    Table,
+    Write,
+    walk,
+)
 from mrcore.plan.physical.lower import lower
 from mrcore.plan.physical.native_rows import columns_read
 from mrcore.plan.physical.programs import programs_of
 from mrcore.plan.physical.stages import Rows, Text
 from mrcore.plan.rewrite import prepare
-from mrcore.plan.time_nodes import EventTime, FollowedScan, FollowedTable
 from mrcore.streaming.operators.element_input import Reading
 from mrcore.streaming.program import OF_OBJECTS
 

@@ -7,8 +7,7 @@ import itertools
 from msgspec.structs import replace
 
 from mrcore.formats.row_form import Csv
-from mrcore.plan.nodes import Node, Scan, Table, rebuild
-from mrcore.plan.time_nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable
+from mrcore.plan.nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable, Node, Scan, Table, rebuild
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -14,8 +14,7 @@ from msgspec.structs import replace
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, OF_ORDER, columns_used
 from mrcore.formats.row_form import Column
 from mrcore.plan.functions.row_functions import value_of_column
-from mrcore.plan.nodes import Apply, Scan, Table, rebuild
-from mrcore.plan.time_nodes import Clocked
+from mrcore.plan.nodes import Apply, Clocked, Scan, Table, rebuild
 from mrcore.streaming.operators.fed_rows import FedFunctions
 from mrcore.streaming.operators.group_functions import FunctionsBehind
 from mrcore.streaming.planner.fed_streams import UntypedRows, feeding_of

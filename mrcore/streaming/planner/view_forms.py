@@ -17,11 +17,24 @@ from mrcore.engine.row_spec import BOUNDS, OF_ORDER
 from mrcore.engine.rows.group_layout import has_series, layout_of
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.plan.explain import show_chain
-from mrcore.plan.nodes import Counting, Group, GroupBy, Node, Scan, Select, Table, Write, rebuild, walk
+from mrcore.plan.nodes import (
+    Changes,
+    Counting,
+    Group,
+    GroupBy,
+    InSessions,
+    InWindows,
+    Node,
+    Scan,
+    Select,
+    Table,
+    Write,
+    rebuild,
+    walk,
+)
 from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.physical.stages import Lines
 from mrcore.plan.properties import columns_of, is_native
-from mrcore.plan.time_nodes import Changes, InSessions, InWindows
 from mrcore.streaming.program import CountProgram, GroupProgram
 from mrcore.views.form import Form
 
