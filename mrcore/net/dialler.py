@@ -4,8 +4,8 @@ For the verb ``worker`` and for drivers, on the thread of a poll(2) loop:
 
 1. Find where the addresses lead with :func:`mrcore.net.addresses.resolve`. That may take seconds, so do
    it on another thread while the loop has something else to do, and anew for each try: a coordinator may have moved.
-2. Make a :class:`Dialler`. Call ``look_after`` in each round of the loop, and after ``patience_s`` at the latest.
-3. Exactly one of two calls follows, from the loop or from ``look_after``. ``connected`` gets the connection, as
+2. Make a :class:`Dialler`. Call ``tick`` in each round of the loop, and after ``timeout_s`` at the latest.
+3. Exactly one of two calls follows, from the loop or from ``tick``. ``connected`` gets the connection, as
    ``admit`` of :class:`mrcore.net.listener.Listener` does. ``failed`` gets the error when no address is
    left.
 4. When to try again is the caller's to decide. An AuthenticationError stays until somebody changes a token or a pin.
@@ -88,12 +88,12 @@ class Dialler:
         self._dial_next()
 
     @property
-    def patience_s(self) -> float | None:
-        """Seconds until :meth:`look_after` has something to do; None: this try is over."""
+    def timeout_s(self) -> float | None:
+        """Seconds until :meth:`tick` has something to do; None: this try is over."""
         is_over = self._link is None and self._greeting is None
         return None if is_over else max(0.0, (self._deadline_ns - time.monotonic_ns()) / 1e9)
 
-    def look_after(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Gives an address up that has had its time."""
         if now_ns < self._deadline_ns:
             return
@@ -129,7 +129,7 @@ class Dialler:
         number = link.connect_ex(endpoint.place)
         if number in (0, errno.EINPROGRESS):
             self._watch(link.fileno(), select.POLLOUT, lambda mask: self._look_at(link))
-        else:  # `look_after` gives it up: nobody is called before our maker has us
+        else:  # `tick` gives it up: nobody is called before our maker has us
             self._deadline_ns, self._silence = 0, os.strerror(number).lower()
 
     def _look_at(self, link: socket.socket) -> None:

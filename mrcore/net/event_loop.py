@@ -32,12 +32,12 @@ class LoopClient(Protocol):
     """A client of the thread: a job, or the pool."""
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until the client must work, even if nothing happens; None: it need not."""
         ...
 
     def work(self, now_ns: int) -> None:
-        """Called after each round of events, and at the latest after ``patience_s``."""
+        """Called after each round of events, and at the latest after ``timeout_s``."""
         ...
 
     def leave(self, error: BaseException | None) -> None:
@@ -150,7 +150,7 @@ class EventLoop:
                 self.on_round(time.monotonic_ns() - began_ns)
 
     def _patience_ms(self) -> int | None:
-        wanted = [client.patience_s for client in self._clients]
+        wanted = [client.timeout_s for client in self._clients]
         least = min((seconds for seconds in wanted if seconds is not None), default=None)
         return None if least is None else max(0, int(least * 1000)) + 1
 

@@ -9,7 +9,7 @@ For the verbs ``coordinator`` and ``worker``:
 
 1. Make a :class:`Listener` on the thread of the poll(2) loop, with ``watch`` of
    :class:`mrcore.net.event_loop.EventLoop`. Print its ``notes``. A worker registers the ``addresses``.
-2. Call ``look_after`` in each round of the loop, and after ``patience_s`` at the latest.
+2. Call ``tick`` in each round of the loop, and after ``timeout_s`` at the latest.
 3. ``admit`` gets each connection whose other side is known. Watch its descriptor with a handler of your own at once,
    and handle ``known.rest`` before anything else that comes. What it may do depends on ``known.peer.role``.
 4. ``note`` gets lines for the log, about one a second at most, however many strangers there are.
@@ -131,13 +131,13 @@ class Listener:
         self._listen()
 
     @property
-    def patience_s(self) -> float | None:
-        """Seconds until :meth:`look_after` has something to do; None: it has not."""
+    def timeout_s(self) -> float | None:
+        """Seconds until :meth:`tick` has something to do; None: it has not."""
         due = [stranger.deadline_ns for stranger in self._strangers.values()][:1]
         due += [self._resting_until_ns] if self._resting_until_ns else []
         return max(0.0, (min(due) - time.monotonic_ns()) / 1e9) if due else None
 
-    def look_after(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Ends strangers that have had their time, and listens again after a rest."""
         for stranger in list(self._strangers.values()):
             if now_ns < stranger.deadline_ns:

@@ -36,8 +36,8 @@ class Dialling(Protocol):
     """Makes the connections of a link, one after the other: a :class:`Redialler`, or what has one already."""
 
     @property
-    def patience_s(self) -> float | None:
-        """Seconds until :meth:`look_after` has something to do; None: nothing is."""
+    def timeout_s(self) -> float | None:
+        """Seconds until :meth:`tick` has something to do; None: nothing is."""
         ...
 
     def again(self, least_s: float = 0.0) -> None:
@@ -48,7 +48,7 @@ class Dialling(Protocol):
         """Hears at which address the coordinator is that leads."""
         ...
 
-    def look_after(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Does what is due."""
         ...
 
@@ -106,16 +106,16 @@ class Redialler:
             self._dialler.close()
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until there is something to do; None: nothing is."""
         if self._dialler is not None:
-            return self._dialler.patience_s
+            return self._dialler.timeout_s
         return None if self._next == NEVER else max(0.0, self._next - time.monotonic())
 
-    def look_after(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Does what is due."""
         if self._dialler is not None:
-            self._dialler.look_after(now_ns)
+            self._dialler.tick(now_ns)
         elif time.monotonic() >= self._next:
             self._next = NEVER
             try:

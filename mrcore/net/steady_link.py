@@ -137,13 +137,13 @@ class SteadyLink:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------------
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until there is something to do."""
-        return self._redialler.patience_s
+        return self._redialler.timeout_s
 
     def work(self, now_ns: int) -> None:
         """Does what is due."""
-        self._redialler.look_after(now_ns)
+        self._redialler.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:
         """Does nothing: the process ends, and the kernel closes the connection."""

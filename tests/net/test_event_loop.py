@@ -8,7 +8,7 @@ from mrcore.net.event_loop import EventLoop
 class Client:
     """Counts its turns."""
 
-    patience_s = None
+    timeout_s = None
     turns = 0
 
     def __init__(self):

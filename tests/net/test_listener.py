@@ -146,10 +146,10 @@ def test_one_who_does_not_answer_is_given_up(ground):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         dialler = ground.dial(to=f"127.0.0.1:{silent.getsockname()[1]}")
         ground.loop.turn(1000)
-        assert 5 < dialler.patience_s <= 10, "TCP has connected"
-        dialler.look_after(dialler._deadline_ns)
+        assert 5 < dialler.timeout_s <= 10, "TCP has connected"
+        dialler.tick(dialler._deadline_ns)
     assert "the coordinator did not prove who it is in time" in str(ground.errors[0])
-    assert dialler.patience_s is None
+    assert dialler.timeout_s is None
 
 
 def test_one_who_speaks_another_protocol_is_named(ground):

@@ -75,7 +75,7 @@ class Ground:
 
     def time_is_up(self) -> None:
         """Lets the listener believe that all strangers have had their time."""
-        self.listener.look_after(time.monotonic_ns() + TIMEOUT_NS)
+        self.listener.tick(time.monotonic_ns() + TIMEOUT_NS)
 
     def close(self) -> None:
         """Ends everything; nothing may be watched after that."""

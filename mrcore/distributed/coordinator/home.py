@@ -107,13 +107,13 @@ class Door:
         loop.soon(lambda: loop.add(self))
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until a stranger has had his time."""
-        return self._listener.patience_s
+        return self._listener.timeout_s
 
     def work(self, now_ns: int) -> None:
         """Looks after strangers."""
-        self._listener.look_after(now_ns)
+        self._listener.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:
         """Closes the door when the thread ends, so that nobody waits for an answer."""

@@ -149,13 +149,13 @@ class MetricsPort:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until a stranger has had its time."""
-        return self._listener.patience_s
+        return self._listener.timeout_s
 
     def work(self, now_ns: int) -> None:
         """Looks after strangers."""
-        self._listener.look_after(now_ns)
+        self._listener.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:
         """Closes all connections when the thread ends."""

@@ -293,7 +293,7 @@ class ClusterServer:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
     @property
-    def patience_s(self) -> float:
+    def timeout_s(self) -> float:
         """Seconds until somebody needs a look."""
         now_ns = self.time.monotonic_ns()
         quiet_s = self.coordinator.scheduler.quiet_s(now_ns, TICK_S)

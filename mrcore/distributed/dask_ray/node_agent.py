@@ -101,11 +101,11 @@ class _DriversPort:
         self._connected(known)
 
     @property
-    def patience_s(self) -> float | None:
-        return self._listener.patience_s
+    def timeout_s(self) -> float | None:
+        return self._listener.timeout_s
 
-    def look_after(self, now_ns: int) -> None:
-        self._listener.look_after(now_ns)
+    def tick(self, now_ns: int) -> None:
+        self._listener.tick(now_ns)
 
     def turn_to(self, where: str) -> None:
         """Does nothing: there is one coordinator."""

@@ -192,7 +192,7 @@ class SlotGate:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until a slot has waited long enough."""
         return max(0.0, min(self._idle.values()) - time.monotonic()) if self._idle else None
 

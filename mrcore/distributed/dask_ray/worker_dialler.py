@@ -52,17 +52,17 @@ class WorkerDialler:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
     @property
-    def patience_s(self) -> float:
+    def timeout_s(self) -> float:
         """Seconds between two looks."""
-        patience_s = self._redialler.patience_s
-        return _LOOK_S if patience_s is None else min(patience_s, _LOOK_S)
+        timeout_s = self._redialler.timeout_s
+        return _LOOK_S if timeout_s is None else min(timeout_s, _LOOK_S)
 
     def work(self, now_ns: int) -> None:
         """Notices the end of a connection, and dials."""
         if self._connection is not None and self._connection.end is not None:
             self._connection = None
             self._redialler.again()
-        self._redialler.look_after(now_ns)
+        self._redialler.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:
         """Does nothing: the coordinator tells of the end of its thread."""

@@ -156,9 +156,9 @@ class MemberLines:
             del self._lines[addresses]
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until :meth:`look_after` has something to do; None: nothing is."""
-        waits = [line.dialler.patience_s for line in self._lines.values() if line.dialler is not None]
+        waits = [line.dialler.timeout_s for line in self._lines.values() if line.dialler is not None]
         return min((wait for wait in waits if wait is not None), default=IDLE_S if self._lines else None)
 
     def look_after(self, now_ns: int) -> None:
@@ -166,7 +166,7 @@ class MemberLines:
         now = time.monotonic()
         for addresses, line in list(self._lines.items()):
             if line.dialler is not None:
-                line.dialler.look_after(now_ns)
+                line.dialler.tick(now_ns)
             elif now - line.used > IDLE_S:
                 self._end(addresses, line)
 

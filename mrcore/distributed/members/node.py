@@ -195,11 +195,11 @@ class MemberNode:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ------------------------------------
 
     @property
-    def patience_s(self) -> float:
+    def timeout_s(self) -> float:
         """Seconds until somebody needs a look."""
         now = time.monotonic()
         waits = [self._gossip.due_ns / 1e9 - now, self._next_look - now]
-        waits += [wait for wait in (self._lines.patience_s, self.ring.patience_s) if wait is not None]
+        waits += [wait for wait in (self._lines.timeout_s, self.ring.timeout_s) if wait is not None]
         return max(0.0, min(waits), self._quiet_until - now)
 
     def work(self, now_ns: int) -> None:

@@ -198,7 +198,7 @@ class Ring:
             self._do(self.node.handle_message(message))
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until :meth:`look_after` has something to do; None: nothing is."""
         return max(0.0, (self._timers[0][0] - time.monotonic_ns()) / 1e9) if self._timers else None
 

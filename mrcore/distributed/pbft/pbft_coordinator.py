@@ -326,7 +326,7 @@ class PbftCoordinator:
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
 
-    patience_s = LOOK_S
+    timeout_s = LOOK_S
 
     def work(self, now_ns: int) -> None:
         """Looks for clients that are gone, and at the clock."""

@@ -173,7 +173,7 @@ class PbftRunner:
         return self._ran_ns + pause_ns + (self._me.number - primary) % size * TURN_NS
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until there is something to do."""
         if self._has_failed:
             return None

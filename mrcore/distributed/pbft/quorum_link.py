@@ -140,7 +140,7 @@ class QuorumLink:
     def turn_to(self, where: str) -> None:
         """Does nothing: this link speaks with all coordinators."""
 
-    def look_after(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Does nothing: this object is on the loop itself."""
 
     def close(self) -> None:
@@ -310,7 +310,7 @@ class QuorumLink:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until there is something to do."""
         due = [self._say_again, self._close_by, self._next_listen, self.files.due, self.proofs.due, self.standings.due]
         if self._connection is None and self._next < NEVER:

@@ -69,9 +69,9 @@ class StepLoop(EventLoop):
         raise MrcoreError("a step of the coordinators has no end")
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until there is something to do, even if nothing happens; None: there is not."""
-        waits = [one.patience_s for one in self._clients]
+        waits = [one.timeout_s for one in self._clients]
         return min([one for one in waits if one is not None], default=None)
 
     def close(self) -> None:

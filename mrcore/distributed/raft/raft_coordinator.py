@@ -343,7 +343,7 @@ class RaftCoordinator:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until somebody needs a look."""
         if self._succession is not None or not self._lobby.is_empty:
             return LOOK_S

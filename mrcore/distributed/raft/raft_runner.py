@@ -151,7 +151,7 @@ class RaftRunner:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------------
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until the node has something to do."""
         is_idle = self._has_failed or not self.has_begun
         return None if is_idle else max(0.0, (self.node.due_ns - time.monotonic_ns()) / 1e9)

@@ -274,7 +274,7 @@ class CoordinatorLink:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until the next heartbeat, dial, or end of the lease."""
         now, due = time.monotonic(), list[float]()
         if self._is_registered:
@@ -282,7 +282,7 @@ class CoordinatorLink:
         if self._lease.ends_ns:
             due.append(self._lease.ends_ns / 1e9)
         waits = [one - now for one in due]
-        if (dials_s := self._redialler.patience_s) is not None:
+        if (dials_s := self._redialler.timeout_s) is not None:
             waits.append(dials_s)
         return max(0.0, min(waits)) if waits else None
 
@@ -294,7 +294,7 @@ class CoordinatorLink:
                 self._break("it does not answer")
         if self._is_registered and time.monotonic() >= self._next_beat:
             self._beat()
-        self._redialler.look_after(now_ns)
+        self._redialler.tick(now_ns)
         process_clock().wrong_ms = -(self._offset.wrong_ms or 0)
         self._watch.look([("the coordinator", self._offset.wrong_ms)], now_ns)
 

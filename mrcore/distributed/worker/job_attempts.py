@@ -165,7 +165,7 @@ class JobAttempts:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
     @property
-    def patience_s(self) -> float:
+    def timeout_s(self) -> float:
         """Seconds between two looks at the processes."""
         return TICK_S
 

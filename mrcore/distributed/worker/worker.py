@@ -343,7 +343,7 @@ class Worker:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ----------------------------------
 
     @property
-    def patience_s(self) -> float:
+    def timeout_s(self) -> float:
         """Seconds between two looks at the jobs."""
         return LOOK_S
 
@@ -374,9 +374,9 @@ class Worker:
 
     # ---- the end ----------------------------------------------------------------------------------------
 
-    def drain(self, patience_s: float) -> None:
+    def drain(self, timeout_s: float) -> None:
         """Asks for no new attempts. Those that are on their way still run. The caller closes the worker in time."""
-        self._link.say(wire.Drain(1, max(1, int(patience_s * 1e9))))
+        self._link.say(wire.Drain(1, max(1, int(timeout_s * 1e9))))
 
     def is_awaited(self) -> bool:
         """Whether a job would lose work if this worker closed now: an attempt, or an output of a step that runs."""

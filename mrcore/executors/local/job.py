@@ -263,7 +263,7 @@ class LocalJob(Observer):
         self._settings.record.tick()
 
     @property
-    def patience_s(self) -> float:
+    def timeout_s(self) -> float:
         """Seconds until its workers, a task or its record need a look."""
         due_s = TICK_S if self._is_over else min(TICK_S, max(0.001, self._next_tick - time.monotonic()))
         return min(due_s, self.coordinator.scheduler.quiet_s(time.monotonic_ns(), TICK_S))

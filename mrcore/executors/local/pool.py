@@ -227,7 +227,7 @@ class WorkerPool:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ----------------------------
 
     @property
-    def patience_s(self) -> float | None:
+    def timeout_s(self) -> float | None:
         """Seconds until the first idle process has waited long enough."""
         return self._idle[0].until - time.monotonic() if self._idle else None
 

@@ -44,7 +44,7 @@ def values_in(end, key):
 class Journal:
     """Writes down who the neighbours are, as a client of the loop that looks after each event."""
 
-    patience_s = None
+    timeout_s = None
 
     def __init__(self, node, path):
         self.node, self.path, self.last = node, path, None

@@ -71,12 +71,12 @@ def test_who_says_nothing_more_has_ten_seconds_and_then_all_of_them_are_gone(gro
     ground.dial(begin=lambda binding, deadline_ns: Says(b""))
     ground.dial(begin=lambda binding, deadline_ns: Says(hello()))
     ground.loop.until(lambda: len(ground.listener._strangers) == 4 and not ground.loop.turn(50))
-    ground.listener.look_after(time.monotonic_ns())
+    ground.listener.tick(time.monotonic_ns())
     assert (len(ground.listener._strangers), ground.listener.refused) == (4, 0)
-    assert 0 < ground.listener.patience_s < 10
+    assert 0 < ground.listener.timeout_s < 10
     ground.time_is_up()
     assert (len(ground.listener._strangers), ground.listener.refused) == (0, 4)
-    assert ground.listener.patience_s is None
+    assert ground.listener.timeout_s is None
     assert "did not prove who it is in time" in ground.notes[0]
 
 
@@ -122,7 +122,7 @@ def test_without_a_free_descriptor_a_stranger_goes_or_the_listener_rests(ground)
     ground.listener._accept(Full(full))
     assert "too many open files: raise the limit" in ground.notes[-1]
     assert not ground.loop.handlers
-    assert 0 < ground.listener.patience_s <= 1
+    assert 0 < ground.listener.timeout_s <= 1
     ground.time_is_up()
     ground.dial()
     ground.loop.until(lambda: ground.connected)

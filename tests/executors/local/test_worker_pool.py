@@ -223,7 +223,7 @@ def test_clones_end_with_their_parent(tmp_path):
 
 def test_clients_work_after_each_round_and_now_and_then(pool):
     class Client:
-        patience_s = 0.01
+        timeout_s = 0.01
 
         def __init__(self):
             self.calls = queue.SimpleQueue()
