@@ -3,21 +3,42 @@
 from __future__ import annotations
 
 import errno
+import importlib
 
 import msgspec
 
 from mrcore.engine.skipped_rows import SkipLog
-from mrcore.engine.spec import CopyText, FindSessions, GroupRows, RunSource
-from mrcore.engine.text.map_task import run_map
-from mrcore.engine.text.reduce_task import run_reduce
+from mrcore.engine.spec import CallFunctions, CopyText, CountKeys, FindSessions, GroupRows, IndexKeys, RunSource
+from mrcore.engine.text import map_task, reduce_task  # noqa: F401
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
 from mrcore.storage.files import write_error
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskResult, TaskSpec
+
+RUNNERS: dict[tuple[object, ...], str] = {
+    ("map", CountKeys): "mrcore.engine.text.map_task.run_map",
+    ("map", IndexKeys): "mrcore.engine.text.map_task.run_map",
+    ("map", GroupRows): "mrcore.engine.rows.group_tasks.run_group_map",
+    ("map", CallFunctions): "mrcore.engine.python.python_map.run_python_map",
+    ("map", CopyText): "mrcore.engine.copy_task.run_copy",
+    ("reduce", CountKeys): "mrcore.engine.text.reduce_task.run_reduce",
+    ("reduce", IndexKeys): "mrcore.engine.text.reduce_task.run_reduce",
+    ("reduce", GroupRows): "mrcore.engine.rows.group_tasks.run_group_reduce",
+    ("reduce", GroupRows, FindSessions): "mrcore.engine.rows.session_merge.run_session_merge",
+    ("reduce", CallFunctions): "mrcore.engine.python.python_reduce.run_python_reduce",
+    ("reduce", CallFunctions, GroupRows): "mrcore.engine.rows.grouped_merge.run_grouped_merge",
+}
+"""The function that runs a task, by the task's phase and the types of its operators.
+
+A runner is imported when its first task runs, so that a job loads only the code that it needs. The two text
+runners are imported with this module, so that a worker has them before its first task arrives.
+"""
 
 
 def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -31,42 +52,20 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     env.left_out = SkipLog()
     try:
         with Findings() as findings:
-            result = _run(spec, env)
+            result = _runner_of(spec)(spec, env)
         return msgspec.structs.replace(result, left_out=env.left_out.report(), findings=findings.take())
     except MemoryError as error:
-        kind = "reduce" if isinstance(spec.source, RunSource) else "map"
-        raise BudgetError(f"out of memory: {kind} task {spec.task}: lower --memory or -j") from error
+        raise BudgetError(f"out of memory: {_phase_of(spec)} task {spec.task}: lower --memory or -j") from error
     except OSError as error:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):  # of a library that writes, such as pyarrow
             raise write_error(env.output, error) from error
         raise
 
 
-def _run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    is_reduce = isinstance(spec.source, RunSource)
-    if isinstance(spec.operator, GroupRows):
-        if is_reduce and isinstance(spec.operators[-1], FindSessions):
-            from mrcore.engine.rows.session_merge import run_session_merge
+def _runner_of(spec: TaskSpec) -> Callable[[TaskSpec, TaskEnv], TaskResult]:
+    module, _, name = RUNNERS[_phase_of(spec), *map(type, spec.operators)].rpartition(".")
+    return getattr(importlib.import_module(module), name)  # type: ignore[no-any-return]
 
-            return run_session_merge(spec, env)
-        from mrcore.engine.rows.group_tasks import run_group_map, run_group_reduce
 
-        return run_group_reduce(spec, env) if is_reduce else run_group_map(spec, env)
-    if isinstance(spec.operator, CopyText):
-        from mrcore.engine.copy_task import run_copy
-
-        return run_copy(spec, env)
-    if spec.code is None:
-        return run_reduce(spec, env) if is_reduce else run_map(spec, env)
-    # These are imported only when they are needed, because native jobs have to start quickly.
-    if is_reduce and len(spec.operators) > 1:
-        from mrcore.engine.rows.grouped_merge import run_grouped_merge
-
-        return run_grouped_merge(spec, env)
-    if is_reduce:
-        from mrcore.engine.python.python_reduce import run_python_reduce
-
-        return run_python_reduce(spec, env)
-    from mrcore.engine.python.python_map import run_python_map
-
-    return run_python_map(spec, env)
+def _phase_of(spec: TaskSpec) -> str:
+    return "reduce" if isinstance(spec.source, RunSource) else "map"
