@@ -6,6 +6,9 @@ STEPS: tuple[str, ...]
 class YieldError(TypeError):
     place: tuple[str, int, str] | None
     key: bytes | None
+    is_task_independent: bool
+
+def unordered_error(aggregate: str, value: str) -> YieldError: ...
 
 class Sink: ...
 

@@ -23,10 +23,18 @@ class YieldError(TypeError):
     """A user's function returned or yielded something that cannot be taken.
 
     ``place`` is file, line and name of the generator, if it was one. ``key`` is the encoded key of the group in which
-    it was found.
+    it was found. ``is_task_independent``: the value alone is at fault, so the message does not name the task.
     """
 
     place = key = None
+    is_task_independent = False
+
+
+def unordered_error(str aggregate, str value):
+    """Returns the error of an aggregate that cannot compare a value such as NaN with others."""
+    error = YieldError(f"{aggregate} of {value}, which has no place in an order")
+    error.is_task_independent = True
+    return error
 
 
 cdef class Sink:

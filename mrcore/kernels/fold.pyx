@@ -20,7 +20,7 @@ from mrcore.kernels.codec cimport ValueCodec, value_end
 from mrcore.kernels.memory cimport Scratch
 from mrcore.kernels.groups cimport Groups, values_of
 
-from mrcore.kernels.chain import YieldError
+from mrcore.kernels.chain import YieldError, unordered_error
 from mrcore.kernels.codec import TAG_FLOAT, TAG_INT, State, encode_values
 from mrcore.kernels.merge import encode_bytes_record
 
@@ -283,7 +283,7 @@ cdef class Folder:
                     continue
             value = self.codec.decode(&at, end)
             if value != value or not plain and type(value) is not float and holds_nan(value):
-                raise YieldError(f"{self.kind.title()} of NaN, which has no place in an order")
+                raise unordered_error(self.kind.title(), "NaN")
             if out.used and not (plain and kept_plain):
                 try:
                     better = value < kept if smallest else value > kept

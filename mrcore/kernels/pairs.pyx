@@ -23,7 +23,7 @@ from mrcore.kernels.memory cimport Pages, Scratch
 from mrcore.kernels.radix cimport SortBuffer
 from mrcore.kernels.table cimport CountTable
 
-from mrcore.kernels.chain import YieldError
+from mrcore.kernels.chain import YieldError, unordered_error
 from mrcore.kernels.codec import KeyTypeError
 from mrcore.kernels.fold import holds_nan
 from mrcore.kernels.tokenize import TOKENIZERS
@@ -229,7 +229,7 @@ cdef int check_value(str fold, object value) except -1:
             raise YieldError(f"{fold.title()} of a value of type {type(value).__name__}: "
                              "ints and floats can be added; of others use mr.Aggregate")
     elif value is None or (value != value if isinstance(value, float) else holds_nan(value)):
-        raise YieldError(f"{fold.title()} of {'None' if value is None else 'NaN'}, which has no place in an order")
+        raise unordered_error(fold.title(), "None" if value is None else "NaN")
     return 0
 
 

@@ -81,9 +81,9 @@ class TopK(Several):
 
 def refuse_nan(aggregate: str) -> NoReturn:
     """Raises the error of an aggregate that has to put NaN into an order."""
-    from mrcore.kernels.chain import YieldError
+    from mrcore.kernels.chain import unordered_error
 
-    raise YieldError(f"{aggregate} of NaN, which has no place in an order")
+    raise unordered_error(aggregate, "NaN")
 
 
 class Collect(Several):

@@ -118,6 +118,15 @@ class _Task:
             place = f"item {at.offset} of from_items" if is_item else f"element {at.offset} of its input"
         return f"{place}, map task {self.spec.task}"
 
+    def position(self) -> str:
+        """Names the record at work without the task, if the record comes from an input file."""
+        at = self.ctx.input
+        return self.where() if at.file is None else f"{shown(at.file)}, byte {at.offset}"
+
+    def guard(self) -> UserCode:
+        """Returns the context in which functions are called with records."""
+        return UserCode(self.where, self.spec.memory, self.page.read, self.position)
+
     def note_failed(self, path: bytes, feed: Feed, before: int) -> None:
         """Tells which records of a file were left out because functions had failed on them.
 
@@ -277,7 +286,7 @@ def _run_span(task: _Task, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Sp
     task.ctx.open(None if span.document == NO_DOCUMENT else span.path, lambda: feed.offset, continues=span.continues)
     task.page.open(span.path)
     feed.skip, skipped = offsets_of(span.path, task.env.skip), feed.skipped
-    with UserCode(task.where, task.spec.memory, task.page.read):
+    with task.guard():
         try:
             size = feed_text(keys, span, source, task.env, copied=True)
         except UnicodeDecodeError as error:
@@ -319,7 +328,7 @@ def _run_rows(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> tuple
                         with errors:
                             if native.take(columns):
                                 continue
-                    with UserCode(task.where, task.spec.memory, task.page.read):
+                    with task.guard():
                         if isinstance(feed, ElementFeed):
                             feed.feed(*reader.rows_at())
                         else:
@@ -355,7 +364,7 @@ def _feed_behind(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> Ro
 
 def _finish(task: _Task, feed: ElementFeed | RowBatches | RowFeed) -> None:
     if isinstance(task.program.batches, BatchFunction):
-        with UserCode(task.where, task.spec.memory, task.page.read):
+        with task.guard():
             cast("RowBatches", feed).finish()
 
 
@@ -374,7 +383,7 @@ def _run_elements(task: _Task, chain: Chain) -> tuple[int, int]:
                 for segment in reader.segments(source.partition):
                     for block in reader.blocks(segment):
                         elements = elements_of(block, loads)
-                        with UserCode(task.where, task.spec.memory, task.page.read):
+                        with task.guard():
                             feed.feed(elements)
                         task.env.progress(len(block))
                     bytes_in += segment.size

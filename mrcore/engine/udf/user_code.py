@@ -49,19 +49,21 @@ def no_record() -> Record | None:
 class UserErrors:
     """Turns what users' functions raise in the body into a UserCodeError that says ``where()`` and has ``record()``.
 
-    A class and no generator, because some bodies run for each key.
+    A class and no generator, because some bodies run for each key. ``position()`` replaces ``where()`` in errors that
+    must read the same however the input is split into tasks.
 
     Raises:
         UserCodeError: a function raised, called ``sys.exit``, or yielded something that mrcore cannot use.
         BudgetError: a record that it made does not fit into ``memory``.
     """
 
-    __slots__ = ("_memory", "_record", "_where")
+    __slots__ = ("_memory", "_position", "_record", "_where")
 
     def __init__(
-        self, where: Callable[[], str], memory: int = 0, record: Callable[[], Record | None] = no_record
-    ) -> None:
-        self._where, self._memory, self._record = where, memory, record
+        self, where: Callable[[], str], memory: int = 0, record: Callable[[], Record | None] = no_record,
+        position: Callable[[], str] | None = None,
+    ) -> None:  # fmt: skip
+        self._where, self._memory, self._record, self._position = where, memory, record, position or where
 
     def __enter__(self) -> None:
         pass
@@ -84,9 +86,7 @@ class UserErrors:
                     raise _wrapped(error, _said(error), where, record) from error
             case YieldError():
                 place = "" if error.place is None else " at {} line {}, in {}".format(*error.place)
-                at = where()
-                if str(error).endswith("no place in an order"):  # a value alone is at fault, in whichever task
-                    at = re.sub(r"(?<=\d), map task \d+$", "", at)
+                at = self._position() if error.is_task_independent else where()
                 unfit = UserCodeError(f"{shown(str(error))}{place}: {at}")
                 unfit.record = record()
                 raise unfit from None
