@@ -10,9 +10,10 @@ from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import check_streams, options_of, settle_output
 from mrcore.cli.output import check_open, write_note, write_out
 from mrcore.errors import UsageError, shown
+from mrcore.formats.registry import COLUMNAR
 from mrcore.plan.nodes import Apply, Collect, End, Node, Scan, Size, Sort
 from mrcore.plan.options import check_reducers
-from mrcore.runtime.sinks.names import TABLES, target_of
+from mrcore.runtime.sinks.names import target_of
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.remote_files import dataset_of
 
@@ -88,8 +89,8 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     if columns is not None:
         form = "tabs" if form == "tsv" else form or target.format or "csv"
     text = target.text_options(form, escape_formulas=arguments.escape_formulas)
-    if form in TABLES:
-        _refuse_terminal(sink, form.capitalize())
+    if form in COLUMNAR:
+        _refuse_terminal(sink, COLUMNAR[form].title)
     return write_of(
         elements, form, columns or (), single=sink.ordered, reducers=arguments.reducers, by=by, text=text,
         plain_types=arguments.plain_types,
@@ -99,7 +100,7 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
 def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
     """Returns what is written of pairs, and its format. Counts become rows if a format of rows is asked for."""
     key = _KEY_COLUMNS.get(arguments.verb)
-    form = arguments.to or (target.format if key and target.format in TABLES else "")
+    form = arguments.to or (target.format if key and target.format in COLUMNAR else "")
     if not form:
         other = "--to jsonl" if key is None else "--to " + target.format
         target.check_pairs(f"choose with --to tsv or {other}")

@@ -9,6 +9,7 @@ from mrcore import config
 from mrcore.cli.input_options import add_all_files, add_hive_partitioning
 from mrcore.cli.output_options import add_output_format
 from mrcore.errors import InputError, UsageError
+from mrcore.formats.registry import FORMATS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -64,7 +65,7 @@ def add_field(parser: argparse.ArgumentParser) -> None:
 def add_form(group: argparse._ArgumentGroup) -> None:
     """Adds the options that say how files hold rows."""
     group.add_argument(
-        "--format", choices=("csv", "jsonl", "parquet", "arrow"),
+        "--format", choices=tuple(FORMATS),
         help="how they hold rows (default: what their names say, or else their first bytes)",
     )  # fmt: skip
     group.add_argument("--delimiter", metavar="CHAR", help="between fields; tab: a TAB (detected: , ; TAB |)")

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.formats.registry import FORMATS
+
 
 def add_output_format(group: argparse._ActionsContainer) -> None:
     """Adds all of them."""
     group.add_argument(
-        "--to", choices=("csv", "tsv", "jsonl", "parquet", "arrow"),
+        "--to", choices=("csv", "tsv", *[name for name in FORMATS if name != "csv"]),
         help="the format (default: for rows what the name of the file says, else csv; tsv for counts and pairs)",
     )  # fmt: skip
     group.add_argument(

@@ -7,6 +7,7 @@ import argparse
 from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import add_form
 from mrcore.errors import UsageError
+from mrcore.formats.registry import COLUMNAR
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ def add_folders(group: argparse._ArgumentGroup) -> None:
 def rows_of(arguments: argparse.Namespace) -> Table:
     """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say."""
     from mrcore.formats.csv_dialect import CsvOptions
-    from mrcore.formats.row_form import Arrow, Parquet
+    from mrcore.formats.row_form import columnar_form
     from mrcore.formats.table_formats import format_of
     from mrcore.plan.tables import columnar_table, csv_table, json_table
 
@@ -72,11 +73,10 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         raise UsageError("--duplicates is for JSON lines, which these files are not")
     if form == "jsonl":
         return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates, nulls=nulls)
-    if form in ("parquet", "arrow"):
+    if form in COLUMNAR:
         from mrcore.executors.local.asking import find_columns
 
-        columnar = Arrow() if form == "arrow" else Parquet()
-        return columnar_table(paths, columnar, find_columns, arguments.schema, types=types)
+        return columnar_table(paths, columnar_form(form), find_columns, arguments.schema, types=types)
     if arguments.no_header and arguments.header is not None:
         raise UsageError("--no-header beside --header: that option says so already: leave one out")
     header = False if arguments.no_header else None if arguments.header is None else tuple(arguments.header.split(","))

@@ -7,13 +7,11 @@ engine, or pyarrow (docs/internals/design/scheduling.md).
 
 from __future__ import annotations
 
-import functools
-
 import msgspec
 
 from mrcore import errors
 from mrcore.formats.inputs import Input
-from mrcore.formats.row_form import Arrow, Column, Parquet
+from mrcore.formats.row_form import Column, ColumnarForm, file_format
 from mrcore.storage.mapped import FileState
 
 MARK = b"?"  # with which the frame of a question begins, and that of its clones
@@ -34,7 +32,7 @@ class Question(msgspec.Struct, frozen=True):
         stated: the columns of the user's schema, if there is one.
     """
 
-    form: Parquet | Arrow | None = None
+    form: ColumnarForm | None = None
     files: tuple[tuple[bytes, int | None, FileState | None], ...] = ()
     keys: bytes = b""
     modules: tuple[str, ...] = ()
@@ -75,12 +73,11 @@ def answer(question: Question) -> bytes:
 
 
 def _find_columns(question: Question) -> tuple[Column, ...]:
-    from mrcore.formats.arrow_ipc import open_table
     from mrcore.formats.table_columns import find_table_columns
 
     assert question.form is not None
     inputs = [Input(path, size, state=state) for path, size, state in question.files]
-    return find_table_columns(inputs, functools.partial(open_table, question.form), question.stated)
+    return find_table_columns(inputs, file_format(question.form).open, question.stated)
 
 
 def _find_keys(wanted: bytes) -> tuple[bytes, ...]:

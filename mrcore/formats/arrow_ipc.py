@@ -20,7 +20,7 @@ from typing import Any
 
 from mrcore.formats.parquet import BATCH_ROWS, MEMORY, ParquetFile, RowGroup, TableFile
 from mrcore.formats.row_form import Arrow
-from mrcore.formats.table_writer import ParquetWriter, TableWriter
+from mrcore.formats.table_writer import TableWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -139,8 +139,3 @@ def open_table(form: Columnar, fd: int, path: bytes) -> ParquetFile | ArrowFile:
         UsageError: pyarrow is missing.
     """
     return ArrowFile(fd, path) if isinstance(form, Arrow) else ParquetFile(fd, path)
-
-
-def writer_of(form: str) -> type[ParquetWriter | ArrowWriter]:
-    """Returns the writer for ``parquet`` or ``arrow``."""
-    return ArrowWriter if form == "arrow" else ParquetWriter

@@ -11,6 +11,7 @@ import re
 
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import AS_BYTES, has_packed_name, lacks_mark, packing_of
+from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.skipping import is_beside_tables, some_of
 from mrcore.storage.mapped import STDIN, shown_name
 
@@ -21,13 +22,12 @@ if TYPE_CHECKING:
     from mrcore.formats.inputs import Input
     from mrcore.formats.paths import Paths, Reader
 
-COLUMNAR = ("Parquet", "Arrow")
-TABLES = (*COLUMNAR, "ORC", "Avro", "SequenceFile")
+READABLE = {one.title: one for one in COLUMNAR.values()}
+"""The contents that mrcore reads as rows, and their formats."""
+TABLES = (*READABLE, "ORC", "Avro", "SequenceFile")
 
 _BLANK = rb"(?:\xef\xbb\xbf)?\s*(?:<!--.*?-->\s*)?"
 _MARKS = {
-    "Parquet": rb"PAR[1E]\x15",  # a page header or the footer follows, each with an int as its first field
-    "Arrow": rb"ARROW1\0\0|\xff\xff\xff\xff..\0\0.\0\0\0",
     "ORC": rb"ORC.{0,64}?[\0-\x08]",
     "Avro": rb"Obj\x01",
     "SequenceFile": rb"SEQ[\x01-\x06]",
@@ -38,22 +38,21 @@ _MARKS = {
     "HTML": _BLANK + rb"(?i:<!doctype html|<html(?:\s|>(?![,;\t|])))",
     "XML": _BLANK + rb"(?:<\?xml\s|<Error>\s*<Code>)",
     "Git LFS": rb"version https://git-lfs\.github\.com/spec/",
+    **{one.title: b"|".join(map(re.escape, one.magic)).replace(b"\\?", b".") for one in COLUMNAR.values() if one.magic},
 }
 _PATTERN = b"|".join([b"(%s)" % mark for mark in _MARKS.values()])
-_FIRST = frozenset(b"PAOS%G<v\xff\xd0\x89\xef \t\r\n")  # saves the time to compile the pattern, for most input
+_FIRST = {*b"POS%G<v\xff\xd0\x89\xef \t\r\n", *[magic[0] for one in COLUMNAR.values() for magic in one.magic]}
+"""The first bytes of all marks. For most input, they save the time to compile the pattern."""
 _WIDE = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"  # readers of CSV have an option for that
 _ZIPS = (b".xlsx", b".xlsm", b".docx", b".pptx", b".ods", b".odt", b".epub", b".jar", b".whl", b".egg", b".npz")
 _BINARY = (
-    b".parquet", b".pq", b".arrow", b".feather", b".ipc", b".orc", b".avro", b".seq", b".sqlite", b".sqlite3", b".db",
-    b".pdf", b".xls", b".doc", *_ZIPS,
+    *[suffix for one in COLUMNAR.values() for suffix in one.suffixes],
+    b".orc", b".avro", b".seq", b".sqlite", b".sqlite3", b".db", b".pdf", b".xls", b".doc", *_ZIPS,
 )  # fmt: skip
-_ROWS = (b".csv", b".tsv", b".json", b".jsonl", b".ndjson")
 
 _CONVERT = "convert it to Parquet, CSV or JSON lines first"
 _AGAIN = "if a download has failed, fetch the file again"
 _SAID = {  # what it is, and what to do
-    "Parquet": ("a Parquet file", "read it with --format parquet, in Python mr.read_parquet()"),
-    "Arrow": ("an Arrow file", "read it with --format arrow, in Python mr.read_ipc()"),
     "ORC": ("an ORC file", _CONVERT),
     "Avro": ("an Avro file", _CONVERT),
     "SequenceFile": ("a Hadoop SequenceFile", "make text of it with hadoop fs -text"),
@@ -68,7 +67,12 @@ _SAID = {  # what it is, and what to do
     "HTML": ("an HTML page", _AGAIN),
     "XML": ("an XML document", _AGAIN),
     "Git LFS": ("a Git LFS pointer", "fetch the file itself with git lfs pull"),
-}
+    **{
+        title: (f"{'an' if title[0] in 'AEIOU' else 'a'} {title} file",
+                f"read it with --format {one.name}, in Python mr.read_{one.method or 'files'}()")
+        for title, one in READABLE.items()
+    },
+}  # fmt: skip
 
 
 def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
@@ -98,14 +102,14 @@ def has_binary_name(path: bytes) -> bool:
 def _has_data_name(path: bytes) -> bool:
     if has_packed_name(path):  # a browser may have unpacked it
         return not os.path.splitext(path)[0].lower().endswith((b".html", b".htm", b".xml", b".svg"))
-    return path.lower().endswith(_ROWS + _BINARY)
+    return path.lower().endswith((*SUFFIXES, *_BINARY))
 
 
 def not_text(path: bytes, content: str) -> InputError:
     """Returns the error for input of which a job wants the lines or words."""
     what, remedy = _SAID[content]
-    if content in COLUMNAR:
-        reader = "parquet" if content == "Parquet" else "ipc"
+    if content in READABLE:
+        reader = READABLE[content].method or "files"
         remedy = f"name the column that holds the text with --field, in Python use mr.read_{reader}()"
         remedy = f"save it as a file, and {remedy}" if shown_name(path) == STDIN else remedy
     what += "" if content.startswith("UTF") else ", not text"
@@ -117,7 +121,7 @@ def not_rows(path: bytes, content: str) -> InputError:
     what, remedy = _SAID[content]
     if content in ("HTML", "XML"):
         remedy += f"; if it is CSV after all, add --format csv and {AS_BYTES}"
-    wanted = "CSV or JSON" if content in COLUMNAR else "a format of rows that mrcore reads"
+    wanted = "CSV or JSON" if content in READABLE else "a format of rows that mrcore reads"
     return InputError(f"{what}, not {wanted}: {_place(path)}: {remedy}")
 
 
@@ -127,7 +131,7 @@ def check_content(path: bytes, content: str, reader: Reader, *, is_named: bool) 
     Args:
         is_named: the user has named the file itself, and not a folder or a pattern.
     """
-    if reader == "table" and content not in ("", *COLUMNAR):
+    if reader == "table" and content not in ("", *READABLE):
         raise not_rows(path, content)
     if reader == "text" and content and (is_named or has_packed_name(path)):
         raise not_text(path, content)
@@ -143,7 +147,7 @@ def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
     if len(tables) > len(others) or len(binary) == len(inputs):
         first = (tables or binary)[0]
         raise not_text(first.path, first.content)
-    field = "; --field names a column of Parquet or Arrow" if any(one.content in COLUMNAR for one in tables) else ""
+    field = "; --field names a column of Parquet or Arrow" if any(one.content in READABLE for one in tables) else ""
     paths.tell(
         f"not text, and read as bytes: {some_of([source.path for source in binary])}: a pattern such as 'src/**/*.py' "
         f"leaves out such files{field}"
@@ -163,7 +167,7 @@ def packing_of_rows(path: bytes, head: bytes) -> str:
     Raises:
         InputError: its content is neither CSV nor JSON.
     """
-    if (content := content_of(path, head)) in COLUMNAR:
+    if (content := content_of(path, head)) in READABLE:
         raise InputError(f"{content} through a pipe: {_place(path)}: save it as a file")
     if content:
         raise not_rows(path, content)

@@ -9,9 +9,9 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from mrcore.formats.arrow_ipc import writer_of
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import without_views
+from mrcore.formats.registry import FORMATS
 from mrcore.formats.table_writer import STEP_ROWS
 from mrcore.storage.mapped import open_input
 
@@ -73,7 +73,7 @@ class JoinedTable:
     def _writing(self) -> Iterator[TableWriter]:
         self._is_at_work = True
         try:
-            self._writer = self._writer or writer_of(self._table.form)(self._put, self._table.columns)
+            self._writer = self._writer or FORMATS[self._table.form].create(self._put, self._table.columns)
             yield self._writer
         finally:
             self._is_at_work = False

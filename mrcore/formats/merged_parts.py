@@ -6,12 +6,10 @@ runs in a thread beside a stream, and must not hold up Python code there.
 
 from __future__ import annotations
 
-from typing import Any
-
 from mrcore.errors import InputError, shown
-from mrcore.formats.arrow_ipc import writer_of
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.csv_header import head_of
+from mrcore.formats.registry import COLUMNAR
 from mrcore.storage.mapped import open_input
 from mrcore.storage.partfile import PartWriter, pieces_of_part
 
@@ -20,8 +18,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from mrcore.formats.row_form import TableForm
-
-BATCH_ROWS = 1 << 16  # that are read at a time
 
 
 class _Unwanted(Exception):
@@ -44,7 +40,7 @@ def merge_parts(
         DiskFullError: no space is left.
     """
     pieces = _pieces_of_text(parts, head, table)
-    if table is not None and table.form in ("parquet", "arrow"):
+    if table is not None and table.form in COLUMNAR:
         pieces = _pieces_of_tables(parts, table)
     try:
         with PartWriter(path) as made:
@@ -66,12 +62,12 @@ def _pieces_of_text(parts: Sequence[bytes], head: bytes, table: TableForm | None
 
 def _pieces_of_tables(parts: Sequence[bytes], table: TableForm) -> Iterator[bytes]:
     arrow, written = import_pyarrow(), list[bytes]()
-    writer = writer_of(table.form)(written.append, table.columns)
+    writer = COLUMNAR[table.form].create(written.append, table.columns)
     try:
         for part in parts:
             with open_input(part) as fd:
                 try:
-                    for batch in _batches(arrow, table.form, f"/proc/self/fd/{fd}"):
+                    for batch in COLUMNAR[table.form].open(fd, part).all_batches():
                         writer.add_batch(batch)
                         yield b"".join(written)
                         written.clear()
@@ -83,11 +79,3 @@ def _pieces_of_tables(parts: Sequence[bytes], table: TableForm) -> Iterator[byte
     except BaseException:
         writer.abandon()
         raise
-
-
-def _batches(arrow: Any, form: str, place: str) -> Iterator[Any]:
-    if form == "parquet":
-        yield from arrow.parquet.ParquetFile(place).iter_batches(BATCH_ROWS, use_threads=False)
-        return
-    file = arrow.ipc.open_file(arrow.OSFile(place))
-    yield from map(file.get_batch, range(file.num_record_batches))

@@ -75,7 +75,7 @@ class TableFile:
         UsageError: pyarrow is missing.
     """
 
-    kind = "Parquet"  # for errors
+    kind: str  # the name of the format, for errors
     errors: tuple[type[Exception], ...] = ()  # that a damaged file causes, beside those of pyarrow
     schema: Any  # of its columns, as pyarrow has it
 
@@ -108,6 +108,11 @@ class TableFile:
             coded: columns of few different strings may be dictionaries, as they are in the file, which saves time.
         """
         raise NotImplementedError
+
+    def all_batches(self) -> Iterator[Batch]:
+        """Yields all rows of the file, with all columns."""
+        for group in self.row_groups:
+            yield from self.batches(group, [(name,) for name in self.types])
 
     @functools.cached_property
     def types(self) -> dict[str, str]:
@@ -296,17 +301,19 @@ class ParquetFile(TableFile):
         UsageError: pyarrow is missing.
     """
 
+    kind = "Parquet"
+
     def __init__(self, fd: int, path: bytes) -> None:
         global _last
         super().__init__(path)
         self._place, state = f"/proc/self/fd/{fd}", state_of(os.fstat(fd))
-        if _last is None or _last.state != state:
+        if (footer := _last) is None or footer.state != state:  # another thread may replace it
             self._file = self._open()
             schema, leaves = self._try(self._read_schema)
-            _last = _Footer(state, self._file.metadata, schema, leaves, [])
+            footer = _last = _Footer(state, self._file.metadata, schema, leaves, [])
         else:
-            self._file = self._open(metadata=_last.metadata)
-        self.schema, self._leaves, self._row_groups = _last.schema, _last.leaves, _last.row_groups
+            self._file = self._open(metadata=footer.metadata)
+        self.schema, self._leaves, self._row_groups = footer.schema, footer.leaves, footer.row_groups
         self._coded: dict[tuple[str, ...], Any] = {}
         self._opener: Any = None
 
@@ -390,6 +397,10 @@ class ParquetFile(TableFile):
         batches = file.iter_batches(rows, row_groups=[group.number], columns=columns, use_threads=False)
         while (batch := self._try(lambda: next(batches, None))) is not None:
             yield batch
+
+    def all_batches(self) -> Iterator[Batch]:
+        """See :meth:`TableFile.all_batches`."""
+        yield from self._file.iter_batches(BATCH_ROWS, use_threads=False)
 
     def _check_int96(self, group: RowGroup, columns: Sequence[str]) -> None:
         """Reports if the first timestamps of type INT96 in a row group have nanoseconds, which are not read."""

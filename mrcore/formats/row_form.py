@@ -7,6 +7,7 @@ from typing import ClassVar
 import msgspec
 
 from mrcore.errors import UsageError
+from mrcore.formats.registry import FORMATS, FileFormat
 from mrcore.kernels.value import TYPES
 
 BOM = b"\xef\xbb\xbf"
@@ -140,27 +141,19 @@ class JsonLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
     nulls: tuple[str, ...] = ()
     has_documents: bool = False
     formats: tuple[tuple[str, str], ...] = ()
+    quote: ClassVar[str] = ""  # no byte quotes a line end
 
     @property
     def encoding(self) -> str:
         """``json`` if the text has to be turned into lines; else empty."""
         return "json" if self.has_documents else ""
 
-    @property
-    def quote(self) -> str:
-        """The byte that may have line ends behind it: there is none."""
-        return ""
-
 
 class Columnar(msgspec.Struct, frozen=True, array_like=True):
     """The files hold columns, which pyarrow reads."""
 
     encoding: ClassVar[str] = ""
-
-    @property
-    def quote(self) -> str:
-        """The byte that may have line ends behind it: there is none."""
-        return ""
+    quote: ClassVar[str] = ""
 
 
 class Parquet(Columnar, frozen=True, array_like=True, tag="parquet"):
@@ -169,6 +162,12 @@ class Parquet(Columnar, frozen=True, array_like=True, tag="parquet"):
 
 class Arrow(Columnar, frozen=True, array_like=True, tag="arrow"):
     """The files are those of Apache Arrow's IPC format, or streams of it."""
+
+
+class NamedColumnar(Columnar, frozen=True, array_like=True, tag="columnar"):
+    """The files have another format of :data:`mrcore.formats.registry.COLUMNAR`."""
+
+    name: str
 
 
 class Pairs(msgspec.Struct, frozen=True, array_like=True, tag="pairs"):
@@ -180,21 +179,28 @@ class Pairs(msgspec.Struct, frozen=True, array_like=True, tag="pairs"):
 
     side: str
     encoding: ClassVar[str] = ""
-
-    @property
-    def quote(self) -> str:
-        """The byte that may have line ends behind it: there is none."""
-        return ""
+    quote: ClassVar[str] = ""
 
 
-RowForm = Csv | JsonLines | Parquet | Arrow | Pairs
+ColumnarForm = Parquet | Arrow | NamedColumnar
+RowForm = Csv | JsonLines | ColumnarForm | Pairs
+
+
+def columnar_form(name: str) -> ColumnarForm:
+    """Returns the form of a columnar format. Two formats have classes of their own, whose names are stored."""
+    return Parquet() if name == "parquet" else Arrow() if name == "arrow" else NamedColumnar(name)
+
+
+def file_format(form: RowForm) -> FileFormat:
+    """Returns the format of any form but :class:`Pairs`."""
+    return FORMATS[form.name if isinstance(form, NamedColumnar) else str(form.__struct_config__.tag)]
 
 
 class TableForm(msgspec.Struct, frozen=True, array_like=True):
     """A file of rows that pyarrow writes.
 
     Attributes:
-        form: ``parquet`` or ``arrow``.
+        form: the name of its format.
     """
 
     form: str

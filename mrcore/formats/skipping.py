@@ -16,6 +16,7 @@ import re
 
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import has_packed_name
+from mrcore.formats.registry import SUFFIXES
 from mrcore.storage.removal import is_leftover
 
 TYPE_CHECKING = False
@@ -36,7 +37,6 @@ _BESIDE_TABLES = rb"""(?sx)
     | (dataset_infos?|dataset_dict|dataset-metadata|datapackage)\.json
     | .*~ | .*_\$folder\$ | Thumbs\.db | desktop\.ini
 """
-_TABLES = (b"csv", b"tsv", b"jsonl", b"ndjson", b"parquet", b"pq", b"arrow", b"feather", b"ipc")
 _DESCRIPTION, _STATE = b"dataset_info.json", b"state.json"  # Hugging Face's save_to_disk() writes both
 _UNFINISHED = (b".tmp", b".part")
 _SKIPPED = "skipped as not data"
@@ -115,7 +115,8 @@ def is_beside_tables(name: bytes, *, is_folder: bool = False) -> bool:
     if name.startswith((b".", b"_", b"~$")):
         return not (is_folder and b"=" in name)
     plain = os.path.splitext(name)[0] if has_packed_name(name) else name
-    is_table = plain.rpartition(b".")[2].lower() in _TABLES
+    suffix = os.path.splitext(plain)[1].lower()
+    is_table = suffix in SUFFIXES and suffix != b".json"  # which descriptions of datasets have, too
     return not is_folder and not is_table and re.fullmatch(_BESIDE_TABLES, name) is not None
 
 

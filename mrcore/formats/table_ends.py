@@ -1,4 +1,4 @@
-"""Whether a file of Parquet or Arrow is complete, as far as its end says it.
+"""Whether a columnar file is complete, as far as its end says it.
 
 Whoever writes such a file writes its end last. A stream of Arrow may lack it.
 """
@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import os
 
+from mrcore.formats.registry import COLUMNAR
+
 _STREAM_END = b"\xff\xff\xff\xff\0\0\0\0"
-TABLE_ENDS = (b"PAR1", b"ARROW1", _STREAM_END)
-"""The last bytes of Parquet, of files of Arrow, and of streams of it."""
+TABLE_ENDS = tuple([trailer for one in COLUMNAR.values() for trailer in one.trailers])
 
 _LEAST = 8  # bytes; the first ones of a file of Parquet are the same as its last ones
 _BODY = 10  # where the table of places in the head of a message says where the size of the body is

@@ -7,26 +7,25 @@ import re
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import has_packed_name
+from mrcore.formats.content import READABLE
 from mrcore.formats.decompression import open_start
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.paths import like
+from mrcore.formats.registry import COLUMNAR, SUFFIXES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.formats.inputs import Input
 
-FORMATS = {
-    b".csv": "csv", b".tsv": "csv", b".txt": "csv", b".jsonl": "jsonl", b".ndjson": "jsonl", b".json": "jsonl",
-    b".parquet": "parquet", b".pq": "parquet", b".arrow": "arrow", b".feather": "arrow", b".ipc": "arrow",
-}  # fmt: skip
+_SUFFIXES = {**SUFFIXES, b".txt": "csv"}
 _START_BYTES = 4 << 10
 _JSON = rb"(\xef\xbb\xbf)?\s*(\{|\[\s*(\{|\]\s*\Z))"
 
 
 def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
-    """Returns the format of files: ``csv``, ``jsonl``, ``parquet`` or ``arrow``.
+    """Returns the format of files: a key of :data:`mrcore.formats.registry.FORMATS`.
 
-    The marks of Parquet and Arrow decide, then the names, and then the first bytes of the text.
+    Magic bytes decide, then the names, and then the first bytes of the text.
 
     Raises:
         UsageError: there are files of several formats.
@@ -50,11 +49,11 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
 def _format_of(source: Input) -> str:
     """Returns the format of a file; empty if it is empty and its name does not tell."""
     if source.content:
-        return source.content.lower()
+        return READABLE[source.content].name
     name = os.path.splitext(source.path)[0] if has_packed_name(source.path) else source.path
-    known = FORMATS.get(os.path.splitext(name)[1].lower(), "")
-    if known in ("parquet", "arrow") and name != source.path and source.packing:
-        raise InputError(f"{known.capitalize()} inside compressed data: {shown(source.path)}: unpack it first")
+    known = _SUFFIXES.get(os.path.splitext(name)[1].lower(), "")
+    if known in COLUMNAR and name != source.path and source.packing:
+        raise InputError(f"{COLUMNAR[known].title} inside compressed data: {shown(source.path)}: unpack it first")
     if known or source.size == 0:
         return known
     view, size = memoryview(bytearray(_START_BYTES)), 0

@@ -14,9 +14,8 @@ from mrcore.formats.csv_schema import find_columns, find_dialect
 from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import EXPANSION, find_inputs
 from mrcore.formats.json_schema import find_json_columns, names_documents, stated_json_columns
-from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet
+from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, file_format
 from mrcore.formats.schema import read_schema
-from mrcore.formats.table_ends import has_table_end
 from mrcore.formats.time_formats import TIMES, split_types
 from mrcore.notes import note
 from mrcore.plan.folder_columns import beside_folders, find_folder_columns, may_have_folder_columns
@@ -32,7 +31,7 @@ if TYPE_CHECKING:
     from mrcore.formats.inputs import Input
     from mrcore.formats.schema import Given
 
-    FindColumns: TypeAlias = Callable[[Sequence[Input], "Parquet | Arrow", tuple[Column, ...]], tuple[Column, ...]]
+    FindColumns: TypeAlias = Callable[[Sequence[Input], ColumnarForm, tuple[Column, ...]], tuple[Column, ...]]
 
 DUPLICATES = ("error", "last")
 
@@ -145,19 +144,19 @@ def json_table(
 
 
 def columnar_table(
-    paths: tuple[str | bytes, ...], form: Parquet | Arrow, find: FindColumns, schema: Given | None = None, *,
+    paths: tuple[str | bytes, ...], form: ColumnarForm, find: FindColumns, schema: Given | None = None, *,
     may_grow: bool = False, types: Mapping[str, str] | None = None,
 ) -> Table:  # fmt: skip
-    """Returns the rows of Parquet or Arrow files; see :func:`mrcore.read_parquet` and :func:`mrcore.read_ipc`.
+    """Returns the rows of columnar files; see :func:`mrcore.read_parquet`.
 
     Args:
         find: returns the columns of files, as :func:`mrcore.formats.table_columns.find_table_columns` does.
         may_grow: somebody writes files. Those that are not complete say nothing yet.
         types: of partition columns, as the user states them.
     """
+    kind = file_format(form)
     if there := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
-        kind = "Parquet" if isinstance(form, Parquet) else "Arrow"
-        raise UsageError(f"{kind} on the disk of a worker: {shown(there)}: put it where all machines see it")
+        raise UsageError(f"{kind.title} on the disk of a worker: {shown(there)}: put it where all machines see it")
     from mrcore.formats.table_columns import as_growing, columns_and_inner
 
     if stated := _stated(schema, types or {}, is_json=True, is_wide=True):
@@ -169,7 +168,7 @@ def columnar_table(
         return Table(paths, form, beside_folders(_folders(paths, [], {}, columns), columns), inner=inner)
     inputs = find_inputs(paths)
     if may_grow:
-        inputs = [source._replace(state=None) for source in inputs if _has_end(source)]
+        inputs = [source._replace(state=None) for source in inputs if _is_complete(source, form)]
         if not inputs:
             raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
     (columns, inner), size = columns_and_inner((), find(inputs, form, ())), _text_bytes(inputs)
@@ -178,13 +177,13 @@ def columnar_table(
         raise UsageError(f"--type is for CSV, JSON and partition columns: state the type of {other!r} in --schema")
     if may_grow:
         columns, inner = tuple(map(as_growing, columns)), tuple(map(as_growing, inner))
-    size = size * EXPANSION if size and isinstance(form, Parquet) else size
+    size = size * EXPANSION if size and kind.is_compressed else size
     return Table(paths, form, beside_folders(folders, columns), inner=inner, size=size)
 
 
-def _has_end(source: Input) -> bool:
+def _is_complete(source: Input, form: ColumnarForm) -> bool:
     with open_input(source.path) as fd:
-        return has_table_end(fd)
+        return file_format(form).is_complete(fd)
 
 
 def _text_bytes(inputs: Sequence[Input]) -> int | None:

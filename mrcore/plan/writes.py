@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.formats.registry import COLUMNAR
 from mrcore.plan.nodes import Node, Write
 
 TYPE_CHECKING = False
@@ -26,7 +27,7 @@ def write_of(
     Raises:
         UsageError: pyarrow is missing, or see :func:`mrcore.plan.folder_writes.write_in_folders`.
     """
-    if form in ("parquet", "arrow"):
+    if form in COLUMNAR:
         from mrcore.formats.arrow_library import import_pyarrow
 
         import_pyarrow()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.scan.csv_pieces import CsvPieces
-from mrcore.formats.arrow_ipc import writer_of
+from mrcore.formats.registry import FORMATS
 from mrcore.formats.table_writer import cell_type
 from mrcore.kernels.arrow import buffers_of
 from mrcore.storage.partfile import PartWriter
@@ -26,7 +26,7 @@ class ParquetPart:
 
     def __enter__(self) -> ParquetPart:
         self._file.__enter__()
-        self._parquet = writer_of(self._form)(self._file.write, self._names)
+        self._parquet = FORMATS[self._form].create(self._file.write, self._names)
         self._pieces = CsvPieces([cell_type(column) for column in self._names])
         return self
 

@@ -1,4 +1,4 @@
-"""Reads the rows of Parquet and Arrow files, as :class:`mrcore.engine.scan.row_reader.RowReader` reads those of text.
+"""Reads the rows of columnar files, as :class:`mrcore.engine.scan.row_reader.RowReader` reads those of text.
 
 A span owns the row groups that begin in it.
 """
@@ -16,10 +16,9 @@ from mrcore.engine.expr.pruning import may_be_true
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import InputError, shown
 from mrcore.formats.arrow_arrays import native_type
-from mrcore.formats.arrow_ipc import open_table
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import STORED, has_own_type, output_type, type_of_array
-from mrcore.formats.row_form import PLAIN_TYPES, Arrow, Column, Columnar, Parquet
+from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, columnar_form, file_format
 from mrcore.kernels.arrow import ArrowReader
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.hash import drawn
@@ -71,7 +70,7 @@ class ParquetReader:
     def __init__(self, source: RowSource, progress: Callable[[int], None] = lambda count: None) -> None:
         assert isinstance(source.form, Columnar)
         self._wanted, self._progress, self._is_whole = source.columns, progress, source.whole
-        self._form, self._where, self._sample = source.form, source.where, source.sample
+        self._format, self._where, self._sample = file_format(source.form), source.where, source.sample
         conditioned = {name for condition in source.where for name in columns_in(condition)}
         self._conditioned = [column for column in source.columns if column.name in conditioned]
         self._names = tuple([column.name for column in source.columns])
@@ -128,7 +127,7 @@ class ParquetReader:
             InputError: the file cannot be read or is damaged, has changed, or has text that is not UTF-8.
         """
         with open_input(span.original, span.state) as fd, reading(span.path):
-            file = open_table(self._form, fd, span.path)
+            file = self._format.open(fd, span.path)
             file.check(self._wanted)
             for group in file.row_groups:
                 if not span.start <= group.start < span.stop:
@@ -142,7 +141,7 @@ class ParquetReader:
     def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
         """Yields the first rows of so many row groups at most, evenly over a file."""
         with open_input(path) as fd, reading(path):
-            file = open_table(self._form, fd, path)
+            file = self._format.open(fd, path)
             groups = file.row_groups
             for group in groups[:: -(-len(groups) // row_groups) or 1]:
                 yield from itertools.islice(self._read(file, group, path), 2)
@@ -198,10 +197,9 @@ class ParquetReader:
 def read_table_rows(path: bytes, table: TableForm) -> Iterator[dict[str, Any]]:
     """Yields the rows of a file that a job wrote."""
     size = os.path.getsize(path)
-    form = Arrow() if table.form == "arrow" else Parquet()
     types = import_pyarrow().types
     columns = tuple([Column(one.name, type_of_array(types, output_type(one))) for one in table.columns])
-    reader = ParquetReader(RowSource((), form, columns, whole=True))
+    reader = ParquetReader(RowSource((), columnar_form(table.form), columns, whole=True))
     objects = [one.name for one in table.columns if one.type == "json" and not has_own_type(one)]  # as text
     for _ in reader.batches(Span(path, 0, size, size, raw=True)):
         for row in reader.rows_at()[0]:

@@ -6,7 +6,6 @@ started when the columns of files are wanted, and one of them looks at the files
 
 from __future__ import annotations
 
-import functools
 import importlib
 import queue
 import sys
@@ -18,7 +17,7 @@ from mrcore.errors import MrcoreError
 from mrcore.executors.local.pool import worker_pool
 from mrcore.executors.questions import Question, decode_answer, encode_question
 from mrcore.executors.worker_process import is_worker
-from mrcore.formats.row_form import Columnar
+from mrcore.formats.row_form import Columnar, file_format
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,7 +26,7 @@ if TYPE_CHECKING:
     from mrcore.engine.shuffle.row_sampling import RowKeys
     from mrcore.executors.questions import Answer
     from mrcore.formats.inputs import Input
-    from mrcore.formats.row_form import Arrow, Column, Parquet
+    from mrcore.formats.row_form import Column, ColumnarForm
 
 WORKER_BYTES = 8 << 20  # of files for each process that is started
 QUESTION_BYTES = 64 << 10
@@ -43,7 +42,7 @@ _LATER = (
 """Modules that a job needs. They are loaded until the answer is there."""
 
 
-def find_columns(inputs: Sequence[Input], form: Parquet | Arrow, stated: tuple[Column, ...] = ()) -> tuple[Column, ...]:
+def find_columns(inputs: Sequence[Input], form: ColumnarForm, stated: tuple[Column, ...] = ()) -> tuple[Column, ...]:
     """Returns the columns of files; see :func:`mrcore.formats.table_columns.find_table_columns`.
 
     This process looks itself if it has pyarrow already, or if it is a worker.
@@ -54,10 +53,9 @@ def find_columns(inputs: Sequence[Input], form: Parquet | Arrow, stated: tuple[C
         question = Question(form, files, stated=stated)
         if found := _ask(processes, question, _LATER):
             return found.columns
-    from mrcore.formats.arrow_ipc import open_table
     from mrcore.formats.table_columns import find_table_columns
 
-    return find_table_columns(inputs, functools.partial(open_table, form), stated)
+    return find_table_columns(inputs, file_format(form).open, stated)
 
 
 def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:

@@ -25,6 +25,7 @@ from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
 from mrcore.formats.csv_header import encode_row
 from mrcore.formats.json_text import json_encoder, text_in_json
+from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
 from mrcore.kernels.codec import decode_values, encode_values
 from mrcore.kernels.groups import Values
@@ -236,7 +237,7 @@ def line_of(form: str, columns: tuple[Column, ...]) -> Callable[[Any], bytes]:
     """
     if form in ("elements", "pairs"):
         return _line_of_pair if form == "pairs" else _line_of_object
-    if form in ("parquet", "arrow") and any(column.type not in PLAIN_TYPES for column in columns):
+    if form in COLUMNAR and any(column.type not in PLAIN_TYPES for column in columns):
         return TableLine(columns)
     if form != "jsonl":
         return CsvLine(tuple([column.name for column in columns]), b"\t" if form == "tabs" else b",")

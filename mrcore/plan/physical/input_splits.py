@@ -13,7 +13,7 @@ from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE
 from mrcore.formats.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs
-from mrcore.formats.row_form import Columnar, Csv, Parquet
+from mrcore.formats.row_form import Columnar, Csv, file_format
 from mrcore.plan.folder_columns import wanted_inputs
 from mrcore.plan.physical.stages import Rows, Text
 from mrcore.storage import streams
@@ -144,7 +144,7 @@ def split_inputs(
         inputs, split or 1, per_file=split == 0, taper=options.split is None, whole=whole, entries_of=entries_of,
         continuing=_continuing(inputs, logs) if in_order and logs and not is_index else (),
     )  # fmt: skip
-    density = EXPANSION if isinstance(files.form, Parquet) else 1
+    density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
     return Splits(inputs, tasks, split, found, tuple(slow), density)
 
 

@@ -17,7 +17,7 @@ from mrcore.engine.expr.pruning import conditions_of
 from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, take_step, with_last_named
 from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
-from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines, Parquet
+from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines, file_format
 from mrcore.plan.functions.best_rows import BestOf, GroupedPair, RowsOfBest
 from mrcore.plan.functions.known_columns import KnownColumns
 from mrcore.plan.functions.other_keys import KeysAsText
@@ -94,7 +94,8 @@ def columns_read(source: Source) -> tuple[Columns, bool]:
 def conditions_on(source: Source) -> tuple[Expression, ...]:
     """Returns conditions that the rows of a source must fulfil, if its files may say which of them do not."""
     read = source.read
-    if not isinstance(read, Rows) or not (isinstance(read.form, Parquet) or any(one.in_path for one in read.columns)):
+    has_ranges = isinstance(read, Rows) and isinstance(read.form, Columnar) and file_format(read.form).has_statistics
+    if not isinstance(read, Rows) or not (has_ranges or any(one.in_path for one in read.columns)):
         return ()
     steps, known = list(read.steps), _by_name(read.columns)
     for call in source.chain.calls:

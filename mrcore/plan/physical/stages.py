@@ -25,6 +25,7 @@ import msgspec
 
 from mrcore.engine.row_spec import Clock, Grouping, RowStep, Sampling
 from mrcore.engine.spec import GroupRows, KeyExtraction
+from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, Csv, RowForm, TableForm
 from mrcore.formats.text_options import TextOptions
 from mrcore.plan.nodes import LINES, Hooks
@@ -228,7 +229,7 @@ class Lines(msgspec.Struct, frozen=True):
     @property
     def table(self) -> TableForm | None:
         """What pyarrow writes, if the files are Parquet or Arrow."""
-        return TableForm(self.format, self.columns) if self.format in ("parquet", "arrow") else None
+        return TableForm(self.format, self.columns) if self.format in COLUMNAR else None
 
     @property
     def ending(self) -> str:

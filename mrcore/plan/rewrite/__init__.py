@@ -6,6 +6,7 @@ and after it.
 
 from __future__ import annotations
 
+from mrcore.formats.registry import COLUMNAR
 from mrcore.plan.nodes import Write, rebuild, walk
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.plan.rewrite.column_values import group_values
@@ -42,7 +43,7 @@ def keep_types(plan: Node) -> Node:
     """Returns the plan with the types of its Parquet and Arrow output; see :mod:`mrcore.plan.rewrite.output_types`."""
 
     def is_table(node: Node) -> bool:
-        return isinstance(node, Write) and node.format in ("parquet", "arrow")
+        return isinstance(node, Write) and node.format in COLUMNAR
 
     if not any(map(is_table, walk(plan))):
         return plan

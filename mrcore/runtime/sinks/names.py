@@ -10,6 +10,7 @@ import stat
 from typing import NamedTuple
 
 from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
+from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.text_options import TextOptions
 from mrcore.notes import note
 from mrcore.storage.remote_files import dataset_of
@@ -25,11 +26,7 @@ FILE_ENDINGS = tuple(b"." + ending for ending in (
 """Such a name means one file, unless it is that of a directory or ends in a slash. The list cannot grow, because
 programs rely on other names being directories."""
 
-FORMATS = {
-    b".csv": "csv", b".tsv": "tabs", b".tab": "tabs", b".jsonl": "jsonl", b".ndjson": "jsonl", b".json": "jsonl",
-    b".parquet": "parquet", b".pq": "parquet", b".arrow": "arrow", b".feather": "arrow", b".ipc": "arrow",
-}  # fmt: skip
-TABLES = ("parquet", "arrow")
+_FORMATS = {**SUFFIXES, b".tsv": "tabs", b".tab": "tabs"}
 COMPRESSIONS = ("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4")
 
 _COMPRESSED = {
@@ -68,9 +65,10 @@ class Target(NamedTuple):
         """
         if escape_formulas and form not in ("csv", "tabs", "tsv"):
             raise UsageError(f"{self.spelling.formulas} with {form}: it is for CSV and TSV: leave it out")
-        if self.compression and form in TABLES:
+        if self.compression and form in COLUMNAR:
             remedy = f"name it *.{form}, or write it as it is with {self.spelling.compression.format('none')}"
-            raise UsageError(f"{form.capitalize()} inside {self.compression}, which its readers cannot open: {remedy}")
+            what = f"{COLUMNAR[form].title} inside {self.compression}"
+            raise UsageError(f"{what}, which its readers cannot open: {remedy}")
         if not escape_formulas and not self.compression:
             return None
         return TextOptions(form if escape_formulas else "", self.compression)
@@ -79,10 +77,10 @@ class Target(NamedTuple):
         """Says so if the name asks for a format of rows, and the file gets lines ``key TAB value``.
 
         Raises:
-            UsageError: it asks for Parquet or Arrow.
+            UsageError: it asks for a columnar format.
         """
-        if self.format in TABLES and may_refuse:
-            what = f"{self.format.capitalize()} of pairs, which have no columns"
+        if self.format in COLUMNAR and may_refuse:
+            what = f"{COLUMNAR[self.format].title} of pairs, which have no columns"
             raise UsageError(f"{what}: {shown(self.path)}: {remedy}")
         if self.format not in ("", "tabs"):
             note(f"{shown(self.path)} gets lines of key TAB value, whatever its name says: {remedy}")
@@ -117,7 +115,7 @@ def target_of(
         single, resume = True, False
     name = os.path.basename(path).lower()
     stem, ending = os.path.splitext(name)
-    if not single and is_named and ending in (*FORMATS, *_COMPRESSED, *_UNWRITABLE) and not os.path.lexists(path):
+    if not single and is_named and ending in (*_FORMATS, *_COMPRESSED, *_UNWRITABLE) and not os.path.lexists(path):
         note(f"{shown(path)} is a directory of part files: add {spelling.single} for one file")
     if compression == "auto":
         compression = compression_of(path, spelling) if single else ""
@@ -129,7 +127,7 @@ def target_of(
         Compressor(compression)  # a missing library is found before the job
     if ending in _COMPRESSED or ending in _UNWRITABLE:
         ending = os.path.splitext(stem)[1]
-    return Target(path, single, resume, compression, FORMATS.get(ending, "") if single else "", spelling)
+    return Target(path, single, resume, compression, _FORMATS.get(ending, "") if single else "", spelling)
 
 
 def names_a_file(path: bytes) -> bool:

@@ -1,4 +1,4 @@
-"""Reads the rows of a partition whose files are Parquet or Arrow, in batches of columns.
+"""Reads the rows of a partition whose files are columnar, in batches of columns.
 
 Such a file has no rows before it is complete, and is then read row group by row group. So a position has the size of
 the file, behind which it must not have changed, and the number of rows that were read.
@@ -14,9 +14,7 @@ import msgspec
 from mrcore.engine.scan.parquet_rows import BadValue
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.errors import InputError, shown
-from mrcore.formats.arrow_ipc import open_table
-from mrcore.formats.row_form import Columnar
-from mrcore.formats.table_ends import has_table_end
+from mrcore.formats.row_form import file_format
 from mrcore.streaming.worker import bad_rows
 from mrcore.streaming.worker.followed_file import FollowedFile, Halted, Opened
 
@@ -29,11 +27,11 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.arrow_ipc import ArrowFile
-    from mrcore.formats.parquet import ParquetFile
+    from mrcore.formats.parquet import TableFile
     from mrcore.kernels.columns import Columns
 
-    Batches = Iterator[tuple[ParquetFile | ArrowFile, Batch, int]]
+    Batches = Iterator[tuple[TableFile, Batch, int]]
+
 
 class FollowedTables(FollowedFile["Columns"]):
     """The rows of one partition; see :class:`mrcore.streaming.worker.followed_file.FollowedFile`. Its offsets are rows.
@@ -46,8 +44,7 @@ class FollowedTables(FollowedFile["Columns"]):
         self, lineage: Growing, source: RowSource, reader: ParquetReader, position: Position | None, records: int = 0
     ) -> None:  # fmt: skip
         super().__init__(lineage, position, records)
-        assert isinstance(source.form, Columnar)
-        self._source, self._form, self._reader = source, source.form, reader
+        self._source, self._format, self._reader = source, file_format(source.form), reader
         self._size = self._offset  # bytes of the present file, if it is complete; 0: it is not
         self._is_read = self._size > 0 and (position is None or position.inner < 0)  # whether no rows are left in it
         self._offset = position.inner if self._size and position is not None and not self._is_read else 0
@@ -110,7 +107,7 @@ class FollowedTables(FollowedFile["Columns"]):
         size = os.fstat(file.fd).st_size
         if self._size and size > self._size:
             raise InputError(f"written to after it was complete: {shown(file.path)}: put new rows into a new file")
-        if not self._size and has_table_end(file.fd):
+        if not self._size and self._format.is_complete(file.fd):
             self._size = size
         self._tail = b"" if self._size else b"?"
         if self._size:
@@ -135,7 +132,7 @@ class FollowedTables(FollowedFile["Columns"]):
                     return
             self._batches = None
 
-    def _read_rows(self, table: ParquetFile | ArrowFile, stop: int) -> Iterator[Columns]:
+    def _read_rows(self, table: TableFile, stop: int) -> Iterator[Columns]:
         """Yields the rows of the last record batch before a row of the file, around those with a bad value."""
         (path, batch, first), failed, said = self._last, None, ""
         while self._offset < stop:
@@ -159,7 +156,7 @@ class FollowedTables(FollowedFile["Columns"]):
 
     def _row_group(self, file: Opened) -> Batches:
         """Yields the record batches of the row group that has the next row, each with the number of its first row."""
-        table = open_table(self._form, file.fd, file.path)
+        table = self._format.open(file.fd, file.path)
         table.check(self._source.columns)
         groups = [group for group in table.row_groups if group.first_row <= self._offset]
         if groups:

@@ -1,0 +1,84 @@
+"""The table of file formats. Detection, the command's options, the planner, scans, writers and streams all ask it.
+
+CSV and JSON lines are parsed and written by native kernels, so their entries only name them. Every other format is
+*columnar*: a module exchanges its rows with the engine as Arrow record batches. Entries name that module's classes as
+``"module:name"``, and it is imported on first use. ``mrcore --help`` loads this table, so it imports nothing of mrcore.
+``docs/internals/extending.md`` describes how to add a format.
+"""
+
+from __future__ import annotations
+
+import importlib
+from typing import Any, NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.formats.parquet import TableFile
+    from mrcore.formats.row_form import Column
+    from mrcore.formats.table_writer import TableWriter
+
+
+class FileFormat(NamedTuple):
+    """A format of files of rows.
+
+    Attributes:
+        name: the value of ``--format`` and ``--to``, and the suffix of part files. Plans and stream states store it.
+        title: its name in messages.
+        suffixes: of file names, in lower case.
+        method: the ending of its own ``read_`` and ``write_`` functions; empty: it has none.
+        magic: the bytes that a file may begin with; ``?`` matches any byte, but cannot come first.
+        trailers: the bytes that a complete file may end with, at most 8.
+        reader, writer: subclasses of ``TableFile``, which also gives the schema of a file, and of ``TableWriter``.
+        complete: a function of a file descriptor that says whether the file is complete; by default, by its trailer.
+        is_compressed: the rows are several times as large as the file, which affects the sizes of tasks.
+        has_statistics: the reader knows the value ranges of row groups, so the planner pushes predicates down.
+    """
+
+    name: str
+    title: str
+    suffixes: tuple[bytes, ...]
+    method: str = ""
+    magic: tuple[bytes, ...] = ()
+    trailers: tuple[bytes, ...] = ()
+    reader: str = ""
+    writer: str = ""
+    complete: str = "mrcore.formats.table_ends:has_table_end"
+    is_compressed: bool = False
+    has_statistics: bool = False
+
+    def open(self, fd: int, path: bytes) -> TableFile:
+        """Returns a reader of an open file, which the caller closes. A damaged file is an ``InputError``."""
+        return _load(self.reader)(fd, path)  # type: ignore[no-any-return]
+
+    def create(self, write: Callable[[bytes], None], columns: tuple[Column, ...]) -> TableWriter:
+        """Returns a writer that passes the bytes of a file to ``write``."""
+        return _load(self.writer)(write, columns)  # type: ignore[no-any-return]
+
+    def is_complete(self, fd: int) -> bool:
+        """Whether a file has been written to its end."""
+        return bool(_load(self.complete)(fd))
+
+
+def _load(reference: str) -> Any:
+    module, _, name = reference.partition(":")
+    return getattr(importlib.import_module(module), name)
+
+
+FORMATS = {one.name: one for one in (
+    FileFormat("csv", "CSV", (b".csv", b".tsv"), "csv"),
+    FileFormat("jsonl", "JSON lines", (b".jsonl", b".ndjson", b".json"), "jsonl"),
+    FileFormat(
+        "parquet", "Parquet", (b".parquet", b".pq"), "parquet", is_compressed=True, has_statistics=True,
+        magic=(b"PAR1\x15", b"PARE\x15"), trailers=(b"PAR1",),  # 15 begins a page header or the footer
+        reader="mrcore.formats.parquet:ParquetFile", writer="mrcore.formats.table_writer:ParquetWriter",
+    ),
+    FileFormat(
+        "arrow", "Arrow", (b".arrow", b".feather", b".ipc"), "ipc",
+        magic=(b"ARROW1\0\0", b"\xff\xff\xff\xff??\0\0?\0\0\0"), trailers=(b"ARROW1", b"\xff\xff\xff\xff\0\0\0\0"),
+        reader="mrcore.formats.arrow_ipc:ArrowFile", writer="mrcore.formats.arrow_ipc:ArrowWriter",
+    ),
+)}  # fmt: skip
+COLUMNAR = {name: one for name, one in FORMATS.items() if one.reader}
+SUFFIXES = {suffix: one.name for one in FORMATS.values() for suffix in one.suffixes}
