@@ -8,6 +8,7 @@ import signal
 from collections import defaultdict
 
 import pytest
+from each import some
 from marked_jobs import wait_for
 
 import mrcore as mr
@@ -56,7 +57,7 @@ def test_the_same_bytes_however_it_runs(shell, table):
         assert int(line[5]) == sum(row[3] for row in group if row[3] is not None)
 
 
-@pytest.mark.parametrize("parts", ["1", "3"])
+@pytest.mark.parametrize("parts", some(["1", "3"], 1))
 def test_part_files_have_a_header_each_and_are_read_back(shell, table, parts):
     shell.write("x.csv", table[0])
     whole = shell.run("aggregate", *WHAT, "x.csv").out
@@ -103,7 +104,7 @@ def test_each_task_runs_at_most_twice_for_quotes(shell, monkeypatch, workers):
     assert result.counters["map_tasks"] == 21
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", some(map(list, WAYS), 0, 1))
 def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
     shell.write("x.csv", b"k,v\n" + b"1,2\n" * 300_000 + b"1,x\n" + b"1,2\n" * 10)
     what = ("aggregate", "--by", "k", "--agg", "sum:v", *way[:2], "--split", "600KB", "x.csv")
@@ -145,7 +146,7 @@ def test_a_sum_that_leaves_int64_is_refused(shell):
     assert done.failed(1, "a sum left the range of int64: sum_v: read its column as floats, with --type v=float")
 
 
-@pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-16-le", "utf-8-sig"])
+@pytest.mark.parametrize("encoding", some(["cp1252", "utf-16", "utf-16-le", "utf-8-sig"], 0, 1))
 def test_other_encodings(shell, encoding):
     """Tasks read the text as UTF-8, so line ends and quotes are found in it, wherever it is cut."""
     text = "k,v\n" + "".join(f'"é{number % 3}\n",{number}\n' for number in range(5000))
@@ -187,7 +188,7 @@ def test_a_killed_job_is_resumed(shell):
     assert b"".join(part.read_bytes() for part in parts) == shell.run(*job).out
 
 
-@pytest.mark.parametrize("way", WAYS[:3])
+@pytest.mark.parametrize("way", some(map(list, WAYS[:3]), 2))
 def test_a_stray_quote_costs_one_row_wherever_the_file_is_cut(shell, monkeypatch, way):
     rows = [f'a,{"5" + chr(34) + " pipe" if number in (700, 1500, 1501) else number}\n' for number in range(3000)]
     rows[1600:1610] = [f'a,"{"a,1" + chr(10)}{number}"\n' for number in range(10)]

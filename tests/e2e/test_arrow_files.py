@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
+from each import some, thinned
 from pyarrow import feather, ipc
 
 import mrcore as mr
@@ -38,8 +39,7 @@ def write(path, table: pa.Table, how: str, rows: int = 64) -> None:
         writer.write_table(table, max_chunksize=rows)
 
 
-@pytest.mark.parametrize("how", HOWS)
-@pytest.mark.parametrize("is_mapped", [False, True])
+@pytest.mark.parametrize(("how", "is_mapped"), thinned(HOWS, [False, True]))
 def test_rows_and_groups_are_those_of_pyarrow(shell, monkeypatch, how, is_mapped):
     monkeypatch.chdir(shell.folder)
     monkeypatch.setattr(arrow_ipc, "MAP_BYTES", 0 if is_mapped else 1 << 30)
@@ -88,11 +88,12 @@ def test_rows_are_written(shell, monkeypatch, executor):
     assert list(split.read()) == table.to_pylist() and len(split.outputs) > 9
 
 
-def test_damaged_files_are_named(shell):
+@pytest.mark.parametrize("turns", some([6, 60], 0))
+def test_damaged_files_are_named(shell, turns):
     write(shell.folder / "x.arrow", table_of(100), "file")
     whole = (shell.folder / "x.arrow").read_bytes()
     draw, what = random.Random(1), ("aggregate", "--by", "kind", "--agg", "count:name", "-j", "0")
-    for number in range(60):
+    for number in range(turns):
         damaged = bytearray(whole)
         if number % 3:
             damaged[draw.randrange(0 if number % 3 == 1 else len(whole) - 500, len(whole))] ^= 1 << draw.randrange(8)

@@ -10,6 +10,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+from each import some
 from pyarrow import ipc
 
 import mrcore as mr
@@ -82,7 +83,8 @@ def test_a_line_of_100_mb(shell, kind):
     assert shell.run(*what, "--memory", "64MiB").failed(5, f"bytes or more: x.{kind}, byte 8: ", "raise --memory")
 
 
-def test_damaged_pages_are_found(shell):
+@pytest.mark.parametrize("turns", some([6, 40], 0))
+def test_damaged_pages_are_found(shell, turns):
     """Pages of this file have checksums, as those that mrcore writes."""
     table = pa.table({"k": [n % 9 for n in range(9000)], "v": [n / 7 for n in range(9000)]})
     write(shell.folder / "x.jsonl", table.to_pylist())
@@ -90,13 +92,13 @@ def test_damaged_pages_are_found(shell):
     (part,) = (shell.folder / "out").glob("part-*")
     whole, draw, found = part.read_bytes(), random.Random(5), 0
     wanted = shell.run(*WHAT, str(part)).out
-    for _ in range(40):
+    for _ in range(turns):
         damaged = bytearray(whole)
         damaged[draw.randrange(len(whole))] ^= 1 << draw.randrange(8)
         shell.write("y.parquet", bytes(damaged))
         done = shell.run(*WHAT, "-j", "0", "y.parquet")
         found += done.out != wanted and done.failed(3, "y.parquet")
-    assert found > 20
+    assert found > turns // 2
 
 
 def test_parquet_of_later_versions(shell):

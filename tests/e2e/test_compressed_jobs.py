@@ -8,6 +8,7 @@ import signal
 import subprocess
 
 import pytest
+from each import some, thinned
 from marked_jobs import wait_for
 from packed_text import bgzip, frames
 
@@ -38,8 +39,7 @@ def files(shell):
     return texts
 
 
-@pytest.mark.parametrize("way", WAYS)
-@pytest.mark.parametrize("name", JOBS)
+@pytest.mark.parametrize(("way", "name"), thinned(WAYS, JOBS))
 def test_the_answer_is_that_of_the_text(shell, files, name, way):
     wanted = shell.run(*JOBS[name], "-j", "0", name)
     for packed in ("gz", "bgz", "zst"):
@@ -47,7 +47,7 @@ def test_the_answer_is_that_of_the_text(shell, files, name, way):
         assert (found.status, found.out) == (0, wanted.out), packed
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", some(map(list, WAYS), 0, 2))
 def test_a_fault_has_its_row_and_byte_in_the_text(shell, files, way):
     bad_rows = (("x.csv", "1,2\n", "row 25001", 3), ("x.jsonl", '{"k": "a"}\n', "line 25001", 6))
     for name, bad, at, behind in bad_rows:
@@ -76,7 +76,7 @@ def test_a_text_that_is_larger_than_the_disk_budget(shell):
     assert shell.run("wordcount", "-j", "1", "--tmp-limit", "2MiB", "x.gz").failed(5, "raise --tmp-limit")
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", some(map(list, WAYS), 0, 3))
 def test_rows_from_a_pipe(shell, files, way):
     """The planner looks at its first MiB. A text of 400 KB is all there, and one of 2 MB is not."""
     for name in ("x.csv", "x.jsonl"):

@@ -8,6 +8,7 @@ import random
 from collections import Counter
 
 import pytest
+from each import thinned
 
 import mrcore as mr
 
@@ -33,9 +34,9 @@ def files(shell, values):
     shell.write("x.gz", gzip.compress("".join(lines).encode()))
 
 
-@pytest.mark.parametrize("way", WAYS)
-@pytest.mark.parametrize(("name", "field"), [("x.csv", "t"), ("x.jsonl", "u.t"), ("x.gz", "u.t")])
-def test_words_of_a_field(shell, files, values, name, field, way):
+@pytest.mark.parametrize(("source", "way"), thinned([("x.csv", "t"), ("x.jsonl", "u.t"), ("x.gz", "u.t")], WAYS))
+def test_words_of_a_field(shell, files, values, source, way):
+    name, field = source
     words = Counter(word for value in values for word in (value or "").split())
     wanted = "".join(f"{word}\t{count}\n" for word, count in sorted(words.items(), key=lambda pair: pair[0].encode()))
     assert shell.run("wordcount", "--field", field, *way, name).out.decode() == wanted

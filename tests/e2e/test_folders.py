@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pyarrow.dataset as ds
 import pytest
+from each import some
 
 import mrcore as mr
 from mrcore.formats import folders
@@ -34,7 +35,7 @@ def tree(path: Path | str) -> dict[str, bytes]:
     return {str(each.relative_to(path)): each.read_bytes() for each in sorted(Path(path).rglob("part-*"))}
 
 
-@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("form", some(FORMS, 0, 2))
 def test_the_same_files_however_they_are_made_and_the_same_rows_back(rows, form):
     read = mr.read_jsonl("x.jsonl")
     ways = [

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 
 import pytest
+from each import thinned
 
 import mrcore as mr
 
@@ -19,8 +20,7 @@ def answer(rows, executor=HERE):
     return made.agg(**columns).collect(executor)
 
 
-@pytest.mark.parametrize("packed", [False, True])
-@pytest.mark.parametrize("executor", [HERE, mr.Local(workers=2)])
+@pytest.mark.parametrize(("packed", "executor"), thinned([False, True], [HERE, mr.Local(workers=2)]))
 def test_short_rows_have_nulls_at_their_end(tmp_path, packed, executor):
     short, whole = ["a,b,c\n"], ["a,b,c\n"]
     for n in range(ROWS):

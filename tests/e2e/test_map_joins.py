@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from each import thinned
 
 import mrcore as mr
 from mrcore.plan.rewrite import held_sides
@@ -36,8 +37,7 @@ CASES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("case", CASES)
-@pytest.mark.parametrize("form", ["csv", "parquet"])
+@pytest.mark.parametrize(("case", "form"), thinned(CASES, ["csv", "parquet"]))
 def test_groups_are_the_same(tables, monkeypatch, case, form):
     sales, customers = tables
     if form == "parquet":

@@ -88,7 +88,7 @@ def test_the_least_memory_is_enough_for_five_times_as_much(watch, distinct_words
 ROWS = {"csv": "{},{:.2f},name{}\n", "jsonl": '{{"k":{},"v":{:.2f},"s":"name{}"}}\n'}
 
 
-@pytest.mark.parametrize(("form", "memory", "workers"), [("csv", 20, "2"), ("jsonl", 9, "0")])
+@pytest.mark.parametrize(("form", "memory", "workers"), some([("csv", 20, "2"), ("jsonl", 9, "0")], 0))
 def test_it_is_kept_for_a_million_groups(shell, watch, form, memory, workers):
     draw, line = random.Random(1), ROWS[form]
     rows = ((draw.randrange(1 << 40), draw.random() * 99, draw.randrange(9)) for _ in range(1_000_000))

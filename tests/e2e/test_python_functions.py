@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from each import thinned
+from each import some, thinned
 
 import mrcore as mr
 from mrcore.engine.context import RESERVED
@@ -89,7 +89,7 @@ def test_whichever_way_pairs_take_the_bytes_are_the_same(jobs, shell, text, monk
     assert (spills[0] > 0) == (name in ("Grouped", "Combined", "Sorted"))
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", some(NAMES, 0, 6))
 def test_the_command_gives_the_same_bytes_as_a_program(shell, jobs, texts, name):
     file = f"{HERE / 'python_jobs.py'}:{name}"
     done = shell.run("run", file, "in", "-j", "1", "-R", "3", "-o", "command", "--split", "3K")

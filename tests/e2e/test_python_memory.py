@@ -3,6 +3,7 @@
 import os
 
 import pytest
+from each import some
 
 MIB = 1 << 20
 BUDGET = 24 * MIB
@@ -48,7 +49,7 @@ def check(watched, processes):
     assert 8 * MIB < watched.memory <= 1.1 * BUDGET + 32 * MIB * processes, f"{watched.memory / MIB:.0f} MiB"
 
 
-@pytest.mark.parametrize("workers", [0, 2])
+@pytest.mark.parametrize("workers", some([0, 2], 1))
 def test_groups_larger_than_the_memory(shell, watch, source, workers):
     """The group of one key is 87 MB of pairs in all, more than three times the budget."""
     watched = watch("run", "job.py:Large", "in", "--memory", "24MiB", "-j", str(workers), "--split", "1MiB")

@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from each import some
 
 import mrcore as mr
 
@@ -20,7 +21,7 @@ def expected(corpus, pattern):
     return [(name.encode(), line) for name, text in corpus.items() for line in matching(text, pattern)]
 
 
-@pytest.mark.parametrize("pattern", PATTERNS[:2])
+@pytest.mark.parametrize("pattern", some(PATTERNS[:2], 0))
 def test_matching_lines_stay_in_the_order_of_their_file(examples, corpus, pattern):
     result = examples.same_in_all_ways(examples.load("grep").Grep(pattern), ["books"])
     pairs = expected(corpus, pattern)

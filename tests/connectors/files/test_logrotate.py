@@ -279,8 +279,9 @@ def test_a_file_that_may_be_a_copy_or_new_rows_is_left_out_with_a_note(tmp_path,
     stream.followed.close()
 
 
-@pytest.mark.parametrize(("followed", "move"), some(itertools.product(FOLLOWED, ["create", "copytruncate"]), 0, 3, 6))
-@pytest.mark.parametrize("loss", ["rotated out", "moved far away", "one deleted"])
+@pytest.mark.parametrize(("followed", "move", "loss"), some(
+    itertools.product(FOLLOWED, ["create", "copytruncate"], ["rotated out", "moved far away", "one deleted"]), 0, 10, 20
+))  # fmt: skip
 def test_rows_that_cannot_be_found_are_a_gap(tmp_path, followed, move, loss):
     directives = NAMES["olddir elsewhere"] if loss == "moved far away" else []
     log = Log(tmp_path, [move, *directives], kept=2 if loss == "rotated out" else 9)

@@ -276,9 +276,9 @@ def test_more_rotated_logs_than_are_written_down_of_other_files(log, monkeypatch
     assert texts(stream.lines) == list("012345")
 
 
-@pytest.mark.parametrize("has_births", [False, True])
-@pytest.mark.parametrize("followed", [*FOLLOWED, "app*"])
-@pytest.mark.parametrize("is_crash", [False, True])
+@pytest.mark.parametrize(("followed", "is_crash", "has_births"), thinned(
+    [*FOLLOWED, "app*"], [False, True], [False, True]
+))  # fmt: skip
 def test_a_remount_with_another_device_number_repeats_nothing(log, monkeypatch, has_births, followed, is_crash):
     def mount(device):
         def status(file):

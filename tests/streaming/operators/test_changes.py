@@ -5,6 +5,7 @@ import os
 import random
 
 import pytest
+from each import thinned
 from killed_streams import Observer, make_inputs, start, stop_on_the_way
 
 import mrcore as mr
@@ -117,8 +118,9 @@ def users_in_files(folder):
     return [users(folder, follow=True).write_csv(folder / "out", run=False)]
 
 
-@pytest.mark.parametrize("where", ["before", "behind"])
-@pytest.mark.parametrize("action", ["Close", "WriteJournal", "Publish", "Seal", "Compact"])
+@pytest.mark.parametrize(("action", "where"), thinned(
+    ["Close", "WriteJournal", "Publish", "Seal", "Compact"], ["before", "behind"]
+))  # fmt: skip
 def test_groups_of_a_stream_that_dies_at_an_action(tmp_path, action, where):
     """Twice, so that a run begins with several files of state."""
     observer = Observer(tmp_path / "out")

@@ -5,6 +5,7 @@ import random
 from decimal import Decimal
 
 import pytest
+from each import thinned
 from played_operators import AGGREGATES, COLUMNS, WINDOWS, Played, by_text, play, story
 
 import mrcore as mr
@@ -58,9 +59,7 @@ def check_same(groups, folder, seeds=3):
     return native.code.program.native
 
 
-@pytest.mark.parametrize("grace", ["0s", "9ms"])
-@pytest.mark.parametrize("windows", WINDOWS)
-@pytest.mark.parametrize("function", FUNCTIONS)
+@pytest.mark.parametrize(("function", "windows", "grace"), thinned(FUNCTIONS, WINDOWS, ["0s", "9ms"]))
 def test_each_kind_of_function_feeds_each_kind_of_window(tmp_path, function, windows, grace):
     rows = timed(FUNCTIONS[function](source())).where(mr.col("ts") % 7 != 3)
     aggregates = AGGREGATES["numbers"] | AGGREGATES["ends"]

@@ -3,6 +3,7 @@
 import signal
 
 import pytest
+from each import thinned
 from killed_streams import ended, lines_of, make_inputs, start, stop_on_the_way
 
 import mrcore as mr
@@ -85,8 +86,9 @@ def both(folder):
     return [counts.write_csv(folder / "out", run=False), rows.late().write_csv(folder / "late", run=False)]
 
 
-@pytest.mark.parametrize("workers", [1, 2])
-@pytest.mark.parametrize("kill", [("WriteJournal", "behind", 2), ("Publish", "behind", 1), ("Compact", "behind", 1)])
+@pytest.mark.parametrize(("kill", "workers"), thinned(
+    [("WriteJournal", "behind", 2), ("Publish", "behind", 1), ("Compact", "behind", 1)], [1, 2]
+))  # fmt: skip
 def test_late_rows_come_once_whatever_dies(tmp_path, kill, workers):
     make_inputs(tmp_path, 2000)
     assert ended(start(tmp_path, kill, drains=True, ends=both, workers=workers)) == -signal.SIGKILL

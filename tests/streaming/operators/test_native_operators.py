@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from each import thinned
 from played_operators import AGGREGATES, COLUMNS, WINDOWS, Played, by_text, play, story
 
 import mrcore as mr
@@ -27,9 +28,7 @@ def program(windows, aggregates, grace, early="0s"):
     return made.where(mr.col("n") > 1).with_columns(twice=mr.col("n") * 2) if aggregates == "numbers" else made
 
 
-@pytest.mark.parametrize("aggregates", AGGREGATES)
-@pytest.mark.parametrize("grace", ["0s", "9ms"])
-@pytest.mark.parametrize("windows", WINDOWS)
+@pytest.mark.parametrize(("windows", "aggregates", "grace"), thinned(WINDOWS, AGGREGATES, ["0s", "9ms"]))
 def test_both_give_the_same_rows_at_each_moment(tmp_path, windows, grace, aggregates):
     sink = program(windows, aggregates, grace).write_jsonl(tmp_path / "out", run=False)
     for seed in range(SEEDS):

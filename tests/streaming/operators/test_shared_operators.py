@@ -7,6 +7,7 @@ import random
 
 import msgspec
 import pytest
+from each import thinned
 
 from mrcore.storage.epoch_records import Layout
 from mrcore.streaming.epochs.events import Close, Restore, Seal
@@ -71,10 +72,11 @@ class Shared(Played):
             os.close(self.files.pop())
 
 
-@pytest.mark.parametrize("aggregates", AGGREGATES)
-@pytest.mark.parametrize(("grace", "early"), [("0s", "0s"), ("9ms", "1s")])
-@pytest.mark.parametrize("windows", WINDOWS)
-def test_several_workers_give_the_rows_of_one_at_each_moment(tmp_path, windows, grace, early, aggregates):
+@pytest.mark.parametrize(("windows", "aggregates", "times"), thinned(
+    WINDOWS, AGGREGATES, [("0s", "0s"), ("9ms", "1s")]
+))  # fmt: skip
+def test_several_workers_give_the_rows_of_one_at_each_moment(tmp_path, windows, aggregates, times):
+    grace, early = times
     sink = program(windows, aggregates, grace, early).write_jsonl(tmp_path / "out", run=False)
     count = 0
     for seed in range(SEEDS):

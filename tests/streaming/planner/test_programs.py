@@ -4,6 +4,7 @@ import json
 import random
 
 import pytest
+from each import thinned
 from killed_streams import stop_on_the_way
 
 import mrcore as mr
@@ -78,8 +79,7 @@ def run(sink, state, **how):
     return mr.submit([sink], state=state, epoch="1ms", **how).drain()
 
 
-@pytest.mark.parametrize("read", [csv, jsonl])
-@pytest.mark.parametrize("name", PROGRAMS)
+@pytest.mark.parametrize(("name", "read"), thinned(PROGRAMS, [csv, jsonl]))
 def test_a_stream_that_is_drained_has_the_rows_of_files(tmp_path, monkeypatch, name, read):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
     make_files(tmp_path)

@@ -10,6 +10,7 @@ import threading
 import time
 
 import pytest
+from each import some, thinned
 from killed_streams import (
     ACTIONS,
     SAME,
@@ -31,6 +32,9 @@ from mrcore.streaming.runner.state_folder import StateFolder
 from tests.simulation.planted import planted
 
 SCHEMA = {"ts": int}
+POINTS = list(itertools.product(ACTIONS, ("before", "behind")))
+RARE = ("Mark", "Seal", "Compact", "End")
+"""A short stream may do these once."""
 
 
 def check(folder, observer, least=6):
@@ -48,21 +52,15 @@ def check(folder, observer, least=6):
     assert len(observer.seen) >= least
 
 
-@pytest.mark.parametrize("count", [1, 2, 7])
-@pytest.mark.parametrize("where", ["before", "behind"])
-@pytest.mark.parametrize("action", ACTIONS)
-def test_a_stream_that_dies_at_an_action(tmp_path, observer, action, where, count):
+@pytest.mark.parametrize(("point", "count"), [
+    *thinned([point for point in POINTS if point[0] not in RARE], [1, 2, 7]),
+    *[case for point in POINTS if point[0] in RARE for case in some([(point, 1), (point, 2), (point, 7)], 0)],
+], ids=str)  # fmt: skip
+def test_a_stream_that_dies_at_an_action(tmp_path, observer, point, count):
     make_inputs(tmp_path, 2000)
-    status = ended(start(tmp_path, kill=(action, where, count), drains=True, snapshot="1ms"))
+    status = ended(start(tmp_path, kill=(*point, count), drains=True, snapshot="1ms"))
     assert status == -signal.SIGKILL or (count > 1 and status == 0)  # some actions may come once
     check(tmp_path, observer)
-
-
-POINTS = list(itertools.product(ACTIONS, ("before", "behind")))
-
-
-RARE = ("Mark", "Seal", "Compact", "End")
-"""A short stream may do these once."""
 
 
 def die_twice(folder, first, second, snapshot):
@@ -195,6 +193,7 @@ def test_a_stream_that_is_killed_before_its_last_epoch_goes_on(tmp_path, monkeyp
     assert [json.loads(line)["n"] for line in lines_of(tmp_path / "out", head=0)] == [7]
 
 
+@pytest.mark.soak
 def test_a_stream_that_is_killed_at_random_while_its_input_grows(tmp_path, observer):
     make_inputs(tmp_path)
     draw, kills = random.Random(15), 0

@@ -10,6 +10,7 @@ import time
 
 import pytest
 from dying_worker import DEATH
+from each import some
 from killed_streams import (
     SAME,
     GrowingInputs,
@@ -53,7 +54,7 @@ def check(folder, observer, ends=files_of):
         assert last_values(folder / "out", ["user"]) == wanted != []
 
 
-@pytest.mark.parametrize("name", ["counts", "all rows", "lists", "sessions", "sessions of all rows"])
+@pytest.mark.parametrize("name", some(["counts", "all rows", "lists", "sessions", "sessions of all rows"], 0, 2, 3))
 def test_each_number_of_workers_goes_on_with_the_state_of_another(tmp_path, name):
     make_files(tmp_path)
     sink = PROGRAMS[name](csv(tmp_path, follow=True)).write_csv(tmp_path / "out", run=False)
@@ -137,9 +138,10 @@ def play(folder, observer, draw, rounds, ends):
     return killer.kills
 
 
+@pytest.mark.parametrize("turns", some([1, 4], 0))
 @pytest.mark.parametrize("ends", [files_of, sessions_in_files, changes_in_files])
-def test_workers_and_coordinators_that_are_killed_at_random(tmp_path, observer, ends):
-    assert play(tmp_path, observer, random.Random(15), 4 * (2, 4, 1), ends) == 28
+def test_workers_and_coordinators_that_are_killed_at_random(tmp_path, observer, ends, turns):
+    assert play(tmp_path, observer, random.Random(15), turns * (2, 4, 1), ends) == 7 * turns
 
 
 @pytest.mark.soak

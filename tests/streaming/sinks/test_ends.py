@@ -6,6 +6,7 @@ import signal
 import time
 
 import pytest
+from each import some
 from killed_streams import GrowingInputs, clicks, ended, files_of, lines_of, make_inputs, start, stop_on_the_way
 
 import mrcore as mr
@@ -82,7 +83,9 @@ KILLS = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize("how", KILLS, ids=lambda how: "-".join(map(str, how.get("kill", ["function"]))))
+@pytest.mark.parametrize("how", some(
+    KILLS, 0, 3, 4, 7, 9, 10, 13
+), ids=lambda how: "-".join(map(str, how.get("kill", ["function"]))))  # fmt: skip
 def test_each_end_goes_on_after_a_kill(tmp_path, how):
     make_inputs(tmp_path, 300)
     asker, writer = ask_on(tmp_path), GrowingInputs(tmp_path)

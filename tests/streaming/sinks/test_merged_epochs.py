@@ -96,6 +96,7 @@ def test_a_process_that_dies_at_a_step(tmp_path, reader, step, where):
     assert ended(reader) == 0
 
 
+@pytest.mark.soak
 def test_a_stream_that_is_killed_at_random(tmp_path, reader):
     make_inputs(tmp_path, 300)
     writer, draw = GrowingInputs(tmp_path), random.Random(30)

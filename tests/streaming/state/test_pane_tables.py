@@ -9,6 +9,7 @@ from collections import defaultdict
 from pathlib import Path
 
 import pytest
+from each import thinned
 
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.csv import CsvReader
@@ -48,9 +49,9 @@ def keys_of(kind: str, draw: random.Random, time: int) -> int:
     return time * 10 + draw.randrange(50)  # each pane has new keys
 
 
-@pytest.mark.parametrize("memory", [1 << 22, 1 << 25])
-@pytest.mark.parametrize("size", [10, 100])
-@pytest.mark.parametrize("kind", ["dense", "sums", "sparse", "moving"])
+@pytest.mark.parametrize(("kind", "size", "memory"), thinned(
+    ["dense", "sums", "sparse", "moving"], [10, 100], [1 << 22, 1 << 25]
+))  # fmt: skip
 def test_groups_of_windows(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, size: int, memory: int
 ) -> None:  # fmt: skip

@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from each import some
 
 from mrcore.formats.csv_header import encode_row
 from mrcore.formats.row_form import Column
@@ -99,7 +100,7 @@ def test_a_table_answers_as_if_rows_had_come_alone(tmp_path, monkeypatch, seed):
     assert in_blocks > 20
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", some(range(12), 0, 1))
 def test_single_rows_of_windows_go_to_disk(tmp_path, monkeypatch, seed):
     """Sessions of any size, in any order, some late, and in a memory for about 20 single rows."""
     monkeypatch.setattr(view_on_disk, "STORED_BYTES", 0)

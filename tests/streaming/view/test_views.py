@@ -4,6 +4,7 @@ import datetime
 import time
 
 import pytest
+from each import thinned
 from killed_streams import clicks, make_inputs, stop_on_the_way, visits
 
 import mrcore as mr
@@ -53,10 +54,7 @@ def test_rows_of_windows(tmp_path):
     ]
 
 
-@pytest.mark.parametrize("workers", [1, 2])
-@pytest.mark.parametrize(
-    "windows", [None, mr.Tumbling("1s"), mr.Sessions("1s")], ids=["closed", "changing", "sessions"]
-)
+@pytest.mark.parametrize(("windows", "workers"), thinned([None, mr.Tumbling("1s"), mr.Sessions("1s")], [1, 2]))
 def test_rows_that_do_not_fit_in_memory(tmp_path, monkeypatch, windows, workers):
     def rows(**how):
         return clicks(tmp_path, **how) if windows is None else visits(tmp_path, windows, **how)

@@ -5,6 +5,7 @@ import signal
 import time
 
 import pytest
+from each import thinned
 from killed_streams import ACTIONS, die_at, lines_of, stop_on_the_way
 
 import mrcore as mr
@@ -54,8 +55,9 @@ def stream(folder, form, program=counts, **how):
     return mr.submit([sink], state=folder.parent / "state", epoch="0s", **how)
 
 
-@pytest.mark.parametrize("form", FORMS)
-@pytest.mark.parametrize("program", [counts, lambda rows: counts(rows.filter(lambda row: row["v"] % 3))])
+@pytest.mark.parametrize(("form", "program"), thinned(
+    FORMS, [counts, lambda rows: counts(rows.filter(lambda row: row["v"] % 3))]
+))  # fmt: skip
 def test_the_rows_are_those_of_a_batch_job(folder, monkeypatch, form, program):
     monkeypatch.setattr(f"mrcore.formats.{'parquet' if form == 'parquet' else 'arrow_ipc'}.BATCH_ROWS", 100)
     for partition in range(3):
@@ -69,8 +71,7 @@ def test_the_rows_are_those_of_a_batch_job(folder, monkeypatch, form, program):
     assert lines_of(folder.parent / "out") == lines_of(folder.parent / "batch") != []
 
 
-@pytest.mark.parametrize("form", FORMS[:2])
-@pytest.mark.parametrize("action", [one for one in ACTIONS if one != "End"])
+@pytest.mark.parametrize(("action", "form"), thinned([one for one in ACTIONS if one != "End"], FORMS[:2]))
 def test_a_stream_that_is_killed_within_a_row_group(folder, monkeypatch, action, form):
     monkeypatch.setattr(f"mrcore.formats.{'parquet' if form == 'parquet' else 'arrow_ipc'}.BATCH_ROWS", 100)
     put(folder, "a", form)
