@@ -18,7 +18,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from mrcore.distributed.builds import own_build
-from mrcore.distributed.driver.driver_link import DriverLink
+from mrcore.distributed.driver.driver_link import link_to_leader
 from mrcore.net.event_loop import EventLoop
 from mrcore.wire.driver_messages import JobOpened, OpenJob
 from mrcore.wire.member_views import AskMembers
@@ -37,7 +37,7 @@ class Driver:
         assert isinstance(self.answers.get(), JobOpened)
 
     def connect(self, cluster: SmallCluster, opening: OpenJob) -> None:
-        self.link = DriverLink(self.loop, cluster.addresses, cluster.tokens, opening, self)
+        self.link = link_to_leader(cluster.addresses, cluster.tokens)(self.loop, opening, self)
 
     def take(self, message: object) -> None:
         self.answers.put(message)

@@ -1,13 +1,12 @@
-"""A driver's connection to the coordinator, through all breaks."""
+"""A driver's reconnecting connection to the coordinator."""
 
 from __future__ import annotations
 
-import select
 from typing import Protocol
 
 from mrcore.distributed.driver.submissions import encode_submission
 from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
-from mrcore.net.process_clock import process_clock
+from mrcore.net.reconnecting import ReconnectingConnection
 from mrcore.net.redialler import Redialler
 from mrcore.wire.driver_messages import (
     FROM_DRIVER,
@@ -21,7 +20,6 @@ from mrcore.wire.driver_messages import (
 from mrcore.wire.greetings import Role
 from mrcore.wire.led_by import NOBODY_LEADS, LedBy
 from mrcore.wire.payloads import UnknownMessage
-from mrcore.wire.stamped_frames import StampedFrames
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,148 +28,90 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.submissions import Submission
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known, PeerConnection
-    from mrcore.net.redialler import Dialling
+    from mrcore.net.greeting import Known
+    from mrcore.net.reconnecting import Dial
     from mrcore.net.tokens import TokenSource
     from mrcore.scheduler.stage_ledger import StageLedger
 
 
 class LinkOwner(Protocol):
-    """The job of the driver."""
+    """The driver's job, which receives the messages of a :class:`DriverLink`."""
 
     def take(self, message: ToDriver) -> None:
-        """Takes a message."""
+        """Handles a message from the coordinator."""
         ...
 
     def link_failed(self, error: MrcoreError) -> None:
-        """Hears that the coordinator cannot be reached. The link tries again, unless the error is about a token."""
+        """Called when the coordinator is unreachable. The link retries, except after an AuthenticationError."""
         ...
 
 
-class DriverLink:
-    """See the module. All calls are made on the thread of the loop.
+class DriverLink(ReconnectingConnection):
+    """Opens the job on each new connection, and follows redirects to the leader. Used on the event loop thread only.
 
     Args:
-        opening: what the driver says first on each connection.
-        owner: of the job.
-        dial: returns what makes the connections, from what takes each one, and what hears why there is none.
+        opening: the first message of each connection.
     """
 
-    def __init__(
-        self, loop: EventLoop, opening: OpenJob, owner: LinkOwner,
-        dial: Callable[[Callable[[Known], None], Callable[[MrcoreError], None]], Dialling],
-    ) -> None:  # fmt: skip
-        self._loop, self._opening, self._owner = loop, opening, owner
-        self._redialler = dial(self._connected, self._fail)
-        self._connection: PeerConnection | None = None
-        self._frames = StampedFrames(process_clock(), TO_DRIVER_BYTES_MAX)
+    def __init__(self, loop: EventLoop, opening: OpenJob, owner: LinkOwner, dial: Dial) -> None:
+        self._opening, self._owner = opening, owner
+        super().__init__(loop, dial, TO_DRIVER_BYTES_MAX)
         loop.add(self)
 
     def say(self, message: FromDriver) -> bool:
-        """Sends a message. Without a connection it is dropped: the owner says it again when the job is open again."""
-        if self._connection is not None:
-            try:
-                self._connection.send(self._frames.encode(FROM_DRIVER.encode(message)))
-                return True
-            except OSError:
-                self._break()
-        return False
+        """Sends a message, or drops it and returns False while disconnected. The owner resends after reopening."""
+        return self.connection is not None and self._send_frame(FROM_DRIVER.encode(message))
 
     def submit(self, step: str, submission: Submission) -> None:
-        """Submits a step. The coordinator asks for its files."""
+        """Submits a step. The coordinator then requests its files."""
         self.say(SubmitStep(step, encode_submission(submission)))
 
     def prove(self, step: str, stage: StageLedger, told: Callable[[object], None]) -> None:
-        """Calls ``told`` with what proves the outputs of a step that is done; None: one coordinator alone says so."""
+        """Calls ``told`` with the proof of a finished step's outputs: None, as only PBFT coordinators sign them."""
         told(None)
 
-    def close(self) -> None:
-        """Ends the connection when all is sent. Nothing is dialled any more."""
-        self._loop.remove(self)
-        self._redialler.close()
-        if self._connection is not None:
-            self._connection.close()
-
-    # ---- the connection -------------------------------------------------------------------------
-
-    def _stir(self, mask: int) -> None:
-        connection = self._connection
-        if connection is None:
-            return
-        if mask & select.POLLOUT:
-            connection.go_on()
-        while mask & ~select.POLLOUT and self._connection is connection:
-            data = connection.receive()
-            if data is None:
-                return
-            if not data:
-                self._break()
-                return
-            self._feed(data)
-
-    def _feed(self, data: bytes) -> None:
-        try:
-            for payload in self._frames.feed(data):
-                message = TO_DRIVER.decode(payload)
-                assert not isinstance(message, UnknownMessage)
-                if isinstance(message, LedBy):
-                    self._break()
-                    if message.address:
-                        self._redialler.turn_to(message.address)
-                    else:
-                        self._owner.link_failed(MrcoreError(NOBODY_LEADS))
-                    return
-                self.pass_on(message)
-        except ProtocolError as error:
-            self._owner.link_failed(error)
-            self._break()
-
     def pass_on(self, message: ToDriver) -> None:
-        """Gives the owner what the coordinator has said."""
+        """Delivers a message to the owner."""
         self._owner.take(message)
 
-    def _break(self) -> None:
-        if self._connection is not None:
-            self._connection.abort()
-            self._connection = None
-            self._redialler.again()
-
-    def _connected(self, known: Known) -> None:
-        self._connection = known.connection
-        self._frames = StampedFrames(process_clock(), TO_DRIVER_BYTES_MAX)
-        self._loop.watch(known.connection.fd, select.POLLIN, self._stir)
+    def _on_connected(self, known: Known) -> None:
         self.say(self._opening)
-        self._feed(known.rest)
 
-    def _fail(self, error: MrcoreError) -> None:
+    def _on_message(self, payload: memoryview) -> None:
+        message = TO_DRIVER.decode(payload)
+        assert not isinstance(message, UnknownMessage)
+        if not isinstance(message, LedBy):
+            self.pass_on(message)
+            return
+        self._frames.take_rest()  # discards what follows the redirect
+        self._disconnect()
+        if message.address:
+            self._redialler.turn_to(message.address)
+        else:
+            self._owner.link_failed(MrcoreError(NOBODY_LEADS))
+
+    def _on_protocol_error(self, error: ProtocolError) -> None:
+        self._owner.link_failed(error)
+        self._disconnect()
+
+    def _on_disconnected(self, reason: str, pause_s: float) -> None:
+        self._redialler.again(pause_s)
+
+    def _on_connect_failed(self, error: MrcoreError) -> None:
         self._owner.link_failed(error)
         if not isinstance(error, AuthenticationError):
             self._redialler.again()
-
-    # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
-
-    @property
-    def timeout_s(self) -> float | None:
-        """Seconds until there is something to do."""
-        return self._redialler.timeout_s
-
-    def work(self, now_ns: int) -> None:
-        """Does what is due."""
-        self._redialler.tick(now_ns)
-
-    def leave(self, error: BaseException | None) -> None:
-        """Does nothing: the owner hears of the end of the thread."""
 
 
 def link_to_leader(
     addresses: Sequence[Address], tokens: TokenSource, pin: bytes | None = None
 ) -> Callable[[EventLoop, OpenJob, LinkOwner], DriverLink]:
-    """Returns what makes the link of a driver to the coordinator that is alone, or leads.
+    """Returns a factory of links to a single coordinator, or to the leader of a Raft group.
 
     Args:
-        addresses: of the coordinators, which are tried in turn.
-        tokens: has one for drivers.
-        pin: the certificate that the coordinator must have; None: any, because the proofs decide.
+        addresses: of the coordinators, tried in order.
+        tokens: has a driver token.
+        pin: the certificate that the coordinator must present; None accepts any, and relies on the token handshake.
     """
 
     def make(loop: EventLoop, opening: OpenJob, owner: LinkOwner) -> DriverLink:

@@ -34,13 +34,13 @@ from mrcore.distributed.pbft.cluster_machine import AWAY_NS, ClusterMachine, Fac
 from mrcore.distributed.pbft.pbft_disk import PbftDisk, open_disk
 from mrcore.distributed.pbft.pbft_runner import Identity, PbftRunner
 from mrcore.distributed.pbft.receipts import statement
-from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
+from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.net.addresses import parse_addresses
 from mrcore.net.certificates import own_certificate
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.process_clock import process_clock
+from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.net.signatures import SignatureBook, SigningKey
-from mrcore.net.steady_link import SteadyLink
 from mrcore.storage.blobs import BlobStore
 from mrcore.storage.clock_file import ClockFile
 from mrcore.version import __version__
@@ -131,9 +131,9 @@ class PbftCoordinator:
         self.runner = PbftRunner(
             self.loop, Identity(self.number, self._key.sign, self._verify), config, disk, self.machine, self
         )
-        me = Role.PEER, str(self.number)
+        me, tokens = (Role.PEER, str(self.number)), options.tokens
         self._links = {
-            number: SteadyLink(self.loop, parse_addresses(members.addresses[number], 0)[0], me, options.tokens, self)
+            number: ReplicaConnection(self.loop, parse_addresses(members.addresses[number], 0)[0], me, tokens, self)
             for number in others
         }
         self._inward: dict[PeerConnection, str] = {}  # and the numbers of those who have introduced themselves
@@ -248,22 +248,21 @@ class PbftCoordinator:
         elif (link := self._links.get(int(name))) is not None:
             link.send(msgspec.msgpack.encode(message))
 
-    # ---- connections that this coordinator has made: see mrcore.net.steady_link.LinkUser --------
+    # ---- connections that this coordinator has made: see mrcore.net.reconnecting.ReplicaHandler --------
 
-    def link_up(self, link: SteadyLink) -> None:
+    def on_connected(self, link: ReplicaConnection) -> None:
         """Says who this is."""
         number = next(number for number, one in self._links.items() if one is link)
         link.send(msgspec.msgpack.encode(self._introduction(number)))
         self._files.soon(lambda: self._copies.met(str(number)))
 
-    def link_heard(self, link: SteadyLink, payload: memoryview) -> None:
+    def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
         """Raises ProtocolError: a coordinator speaks on the connections that it has made."""
-        raise ProtocolError("nobody speaks here but the one that has made the connection")
+        raise ProtocolError("unexpected message on an outgoing peer connection")
 
-    def link_down(self, link: SteadyLink, error: MrcoreError | None) -> None:
+    def on_auth_failed(self, link: ReplicaConnection, error: AuthenticationError) -> None:
         """Notes that a token is wrong."""
-        if isinstance(error, AuthenticationError):
-            self._note(f"{link.address}: {error}")
+        self._note(f"{link.address}: {error}")
 
     def _introduction(self, to: int) -> Introduce:
         members = self._members

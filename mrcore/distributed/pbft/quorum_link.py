@@ -24,8 +24,8 @@ from mrcore.distributed.pbft.standings import Standings
 from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
 from mrcore.net.addresses import parse_addresses
 from mrcore.net.greeting import Known
+from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.net.signatures import SignatureBook, SigningKey
-from mrcore.net.steady_link import SteadyLink
 from mrcore.net.tcp import End
 from mrcore.net.tokens import GROUP, SIGN
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
@@ -116,13 +116,13 @@ class QuorumLink:
         self._sure: dict[int, Said] = {}
         self._say_again = self._close_by = self._next_listen = NEVER
         self._is_closing = False
-        self._refusals: dict[SteadyLink, AuthenticationError] = {}  # coordinators that do not take the token
+        self._refusals: dict[ReplicaConnection, AuthenticationError] = {}  # coordinators that do not take the token
         self.files = QuorumFiles(self, self._config.size, self._config.quorum, beside)
         self.proofs = QuorumProofs(self, self._config.quorum, self._verify)
         self.standings = Standings(self, members.addresses)
         me = party.role, party.identity
         places = [parse_addresses(one, 0)[0] for one in members.addresses]
-        self._lines = [SteadyLink(loop, place, me, party.tokens, self) for place in places]
+        self._lines = [ReplicaConnection(loop, place, me, party.tokens, self) for place in places]
         self._met: dict[int, PeerConnection] = {}  # connections on which coordinators have proved who they are
         loop.soon(lambda: loop.add(self))
 
@@ -148,18 +148,17 @@ class QuorumLink:
         self._is_closing, self._close_by = True, time.monotonic() + CLOSE_S
         self._go_on()
 
-    # ---- connections to coordinators: see mrcore.net.steady_link.LinkUser -----------------------
+    # ---- connections to coordinators: see mrcore.net.reconnecting.ReplicaHandler -----------------------
 
-    def link_up(self, link: SteadyLink) -> None:
+    def on_connected(self, link: ReplicaConnection) -> None:
         """Forgets a refusal. The coordinator has to say first who it is."""
         self._refusals.pop(link, None)
 
-    def link_down(self, link: SteadyLink, error: MrcoreError | None) -> None:
+    def on_auth_failed(self, link: ReplicaConnection, error: AuthenticationError) -> None:
         """Notes a refusal."""
-        if isinstance(error, AuthenticationError):
-            self._refusals[link] = error
+        self._refusals[link] = error
 
-    def link_heard(self, link: SteadyLink, payload: memoryview) -> None:
+    def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
         """Takes what a coordinator says."""
         number, message = self._lines.index(link), TO_CLIENT.decode(payload)
         if not self._knows(number):

@@ -19,9 +19,9 @@ import msgspec
 from mrcore.cluster.raft.messages import Append, Appended, AskVote, ChunkTaken, Message, SendChunk, Vote
 from mrcore.distributed.raft.acquaintances import Acquaintances
 from mrcore.distributed.raft.group_changes import number_of
-from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
+from mrcore.errors import AuthenticationError, ProtocolError, UsageError
 from mrcore.net.process_clock import process_clock
-from mrcore.net.steady_link import SteadyLink
+from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.version import __version__
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.frames import FRAME_MAX
@@ -210,13 +210,13 @@ class PeerLinks:
 
 
 class _Outward:
-    """The connection to one other coordinator: see :class:`mrcore.net.steady_link.LinkUser`."""
+    """The connection to one other coordinator: see :class:`mrcore.net.reconnecting.ReplicaHandler`."""
 
     def __init__(
         self, links: PeerLinks, loop: EventLoop, name: str, address: Address, met: Callable[[str], None]
     ) -> None:
         self._links, self._name, self._met = links, name, met
-        self._link = SteadyLink(loop, address, (Role.PEER, links._group.me), links._tokens, self)
+        self._link = ReplicaConnection(loop, address, (Role.PEER, links._group.me), links._tokens, self)
 
     def send(self, message: Said) -> None:
         self._link.send(_encode(message))
@@ -224,13 +224,12 @@ class _Outward:
     def close(self) -> None:
         self._link.close()
 
-    def link_up(self, link: SteadyLink) -> None:
+    def on_connected(self, link: ReplicaConnection) -> None:
         self.send(self._links.introduction(self._name))
         self._met(self._name)
 
-    def link_heard(self, link: SteadyLink, payload: memoryview) -> None:
-        raise ProtocolError("nobody speaks here but the one that has made the connection")
+    def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
+        raise ProtocolError("unexpected message on an outgoing peer connection")
 
-    def link_down(self, link: SteadyLink, error: MrcoreError | None) -> None:
-        if isinstance(error, AuthenticationError):
-            self._links.complain(self._name, str(error))
+    def on_auth_failed(self, link: ReplicaConnection, error: AuthenticationError) -> None:
+        self._links.complain(self._name, str(error))

@@ -20,15 +20,15 @@ from tests.distributed.pbft.small_pbft import SmallPbft
 @pytest.mark.parametrize("name", ["²", "9" * 5000], ids=["no number", "too long"])
 def test_a_coordinator_with_a_strange_number_ends_no_other_one(group, name):
     liar, other = group.seats[1], group.seats[2]
-    introduce, meet = liar._introduction, liar.link_up
+    introduce, meet = liar._introduction, liar.on_connected
     liar._introduction = lambda to: msgspec.structs.replace(introduce(to), name=name)
 
     def ask(link):
         meet(link)
         link.send(msgspec.msgpack.encode(AskPiece("0" * 64, 0)))  # the answer goes to that number
 
-    liar.link_up = ask
-    liar.loop.soon(lambda: liar._links[1]._break())
+    liar.on_connected = ask
+    liar.loop.soon(lambda: liar._links[1]._disconnect())
     until = time.monotonic() + 20
     while other.is_alive and not any("does not say who it is" in one for one in group.notes):
         assert time.monotonic() < until

@@ -12,7 +12,7 @@ from mrcore.cluster.pbft.messages import Kind
 from mrcore.cluster.pbft.slots import SlotRecord
 from mrcore.distributed.pbft.pbft_disk import PbftDisk
 from mrcore.distributed.pbft.quorum_files import QuorumFiles
-from mrcore.net.steady_link import SteadyLink
+from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.storage.disk import RealDisk, RealFile
 from tests.distributed.pbft.small_pbft import SmallPbft
 from tests.distributed.pbft.test_pbft_group import states
@@ -114,7 +114,7 @@ def test_a_coordinator_that_the_driver_gives_no_files_gets_them_from_the_others(
 
 
 def test_the_thread_of_a_worker_meets_no_link_that_is_half_made(group, tmp_path, monkeypatch):
-    make, ran = SteadyLink.__init__, []
+    make, ran = ReplicaConnection.__init__, []
 
     def make_and_linger(link, loop, *more):
         make(link, loop, *more)
@@ -123,7 +123,7 @@ def test_the_thread_of_a_worker_meets_no_link_that_is_half_made(group, tmp_path,
         ran.append(has_run.wait(0.05))
 
     with monkeypatch.context() as patch:
-        patch.setattr(SteadyLink, "__init__", make_and_linger)
+        patch.setattr(ReplicaConnection, "__init__", make_and_linger)
         group.workers.append(group.start_worker(1))
     assert ran == [False] * 4
     run_job(group, tmp_path / "job")

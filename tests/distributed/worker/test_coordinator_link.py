@@ -35,7 +35,7 @@ def test_what_an_attempt_notes_without_a_connection_is_said_before_its_end_and_h
     after = process_clock().stamp()
     line, frames = Line(), StampedFrames(ProcessClock())
     registered = frames.encode(wire.FROM_COORDINATOR.encode(wire.Registered(3, 10**10, 10**9)))
-    link._connected(Known(line, SimpleNamespace(identity="coordinator"), registered))
+    link._adopt(Known(line, SimpleNamespace(identity="coordinator"), registered))
     heard = [(wire.FROM_WORKER.decode(payload), frames.stamp) for payload in frames.feed(line.sent)]
     assert [type(message) for message, _ in heard] == [wire.Register, wire.AttemptNoted, wire.AttemptFinished]
     assert before < heard[1][1] < after < heard[0][1]
