@@ -33,10 +33,7 @@ _HOMES = {
     "listen": "mrcore.dataflow.listening",
     **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.stream_ends"),
     "serve": "mrcore.dataflow.view_ends",
-    "read_csv": "mrcore.dataflow.sources",
-    "read_ipc": "mrcore.dataflow.sources",
-    "read_jsonl": "mrcore.dataflow.sources",
-    "read_parquet": "mrcore.dataflow.sources",
+    **dict.fromkeys(("read_csv", "read_files", "read_ipc", "read_jsonl", "read_parquet"), "mrcore.dataflow.sources"),
     **dict.fromkeys(("Expr", "coalesce", "col", "lit", "when"), "mrcore.dataflow.expressions"),
     **dict.fromkeys(("Sessions", "Sliding", "Tumbling"), "mrcore.windowing.windows"),
     "Aggregate": "mrcore.engine.aggregates.function_aggregates",
@@ -87,6 +84,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.sink import Sink as Sink
     from mrcore.dataflow.sources import from_items as from_items
     from mrcore.dataflow.sources import read_csv as read_csv
+    from mrcore.dataflow.sources import read_files as read_files
     from mrcore.dataflow.sources import read_ipc as read_ipc
     from mrcore.dataflow.sources import read_jsonl as read_jsonl
     from mrcore.dataflow.sources import read_parquet as read_parquet

@@ -17,6 +17,7 @@ from mrcore.dataflow.deferred import Deferred
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.inputs import walk_folder
 from mrcore.formats.paths import followed_paths
+from mrcore.formats.row_form import file_format
 from mrcore.formats.skipping import Skipping
 from mrcore.plan.nodes import FollowedTable, Table
 from mrcore.storage.stream_records import list_records
@@ -57,13 +58,13 @@ class InferredTable:
 
     Args:
         infer: looks at the files.
-        form: the class of their form.
+        form: the name of their format.
         stated: types that the user gives.
         arguments: see :class:`mrcore.streaming.planner.kept_schema.KeptSchema`.
     """
 
     def __init__(
-        self, paths: Paths, infer: Callable[[], Table], form: type, stated: Mapping[str, str], arguments: str, *,
+        self, paths: Paths, infer: Callable[[], Table], form: str, stated: Mapping[str, str], arguments: str, *,
         raw: bool = False,
     ) -> None:  # fmt: skip
         self._paths, self._form, self._stated, self._arguments, self._raw = paths, form, stated, arguments, raw
@@ -107,7 +108,7 @@ class InferredTable:
     def _kept_in(self, state: bytes) -> KeptSchema | None:
         begun = read_begun(state)
         kept = None if begun is None else begun.kept_schema
-        return kept if kept is not None and isinstance(kept.form, self._form) else None
+        return kept if kept is not None and file_format(kept.form).name == self._form else None
 
     def _kept_by_streams(self) -> Iterator[KeptSchema]:
         """Yields the schemas of the streams that have read one of these paths, the latest last."""

@@ -16,7 +16,7 @@ from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import MrcoreError, shown
 from mrcore.formats.decompression import open_head
 from mrcore.formats.inputs import find_inputs
-from mrcore.formats.row_form import Parquet
+from mrcore.formats.row_form import Columnar, file_format
 from mrcore.plan.explain import show_chain
 from mrcore.plan.functions import is_ours
 from mrcore.plan.nodes import Apply, Limit, SampledTable, Scan, Table
@@ -140,7 +140,7 @@ def _taken(elements: Iterable[Any], steps: Iterable[Apply | Limit]) -> Iterable[
 def _elements(node: Table | Scan, source: Input) -> Generator[Any, None, None]:
     """Yields the rows or lines that begin in the first bytes of a file."""
     encoding = "" if isinstance(node, Scan) else node.form.encoding
-    if isinstance(node, Table) and isinstance(node.form, Parquet):
+    if isinstance(node, Table) and isinstance(node.form, Columnar) and file_format(node.form).is_compressed:
         if source.bytes <= PARQUET_BYTES:
             yield from _rows(node, Span(source.path, 0, source.bytes, source.bytes, raw=True))
         return

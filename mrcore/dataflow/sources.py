@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 
     from mrcore.dataflow.dataset import Dataset
     from mrcore.formats.paths import Paths
-    from mrcore.formats.row_form import Arrow, Parquet
     from mrcore.plan.nodes import Node, Table
 
 Schema = Path | Mapping[str, str | type]
@@ -124,7 +123,6 @@ def read_csv(
     start_for(found, config.SMALL_INPUT, rows=True)
     from mrcore.formats.compressed import is_raw
     from mrcore.formats.csv_dialect import CsvOptions
-    from mrcore.formats.row_form import Csv
     from mrcore.plan.tables import csv_table
 
     if isinstance(header, str) or isinstance(nulls, str):
@@ -136,7 +134,7 @@ def read_csv(
     stated, raw = types_of(types), is_raw(compression)
     infer = functools.partial(csv_table, found, options, stated, raw, _given(schema), may_grow=follow)
     said = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
-    return _table(found, infer, Csv, stated, said, is_stated=schema is not None, raw=raw)
+    return _table(found, infer, "csv", stated, said, is_stated=schema is not None, raw=raw)
 
 
 def read_jsonl(
@@ -173,7 +171,6 @@ def read_jsonl(
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for(found, config.SMALL_INPUT, rows=True)
     from mrcore.formats.compressed import is_raw
-    from mrcore.formats.row_form import JsonLines
     from mrcore.plan.tables import json_table
 
     stated, raw, nulls = types_of(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
@@ -181,7 +178,7 @@ def read_jsonl(
         json_table, found, stated, raw, _given(schema), may_grow=follow, duplicates=duplicates, nulls=nulls
     )
     said = {"duplicates": duplicates, "nulls": nulls}
-    return _table(found, infer, JsonLines, stated, said, is_stated=schema is not None, raw=raw)
+    return _table(found, infer, "jsonl", stated, said, is_stated=schema is not None, raw=raw)
 
 
 def read_parquet(
@@ -203,10 +200,8 @@ def read_parquet(
         UsageError: pyarrow is missing.
         InputError: a file cannot be read, is damaged, or has other columns.
     """
-    from mrcore.formats.row_form import Parquet
-
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    return _columnar(found, Parquet(), schema)
+    return _columnar(found, "parquet", schema)
 
 
 def read_ipc(
@@ -217,24 +212,44 @@ def read_ipc(
 
     Large files are mapped into memory. Arguments and errors are those of :func:`read_parquet`.
     """
-    from mrcore.formats.row_form import Arrow
-
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    return _columnar(found, Arrow(), schema)
+    return _columnar(found, "arrow", schema)
 
 
-def _columnar(paths: Paths, form: Parquet | Arrow, schema: Schema | None) -> Dataset[Any]:
+def read_files(
+    paths: Path | Iterable[Path], *, format: str | None = None, schema: Schema | None = None,  # noqa: A002  as --format
+    follow: bool = False, all_files: bool = False, hive_partitioning: bool | None = None,
+) -> Dataset[dict[str, Any]]:
+    """Returns a dataset of the rows of files in any format. Other arguments are those of :func:`read_csv`.
+
+    Args:
+        format: a value of ``--format``, such as ``"parquet"``. None: detected by magic bytes and file names.
+    """
+    from mrcore.formats.table_formats import check_format, format_of
+
+    how: dict[str, Any] = {"all_files": all_files, "hive_partitioning": hive_partitioning, "follow": follow}
+    found = table_paths(paths_of(paths), **how)
+    found.is_quiet = True
+    name = format_of(found, raw=False) if format is None else check_format(format)
+    if read := {"csv": read_csv, "jsonl": read_jsonl}.get(name):
+        return read(found, schema=schema, **how)
+    return _columnar(table_paths(found, **how), name, schema)
+
+
+def _columnar(paths: Paths, name: str, schema: Schema | None) -> Dataset[Any]:
     if "pyarrow" not in sys.modules:
         start_early(1)  # it will say which columns there are
     from mrcore.executors.local.asking import find_columns
+    from mrcore.formats.row_form import columnar_form
     from mrcore.plan.tables import columnar_table
 
+    form = columnar_form(name)
     infer = functools.partial(columnar_table, paths, form, find_columns, _given(schema), may_grow=paths.is_followed)
-    return _table(paths, infer, type(form), {}, {}, is_stated=schema is not None)
+    return _table(paths, infer, name, {}, {}, is_stated=schema is not None)
 
 
 def _table(
-    paths: Paths, infer: Callable[[], Table], form: type, types: Mapping[str, str], said: Mapping[str, object], *,
+    paths: Paths, infer: Callable[[], Table], form: str, types: Mapping[str, str], said: Mapping[str, object], *,
     is_stated: bool, raw: bool = False,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns the dataset of a reader. ``said`` has its arguments that say how files hold rows."""

@@ -27,6 +27,7 @@ class Paths(tuple[str | bytes, ...]):
         hive_partitioning: see :func:`mrcore.read_csv`.
         is_followed: a stream reads them.
         is_from_shell: several of them may be what a shell has made of a pattern.
+        is_quiet: no notes are printed, because a later listing prints them.
         told: the notes about them so far.
     """
 
@@ -35,13 +36,14 @@ class Paths(tuple[str | bytes, ...]):
     hive_partitioning: bool | None = None
     is_followed = False
     is_from_shell = False
+    is_quiet = False
 
     def __init__(self, paths: Iterable[str | bytes] = ()) -> None:
         self.told: list[str] = []
 
     def tell(self, text: str) -> None:
         """Prints a note about these paths once, however often they are listed."""
-        if text not in self.told:
+        if text not in self.told and not self.is_quiet:
             self.told.append(text)
             note(text)
 

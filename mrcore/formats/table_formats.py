@@ -11,7 +11,7 @@ from mrcore.formats.content import READABLE
 from mrcore.formats.decompression import open_start
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.paths import like
-from mrcore.formats.registry import COLUMNAR, SUFFIXES
+from mrcore.formats.registry import COLUMNAR, FORMATS, SUFFIXES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -44,6 +44,13 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
             "if only their names differ, add --format"
         )
     return next(iter(found), "csv")
+
+
+def check_format(name: str) -> str:
+    """Returns the name of a format; raises ``UsageError`` if there is no such format."""
+    if name not in FORMATS:
+        raise UsageError(f"unknown format {name!r}: use one of {', '.join(FORMATS)}")
+    return name
 
 
 def _format_of(source: Input) -> str:

@@ -10,6 +10,7 @@ import codecs
 from mrcore.engine import row_spec
 from mrcore.engine.expr import expressions
 from mrcore.engine.row_spec import Grouping, columns_after, columns_made, columns_used
+from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, JsonLines
 from mrcore.plan.nodes import (
     Apply,
@@ -277,7 +278,7 @@ def can_be_left(columns: Iterable[Column]) -> bool:
     return all(column.name and column.type in PLAIN_TYPES and not column.unseen for column in columns)
 
 
-ROW_FORMATS = ("csv", "tabs", "jsonl", "parquet", "arrow")
+ROW_FORMATS = (*FORMATS, "tabs")
 _TAKES: dict[type[Node], tuple[type[Node], ...]] = {  # for each node that native code runs, the inputs that it takes
     Tokens: (Scan,),
     Group: (Scan, Tokens),

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.expr.pruning import may_fail
 from mrcore.engine.row_spec import BOUNDS, HIDDEN, TIMES
+from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Csv
 from mrcore.plan.functions.row_functions import value_of_column, wide_names
 from mrcore.plan.functions.row_makers import Named
@@ -83,7 +84,7 @@ def typed_end(end: Node, steps: RowSteps) -> Write | None:
     """
     fed = fed_node(steps)
     fields = fields_of(fed)
-    is_table = getattr(end, "format", "") in ("parquet", "arrow")  # whose columns cannot take other types
+    is_table = getattr(end, "format", "") in COLUMNAR  # whose columns cannot take other types
     if fields is None or (not is_table and _may_change_types(fed)):
         return None
     table = _table_of([Column(one.name, one.type) for one in fields])

@@ -6,6 +6,7 @@ import msgspec
 
 from mrcore.errors import UsageError
 from mrcore.formats.csv_header import head_of
+from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, TableForm
 from mrcore.plan.nodes import Changes, InSessions, InWindows, LateForSessions, Node, Write, walk
 from mrcore.plan.rewrite import keep_types
@@ -57,7 +58,7 @@ def _code_of_same(ends: Sequence[Node]) -> StreamCode:
         UsageError: the ends get other rows, one of them cannot write them, or streams do not have a step.
     """
     first, forms = ends[0], [one.format for one in ends if isinstance(one, Write) and not one.single]
-    tables = [one for one in ends if isinstance(one, Write) and one.format in ("parquet", "arrow")]
+    tables = [one for one in ends if isinstance(one, Write) and one.format in COLUMNAR]
     if len(ends) == 1 or len(forms) < len(ends):
         first = keep_types(first)
         return _code_of(next((one for one in ends if not isinstance(one, Write) or one.single), first))

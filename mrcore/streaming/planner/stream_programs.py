@@ -16,11 +16,12 @@ from mrcore.engine.row_spec import BOUNDS, TIMES
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.formats.csv_header import head_of
+from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, TableForm
 from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column, wide_names
 from mrcore.plan.functions.window_functions import bounds_of, id_of, layout_of, time_of
 from mrcore.plan.nodes import GroupBy, InSessions, Table, Write, walk
-from mrcore.plan.properties import columns_of
+from mrcore.plan.properties import ROW_FORMATS, columns_of
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.fed_rows import FedFunctions
 from mrcore.streaming.operators.group_functions import FunctionsBehind
@@ -52,7 +53,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import FedProgram, StreamProgram
     from mrcore.streaming.worker.partition_time import StreamClock
 
-FORMS = ("csv", "tabs", "jsonl", "parquet", "arrow", *OF_OBJECTS)
+FORMS = (*ROW_FORMATS, *OF_OBJECTS)
 
 
 class StreamCode(NamedTuple):
@@ -145,7 +146,7 @@ def check_end(end: Node) -> Write:
 def output_of(end: Write, panes: tuple[Column, ...] = ()) -> Output:
     """Returns the files of an end, whose rows may have further columns."""
     columns = (*end.columns, *panes)
-    if end.format in ("parquet", "arrow"):
+    if end.format in COLUMNAR:
         return Output(columns, "csv", b"", TableForm(end.format, columns))
     return Output(columns, end.format, head_of(end.format, columns))
 
