@@ -1,8 +1,8 @@
-"""Writes what a thread of its own may take its time for. What comes while it waits for the disk is written together."""
+"""A background writer for journals and replicated logs, so that a slow sync does not block the event loop."""
 
 from __future__ import annotations
 
-import functools
+import collections
 import queue
 import threading
 import time
@@ -18,56 +18,74 @@ W = TypeVar("W")
 
 
 class WriteThread(Generic[W]):
-    """See the module. All calls are made on the thread of the loop.
+    """Writes items in order, with group commit: items queued during one write go into the next one together.
 
     Args:
-        loop: has that thread.
-        write: returns when some writes are durable; the thread of this object calls it.
-        written: hears, on the thread of the loop, of the last write that is durable.
-        failed: hears there why nothing more is written: who has promised what is not on the disk must not go on.
-        took: hears there how many nanoseconds a call of ``write`` took.
+        write: runs on the writer thread, and returns when the items are durable.
+        done: runs on the event loop thread after each write, with its last item and its error, if any.
+        stop_on_error: write nothing after an error, because a replica's log must have no gap.
+
+    Attributes:
+        took_ns: duration of the write that was reported last.
     """
 
     def __init__(
-        self, loop: EventLoop, write: Callable[[Sequence[W]], None], written: Callable[[W], None],
-        failed: Callable[[Exception], None], took: Callable[[int], None] = lambda took_ns: None,
+        self, loop: EventLoop, write: Callable[[Sequence[W]], None], done: Callable[[W, Exception | None], None], *,
+        name: str, stop_on_error: bool,
     ) -> None:  # fmt: skip
-        self._loop, self._write, self._written, self._failed = loop, write, written, failed
-        self._took = took
-        self._waiting: queue.SimpleQueue[W | None] = queue.SimpleQueue()
-        self._thread = threading.Thread(target=self._run, name="mrcore-disk", daemon=True)
+        self._loop, self._write, self._done, self._stop_on_error = loop, write, done, stop_on_error
+        self._queue: queue.SimpleQueue[W | None] = queue.SimpleQueue()
+        self._results: collections.deque[tuple[list[W], Exception | None, int]] = collections.deque()
+        self._unreported = self.took_ns = 0
+        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
 
-    def put(self, write: W) -> None:
-        """Has something written behind all that was put before."""
-        self._waiting.put(write)
+    @property
+    def is_writing(self) -> bool:
+        """Whether ``done`` has yet to be called for an item."""
+        return self._unreported > 0
 
-    def leave(self) -> None:
-        """Has the thread end when all is written."""
-        self._waiting.put(None)
+    def write(self, item: W) -> None:
+        """Queues an item. Call it on the event loop thread."""
+        self._unreported += 1
+        self._queue.put(item)
+
+    def stop(self, *, wait: bool) -> None:
+        """Ends the writer thread when the queue is empty. Any thread may call this."""
+        self._queue.put(None)
+        if wait:
+            self._thread.join()
 
     def close(self) -> None:
-        """Returns when all is written."""
-        self.leave()
-        self._thread.join()
+        """Waits for the queued writes, and reports them before it returns. Call it on the event loop thread."""
+        self.stop(wait=True)
+        while self._results:
+            self._report()
 
     def _run(self) -> None:
-        while (first := self._waiting.get()) is not None:
-            writes, is_over = [first], False
-            while not is_over and not self._waiting.empty():
-                one = self._waiting.get()
-                is_over = one is None
-                writes += [] if one is None else [one]
+        while (item := self._queue.get()) is not None:
+            items, error = [item], None
+            while not self._queue.empty() and (item := self._queue.get()) is not None:
+                items.append(item)
             began_ns = time.monotonic_ns()
             try:
-                self._write(writes)
-            except Exception as error:
-                self._loop.soon(lambda error=error: self._failed(error))  # type: ignore[misc]
-                return
-            self._loop.soon(functools.partial(self._tell, writes[-1], time.monotonic_ns() - began_ns))
-            if is_over:
+                self._write(items)
+            except Exception as failure:  # passed to `done`
+                error = failure
+            self._results.append((items, error, time.monotonic_ns() - began_ns))
+            self._loop.soon(self._report)
+            if item is None or (error is not None and self._stop_on_error):
                 return
 
-    def _tell(self, last: W, took_ns: int) -> None:
-        self._took(took_ns)
-        self._written(last)
+    def _report(self) -> None:
+        if self._results:  # else `close` has reported it
+            items, error, self.took_ns = self._results.popleft()
+            self._unreported -= len(items)
+            self._done(items[-1], error)
+
+
+def journal_writer(
+    loop: EventLoop, write: Callable[[W], None], done: Callable[[W, Exception | None], None]
+) -> WriteThread[W]:
+    """Returns the writer of a coordinator's journal. The caller queues a batch only while ``is_writing`` is false."""
+    return WriteThread(loop, lambda batches: write(*batches), done, name="mrcore-journal", stop_on_error=False)

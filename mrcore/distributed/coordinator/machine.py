@@ -11,9 +11,9 @@ from typing import Protocol
 
 from mrcore.distributed.coordinator.port_checks import PortChecks
 from mrcore.distributed.coordinator.task_books import TaskBooks
-from mrcore.executors.local.journal_thread import JournalThread
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.process_clock import process_clock
+from mrcore.net.write_thread import journal_writer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,11 +34,12 @@ class Time(Protocol):
 
 
 class Journal(Protocol):
-    """See :class:`mrcore.executors.local.journal_thread.JournalThread`."""
+    """See :class:`mrcore.net.write_thread.WriteThread`."""
 
-    is_writing: bool
     took_ns: int
 
+    @property
+    def is_writing(self) -> bool: ...
     def write(self, batch: Batch) -> None: ...
     def close(self) -> None: ...
 
@@ -96,6 +97,6 @@ class OwnMachine:
 
     def journal(
         self, loop: EventLoop, coordinator: Coordinator, done: Callable[[Batch, Exception | None], None]
-    ) -> JournalThread:
+    ) -> Journal:
         """Starts a thread that writes."""
-        return JournalThread(loop, coordinator, done)
+        return journal_writer(loop, coordinator.write, done)

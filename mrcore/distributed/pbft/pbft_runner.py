@@ -95,7 +95,7 @@ class PbftRunner:
         self._is_at_work = self._has_failed = False
         self.times = ProcessTimes()
         loop.on_round = self.times.on_round
-        self._writes = WriteThread[Write](loop, disk.write, self._written, self._fail, self.times.on_sync)
+        self._writes = WriteThread[Write](loop, disk.write, self._written, name="mrcore-disk", stop_on_error=True)
         loop.soon(lambda: loop.add(self))
 
     # ---- what the owner wants -------------------------------------------------------------------------
@@ -115,7 +115,7 @@ class PbftRunner:
     def close(self) -> None:
         """Ends the replica. What it wanted written is written."""
         self._loop.remove(self)
-        self._writes.close()
+        self._writes.stop(wait=True)
         if not self._has_failed:
             self._disk.close()
 
@@ -136,7 +136,7 @@ class PbftRunner:
     def _carry_out(self, action: Action) -> Sequence[Action]:
         match action:
             case Write():
-                self._writes.put(action)
+                self._writes.write(action)
             case Send(to=to, message=message):
                 self._owner.send(to, message)
             case Execute():
@@ -151,7 +151,11 @@ class PbftRunner:
                 self._owner.change_view(action)
         return ()
 
-    def _written(self, last: Write) -> None:
+    def _written(self, last: Write, error: Exception | None) -> None:
+        if error is not None:
+            self._fail(error)
+            return
+        self.times.on_sync(self._writes.took_ns)
         self._do(self.replica.written(last.number, time.monotonic_ns()))
 
     def _fail(self, error: Exception) -> None:
@@ -198,4 +202,4 @@ class PbftRunner:
 
     def leave(self, error: BaseException | None) -> None:
         """Ends the thread that writes."""
-        self._writes.leave()
+        self._writes.stop(wait=False)

@@ -73,7 +73,7 @@ class RaftRunner:
         self._reads: dict[int, Callable[[int], None]] = {}
         self._numbers = itertools.count(1)
         self._has_failed, self.has_begun = False, False
-        self._writes = WriteThread[Write](loop, disk.write, lambda last: self._note(last.number), self._fail)
+        self._writes = WriteThread[Write](loop, disk.write, self._written, name="mrcore-disk", stop_on_error=True)
         loop.soon(lambda: loop.add(self))
 
     # ---- what the owner wants -------------------------------------------------------------------------
@@ -117,7 +117,7 @@ class RaftRunner:
     def close(self) -> None:
         """Ends the node. What it wanted written is written."""
         self._loop.remove(self)
-        self._writes.close()
+        self._writes.stop(wait=True)
         if not self._has_failed:
             self._disk.close()
 
@@ -129,7 +129,7 @@ class RaftRunner:
         for action in actions:
             match action:
                 case Write():
-                    self._writes.put(action)
+                    self._writes.write(action)
                 case Send(to=to, message=message):
                     self._owner.send(to, message)
                 case Commit():
@@ -141,8 +141,11 @@ class RaftRunner:
                 case EndRead(number=number, index=index):
                     self._reads.pop(number)(index)
 
-    def _note(self, number: int) -> None:
-        self._do(self.node.written(number, time.monotonic_ns()))
+    def _written(self, last: Write, error: Exception | None) -> None:
+        if error is not None:
+            self._fail(error)
+            return
+        self._do(self.node.written(last.number, time.monotonic_ns()))
 
     def _fail(self, error: Exception) -> None:
         self._has_failed = True
@@ -163,4 +166,4 @@ class RaftRunner:
 
     def leave(self, error: BaseException | None) -> None:
         """Ends the thread that writes."""
-        self._writes.leave()
+        self._writes.stop(wait=False)

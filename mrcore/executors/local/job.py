@@ -17,10 +17,10 @@ from mrcore.executors.coordinator.coordinator import Coordinator
 from mrcore.executors.coordinator.observer import Observer
 from mrcore.executors.job_events import Noted, WorkerBegan
 from mrcore.executors.local.attempt_reports import AttemptReports
-from mrcore.executors.local.journal_thread import JournalThread
 from mrcore.executors.local.local_supply import STOP_S, LocalSupply
 from mrcore.executors.local.step_tasks import StepTasks
 from mrcore.ids import parse_step, step_name
+from mrcore.net.write_thread import journal_writer
 from mrcore.scheduler import actions
 from mrcore.scheduler.records import AttemptCommitted
 from mrcore.wire import cluster_messages as wire
@@ -91,7 +91,7 @@ class LocalJob(Observer):
                 slots=max(settings.slots, -(-first.cpu_milli // 1000)),
             )
         self.coordinator.flush(now_ns)
-        self._journal = JournalThread(pool.loop, self.coordinator, self._go_on) if durable else None
+        self._journal = journal_writer(pool.loop, self.coordinator.write, self._go_on) if durable else None
 
     # ---- steps --------------------------------------------------------------------------------
 
