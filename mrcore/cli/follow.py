@@ -102,8 +102,7 @@ def _text_of(arguments: argparse.Namespace, spool: bytes) -> Scan:
 
 
 def _sink_of(keys: KeyExtraction, text: Scan, arguments: argparse.Namespace) -> Sink:
-    from mrcore.dataflow.ends import place_at
-    from mrcore.dataflow.sink import Sink, in_memory
+    from mrcore.dataflow.sink import Sink, in_memory, place_at
     from mrcore.plan.nodes import Changes, Counting, Group, Tokens, Write
     from mrcore.runtime.sinks.names import target_of
     from mrcore.runtime.sinks.spelling import COMMAND

@@ -22,13 +22,13 @@ def whole_number(value: object, least: int, what: str) -> int:
     """Returns the value if it is a whole number of ``least`` or more. Beyond int64, it counts as the largest int64.
 
     Args:
-        what: the beginning of the error message, such as ``top of``.
+        what: the subject of the error message, such as ``the count of top()``.
 
     Raises:
         UsageError: it is no such number.
     """
     if isinstance(value, bool) or not isinstance(value, int) or value < least:
-        raise UsageError(f"{what} {value!r}: write a whole number, {least} or more")
+        raise UsageError(f"{what} must be an integer of at least {least}, got {value!r}")
     return min(value, sys.maxsize)
 
 
@@ -84,5 +84,5 @@ def function_of(name: str, function: Any) -> Any:
         UsageError: it is none.
     """
     if not callable(function):
-        raise UsageError(f"{name}() of what is no function: {function!r}")
+        raise UsageError(f"{name}() needs a function, got {function!r}")
     return function

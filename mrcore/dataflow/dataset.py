@@ -1,36 +1,84 @@
-"""Lazy, immutable datasets: they describe what to read and what to do with it, and run when a result is asked for.
+"""The :class:`Dataset` class: transformations, which build a plan, and actions and sinks, which run it.
 
-A :class:`Dataset` holds one node of :mod:`mrcore.plan.nodes`; each step returns a new dataset over a new node. An *end*
-(:mod:`mrcore.dataflow.ends`) runs the plan. Each stage runs as native code if that can do all of it, and with Python
-functions otherwise; the elements and their order are the same. ``explain`` says which of the two is used, and why.
+A dataset holds one node of :mod:`mrcore.plan.nodes`, and each transformation returns a dataset over a new node. A stage
+runs as native code if all of it is supported, and in Python otherwise; the elements and their order are the same.
+``explain`` shows which tier is used, and why.
+
+Every program imports this module, so whatever only some methods need is imported in those methods.
 """
 
 from __future__ import annotations
 
-from typing import Any, Literal, TypeVar, overload
+import os
+import sys
+from typing import Any, Generic, Literal, NamedTuple, TypeVar, overload
 
 import msgspec
 
-from mrcore.dataflow.arguments import function_of, whole_number
-from mrcore.dataflow.row_methods import RowMethods
+from mrcore.dataflow.arguments import Path, function_of, types_of, whole_number
+from mrcore.dataflow.executors import Executor, options_of
+from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.row_spec import Clock, TypesOf, check_condition, columns_made
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
+from mrcore.formats.row_form import Column, Columnar, check_type
 from mrcore.plan import nodes
+from mrcore.plan.clocks import clocked
 from mrcore.plan.key_checks import check_keys, check_words
-from mrcore.plan.properties import columns_of, element_type, has_numbers, was_text
+from mrcore.plan.options import parse_split
+from mrcore.plan.properties import columns_of, element_type, fields_of, has_numbers, part_types, schema_of, was_text
 from mrcore.plan.rewrite.caches import use_caches
+from mrcore.terminal import discard_output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from typing import TypedDict
 
-    from mrcore.dataflow.executors import Executor
+    from typing_extensions import Unpack
+
+    from mrcore.connectors.files.cut import Cut
+    from mrcore.dataflow.expressions import Expr
+    from mrcore.dataflow.grouped import Grouped
+    from mrcore.dataflow.results import Result
+    from mrcore.dataflow.starting import Job
+    from mrcore.dataflow.stream_ends import ForEachEpoch, View
+    from mrcore.dataflow.streams import StreamOptions
+    from mrcore.dataflow.view_ends import ViewResult
+    from mrcore.dataflow.windowed import Windowed
     from mrcore.engine.aggregates import Count, First, Max, Mean, Min, Sum
     from mrcore.engine.aggregates.function_aggregates import Aggregate
     from mrcore.engine.aggregates.list_aggregates import Collect, TopK
     from mrcore.engine.aggregates.moments import Corr, Var
     from mrcore.engine.aggregates.value_aggregates import Distinct, Quantile
+    from mrcore.runtime.handle import JobHandle
+    from mrcore.runtime.results import JobResult
+    from mrcore.runtime.sinks.base import Sink as Place
+    from mrcore.streaming.runner.handle import StreamHandle
+    from mrcore.streaming.runner.run import StreamResult
     from mrcore.windowing.times import Timedelta
+    from mrcore.windowing.windows import Sessions, Sliding, Tumbling
+
+    Names = str | Sequence[str]
+
+    class Written(TypedDict, total=False):
+        """The arguments of a ``write_*()`` method that is called with ``run=False``."""
+
+        reducers: int | None
+        single: bool
+        overwrite: bool
+        resume: bool
+        compression: str
+
+    class WrittenRows(Written, StreamOptions, total=False):
+        """The arguments of a sink that also accepts streams."""
+
+    class WrittenCells(WrittenRows, total=False):
+        """The arguments of the CSV and TSV sinks."""
+
+        escape_formulas: bool
+
 
 T_co = TypeVar("T_co", covariant=True)
 K = TypeVar("K")
@@ -38,18 +86,43 @@ V = TypeVar("V")
 N = TypeVar("N", int, float)
 TextT = TypeVar("TextT", bound=bytes | str)
 
+UNITS = {"s": (1_000_000, 1), "ms": (1_000, 1), "us": (1, 1), "ns": (1, 1_000)}
+"""Microseconds per unit, as a fraction."""
 
-class Dataset(RowMethods[T_co]):
-    """A lazy, immutable collection of elements of any type; ``mr.read_text()`` and ``mr.from_items()`` make one.
 
-    A step, such as :meth:`map` or :meth:`count`, returns a new dataset and runs nothing. An end, such as
-    :meth:`collect` or :meth:`write_tsv`, runs the whole chain as one job.
+class WriteOptions(NamedTuple):
+    """The arguments of the ``write_*()`` methods; :meth:`Dataset.write_tsv` and its siblings document them."""
 
-    :meth:`reduce_by_key`, :meth:`group_by_key`, :meth:`partition_by` and :meth:`write_tsv` need elements that are pairs
-    ``(key, value)``. Two datasets are equal if their plans are equal.
+    reducers: int | None
+    single: bool
+    overwrite: bool
+    resume: bool
+    compression: str = "auto"
+    escape_formulas: bool = False
+    partition_by: str | Sequence[str] = ()
+    plain_types: bool = False
+
+
+class Dataset(Generic[T_co]):
+    """A lazy, immutable collection of elements, created by a source such as ``mr.read_text()`` or ``mr.from_items()``.
+
+    A *transformation*, such as :meth:`map` or :meth:`count`, returns a new dataset and runs nothing. An *action*, such
+    as :meth:`collect`, or a *sink*, such as :meth:`write_csv`, runs the whole chain as one job. With ``run=False`` they
+    return a :class:`mrcore.Sink` instead, and :func:`mrcore.run` runs several of those as one job.
+
+    Elements may have any type. :meth:`reduce_by_key`, :meth:`group_by_key` and :meth:`partition_by` need
+    ``(key, value)`` pairs, and :meth:`write_tsv` pairs or rows. Two datasets are equal if their plans are equal.
     """
 
-    __slots__ = ()
+    __slots__ = ("_plan",)
+
+    def __init__(self, plan: nodes.Node) -> None:
+        self._plan = plan
+
+    @property
+    def plan(self) -> nodes.Node:
+        """The root node of the logical plan."""
+        return self._plan
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Dataset) and self._plan == other._plan
@@ -63,15 +136,15 @@ class Dataset(RowMethods[T_co]):
         return show_text(self._plan)
 
     def _repr_html_(self) -> str | None:
-        """Shows columns and first rows in a notebook. No job runs for it."""
+        """Shows the columns and first rows in a notebook, without running a job."""
         from mrcore.dataflow.preview import show_html
 
         return show_html(self._plan)
 
-    # ---- steps: one element after the other -------------------------------------------------
+    # ---- transformations: elements ---------------------------------------------------------------
 
     def map(self, function: Callable[[T_co], V]) -> Dataset[V]:
-        """Replaces each element by ``function(element)``."""
+        """Replaces each element with the result of a user-defined function (UDF), ``function(element)``."""
         return self._apply("map", function)
 
     def filter(self, function: Callable[[T_co], object]) -> Dataset[T_co]:
@@ -79,32 +152,116 @@ class Dataset(RowMethods[T_co]):
         return self._apply("filter", function)
 
     def flat_map(self, function: Callable[[T_co], Iterable[V]]) -> Dataset[V]:
-        """Replaces each element by all that ``function(element)`` yields or returns. Generators are fastest."""
+        """Replaces each element with the items that ``function(element)`` yields or returns. Generators are fastest."""
         return self._apply("flat_map", function)
 
     def key_by(self, function: Callable[[T_co], K]) -> Dataset[tuple[K, T_co]]:
-        """Replaces each element by the pair ``(function(element), element)``."""
+        """Replaces each element with the pair ``(function(element), element)``."""
         return self._apply("key_by", function)
 
-    # ---- steps: text --------------------------------------------------------------------------
+    def map_batches(
+        self, function: Callable[..., Any], *, batch_rows: int = 65536, schema: Mapping[str, str | type] | Any = None
+    ) -> Dataset[Any]:
+        """Applies a vectorized UDF to batches of rows, or to batches of lines or words.
 
-    def words(self: Dataset[TextT], *, tokenizer: str = "whitespace", lower: bool = False) -> Dataset[TextT]:
-        """Splits each element, which must be text, into words. The words of a str are str, those of bytes are bytes.
+        **Rows**: ``function(batch)`` receives a ``pyarrow.RecordBatch``, and returns the new rows as a record batch, a
+        ``pyarrow.Table``, a dict of arrays, or a pandas or Polars data frame. This needs the ``arrow`` extra.
+
+        >>> def score(batch):
+        ...     return {"user": batch["user"], "score": model.predict(batch["features"].to_numpy())}
+        >>> mr.read_parquet("events/").map_batches(score).group_by("user").agg(best=mr.max("score")).collect()
+
+        The output schema must be known before the job runs, so this method calls the function once with an empty batch.
+        If the function cannot handle that, pass ``schema``. Batch boundaries are arbitrary: the result for a row must
+        not depend on other rows.
+
+        **Text**: the call must directly follow :func:`mrcore.read_text`, or its ``words()`` or ``lines()``. The new
+        elements are what ``function(data, offsets)`` yields: ``(key, value)`` pairs, or pairs of two arrays of equal
+        length. ``data`` is a uint8 array of the raw text, and ``offsets`` an int64 array of shape (n, 2): record ``i``
+        is ``data[offsets[i, 0]:offsets[i, 1]]``. Both arrays are reused for the next batch, so copy what you keep.
 
         Args:
-            tokenizer: what a word is:
+            function: ``function(batch)`` for rows, ``function(data, offsets)`` for text.
+            batch_rows: the maximum number of rows in a batch.
+            schema: the output types by column, such as ``{"user": str, "score": float}``, or a ``pyarrow.Schema``.
+
+        Raises:
+            UsageError: the input is neither rows with known columns nor raw text; the tokenizer modifies the words;
+                pyarrow is missing; or the function fails on an empty batch.
+        """
+        checked = function_of("map_batches", function)
+        columns = columns_of(self._plan)
+        if columns is None:
+            if schema is not None or batch_rows != 65536:
+                raise UsageError("map_batches() takes batch_rows and schema only for rows whose columns are known")
+            return self._transform(_map_text_batches, checked)
+        return self._transform(_map_row_batches, checked, columns, whole_number(batch_rows, 1, "batch_rows"), schema)
+
+    def limit(self, count: int) -> Dataset[T_co]:
+        """Keeps the first ``count`` elements, in the order of :meth:`collect`.
+
+        If no shuffle precedes it, the job reads little more than these elements need. After :meth:`sort_by` it is a
+        top-N query, which sorts only the rows that may be among the first.
+
+        >>> mr.read_csv("sales.csv").sort_by("amount", descending=True).limit(100).write_csv("best.csv", single=True)
+        """
+        return self._transform(nodes.Limit, whole_number(count, 0, "the count of limit()"))
+
+    def sample(self, fraction: float, seed: int = 0) -> Dataset[T_co]:
+        """Keeps each element independently with probability ``fraction`` (Bernoulli sampling), preserving their order.
+
+        >>> mr.read_parquet("events/").sample(0.001).to_pandas()
+
+        The choice depends only on the seed, the file name and the element's position in the file, not on the workers,
+        the splits or the other files. After a shuffle it depends on the element's value, so equal elements are all kept
+        or all dropped.
+
+        Args:
+            fraction: from 0 to 1.
+            seed: a different seed gives a different sample.
+
+        Raises:
+            UsageError: ``fraction`` is out of range, or ``seed`` is not an integer.
+        """
+        if type(fraction) not in (int, float) or not 0 <= fraction <= 1:
+            raise UsageError(f"sample() needs a fraction from 0 to 1, such as 0.01, got {fraction!r}")
+        if type(seed) is not int:
+            raise UsageError(f"the seed of sample() must be an integer, got {seed!r}")
+        return self._transform(nodes.Sample, float(fraction), seed)
+
+    def union(self, *others: Dataset[T_co]) -> Dataset[T_co]:
+        """Appends the elements of the other datasets to this one. Duplicates are kept, as with SQL's ``UNION ALL``.
+
+        Rows with the same column names form one table. A column that is int in one dataset and float in another becomes
+        float.
+        """
+        from mrcore.plan.unions import union_of
+
+        for each in (self, *others):
+            if not isinstance(each, Dataset):
+                raise UsageError(f"union() needs datasets, got {each!r}")
+            each._refuse_estimate()
+        return Dataset(union_of([each.plan for each in (self, *others)]))
+
+    # ---- transformations: text -------------------------------------------------------------------
+
+    def words(self: Dataset[TextT], *, tokenizer: str = "whitespace", lower: bool = False) -> Dataset[TextT]:
+        """Tokenizes each element, which must be text. The words of a str are str, and those of bytes are bytes.
+
+        Args:
+            tokenizer: defines a word:
 
                 - ``whitespace``: a maximal run of bytes outside 0x09-0x0D and 0x20.
                 - ``ascii``: a maximal run of ``[A-Za-z0-9_]``.
                 - ``unicode``: a maximal run of letters, marks and numbers of Unicode 16.0; bytes that are not UTF-8
                   separate words.
-                - ``regex:PATTERN``: what ``re.findall`` finds in a line, as bytes: the match, or what the pattern's one
-                  group matches. Empty matches are left out.
+                - ``regex:PATTERN``: what ``re.findall`` finds in a line, as bytes: the match, or the pattern's only
+                  group. Empty matches are dropped.
             lower: fold ``A-Z`` to ``a-z``; with ``unicode``, fold all letters (simple case folding).
 
         Raises:
-            UsageError: the tokenizer does not exist, its pattern does not parse or has several groups, or the elements
-                are pairs.
+            UsageError: the tokenizer is unknown, its pattern is invalid or has several groups, or the elements are
+                pairs.
         """
         check_words(tokenizer)
         return self._tokens("words", KeyExtraction(tokenizer, bool(lower)))
@@ -113,39 +270,39 @@ class Dataset(RowMethods[T_co]):
         self: Dataset[TextT], n: int, n_max: int | None = None, *, tokenizer: str = "whitespace", lower: bool = False,
         cross_lines: bool = False,
     ) -> Dataset[TextT]:  # fmt: skip
-        """Finds n-grams: sequences of ``n`` words of a line, joined by one space.
+        """Produces n-grams: sequences of ``n`` words of a line, joined by one space.
 
         Args:
-            n: words of an n-gram, 1 to 64.
-            n_max: if given, find all n-grams of ``n`` to ``n_max`` words.
-            tokenizer, lower: as for :meth:`words`; after ``words()`` they are said there.
-            cross_lines: let n-grams continue over the end of a line, but not over the end of a file or an element.
+            n: the number of words, 1 to 64.
+            n_max: if given, produce all n-grams of ``n`` to ``n_max`` words.
+            tokenizer, lower: as for :meth:`words`. After ``words()``, pass them there instead.
+            cross_lines: let n-grams span lines, but not files or elements.
 
         Raises:
-            UsageError: the elements come from ``ngrams()``, they are pairs, ``n`` is out of range, ``tokenizer`` or
-                ``lower`` is given after ``words()``, or ``cross_lines`` after ``checkpoint()`` or ``cache()`` of text.
+            UsageError: the elements are n-grams or pairs, ``n`` is out of range, ``tokenizer`` or ``lower`` is given
+                after ``words()``, or ``cross_lines`` is given after ``checkpoint()`` or ``cache()`` of text.
         """
         text, plan, keys = self, self.plan, KeyExtraction(tokenizer, bool(lower))
         if isinstance(plan, nodes.Tokens) and plan.keys.tokenizer != "lines":
             if keys != KeyExtraction():
-                raise UsageError("ngrams() of words with a tokenizer of its own: give tokenizer and lower to words()")
+                raise UsageError("ngrams() after words() takes no tokenizer or lower: pass them to words()")
             text, keys = Dataset(plan.input), plan.keys
         else:
             check_words(tokenizer)
             if isinstance(plan, nodes.Tokens) and self._is_text() and plan.keys == nodes.LINES:
                 text = Dataset(plan.input)
         if cross_lines and was_text(text.plan):
-            raise UsageError("n-grams across lines that were kept: call ngrams() before checkpoint() or cache()")
+            raise UsageError("cross_lines=True needs the files: call ngrams() before checkpoint() or cache()")
         if keys.ngrams:
-            raise UsageError("n-grams of n-grams: call ngrams() once, on words")
+            raise UsageError("ngrams() cannot take n-grams as input: call ngrams() once, on words")
         n_max = n if n_max is None else n_max
         keys = msgspec.structs.replace(keys, n_min=n, n_max=n_max, cross_lines=bool(cross_lines))
         return text._tokens("ngrams", keys)
 
     def lines(self: Dataset[TextT], *, lower: bool = False) -> Dataset[TextT]:
-        """Splits each element, which must be text, into its lines without their LF.
+        """Splits each element, which must be text, into lines without their LF.
 
-        The elements of :func:`mrcore.read_text` are lines already and stay as they are.
+        The elements of :func:`mrcore.read_text` are lines already.
 
         Args:
             lower: fold ``A-Z`` to ``a-z``.
@@ -157,86 +314,86 @@ class Dataset(RowMethods[T_co]):
     @overload
     def index(self: Dataset[TextT], *, counts: Literal[True]) -> Dataset[tuple[TextT, list[tuple[bytes, int]]]]: ...
     def index(self, *, counts: bool = False) -> Dataset[Any]:
-        """Lists the files of each distinct word, n-gram or line: pairs ``(token, files)``, sorted by token.
+        """Builds an inverted index: a ``(token, files)`` pair for each distinct word, n-gram or line, sorted by token.
 
         ``files`` is a list of file names as bytes, in path order.
 
         Args:
-            counts: ``files`` is a list of pairs ``(file, count)`` instead, which say how often the token occurs in each
-                file.
+            counts: make ``files`` a list of ``(file, count)`` pairs, with the token's frequency in each file.
 
         Raises:
-            UsageError: there is another step before, so the file of an element is not known.
+            UsageError: another transformation precedes it, so the file of an element is unknown.
         """
         if not self._is_text():
-            raise UsageError("index() behind another step: call it on read_text(), or its words(), ngrams() or lines()")
+            raise UsageError("index() must directly follow read_text(), or its words(), ngrams() or lines()")
         plan, keys = self.plan, nodes.LINES
         if isinstance(plan, nodes.Tokens):
             keys, plan = plan.keys, plan.input
         return Dataset(nodes.Group(nodes.Tokens(plan, keys, document=True), nodes.Postings(bool(counts))))
 
-    # ---- steps: equal elements or keys come together ------------------------------------------
+    # ---- transformations: keys -------------------------------------------------------------------
 
     @overload
     def count(self, *, min_count: int = 1) -> Dataset[tuple[T_co, int]]: ...
     @overload
     def count(self, executor: Executor) -> int: ...
     def count(self, executor: Executor | None = None, *, min_count: int = 1) -> Dataset[tuple[T_co, int]] | int:
-        """Counts how often each distinct element occurs: pairs ``(element, count)``, sorted by element.
+        """Counts the occurrences of each distinct element: ``(element, count)`` pairs, sorted by element.
 
-        :meth:`size` returns the number of all elements. So do ``distinct(approx=True).count()`` and
-        ``distinct().count(executor)``, for programs that were written for mrcore 0.1.0.
+        For the total number of elements, use :meth:`size`. ``distinct(approx=True).count()`` and
+        ``distinct().count(executor)`` also return that number, for compatibility with mrcore 0.1.0.
 
         Args:
             executor: only after :meth:`distinct`.
-            min_count: leave out elements that occur fewer times.
+            min_count: drop elements that occur fewer times.
         """
         if isinstance(self._plan, nodes.Distinct) and (self._plan.approx or executor is not None) and min_count == 1:
             return self.size(executor)
         if executor is not None:
-            raise TypeError("count() is a step and takes no executor: pass that to an end, such as collect() or size()")
-        return self._step(nodes.Group, nodes.Counting(whole_number(min_count, 1, "a min_count of")))
+            raise TypeError("count() is a transformation and takes no executor: pass it to collect() or size()")
+        return self._transform(nodes.Group, nodes.Counting(whole_number(min_count, 1, "min_count")))
 
     @overload
     def top(self: Dataset[tuple[K, N]], count: int) -> Dataset[tuple[K, N]]: ...  # type: ignore[overload-overlap]
     @overload
     def top(self, count: int) -> Dataset[tuple[T_co, int]]: ...
     def top(self, count: int) -> Dataset[Any]:
-        """Keeps the ``count`` pairs with the largest numbers, largest first; equal numbers are sorted by key.
+        """Keeps the ``count`` pairs with the largest numbers, largest first. Ties are sorted by key.
 
-        After :meth:`count` and :meth:`reduce_by_key`, even with :meth:`filter` in between, the pairs have their numbers
-        already. All other elements are counted first: ``words().top(3)`` is ``words().count().top(3)``.
+        The pairs of :meth:`count` and :meth:`reduce_by_key` are ranked by their values, also after :meth:`filter`. Any
+        other elements are counted first: ``words().top(3)`` is ``words().count().top(3)``.
         """
-        limit = whole_number(count, 1, "top of")
-        numbers = self if has_numbers(self._plan) else self._step(nodes.Group, nodes.Counting(1))
-        return numbers._step(nodes.Sort, limit)
+        limit = whole_number(count, 1, "the count of top()")
+        numbers = self if has_numbers(self._plan) else self._transform(nodes.Group, nodes.Counting(1))
+        return numbers._transform(nodes.Sort, limit)
 
     def distinct(
         self, *columns: str, within: str | Timedelta | None = None, approx: bool = False
     ) -> Dataset[T_co]:
-        """Keeps each distinct element once, sorted; or, of rows with event times, each event that was sent again.
+        """Keeps each distinct element once, sorted. With ``columns`` and ``within``, de-duplicates events instead.
 
         >>> events = mr.read_csv("events/").with_time("ts").distinct("id", within="1h")
         >>> events.write_csv("once/")
 
         Args:
-            columns: by which an event is known. Directly behind :meth:`with_time`, a row is left out if its file had
-                one with the same values before, and time has not gone on by ``within`` since. So is a row that is
-                further behind, because nobody can know it. Rows that lack a value always count.
-            within: such as ``"1h"``.
-            approx: only estimate how many there are; :meth:`size` then returns that number. The estimate is that of
-                HyperLogLog, with a standard error of 0.81 %, and takes 16 KiB per task.
+            columns: the de-duplication key; the call must directly follow :meth:`with_time`. A row is dropped if its
+                file had an earlier row with the same key, and event time has advanced by less than ``within`` since. A
+                row that is further behind than that is dropped too, because it cannot be checked. Rows with a null in
+                the key are always kept.
+            within: how long a key is remembered, such as ``"1h"``.
+            approx: only estimate the number of distinct elements, which :meth:`size` returns. The HyperLogLog sketch
+                has a standard error of 0.81 % and takes 16 KiB per task.
         """
         if columns or within is not None:
-            return self._once(columns, within)
+            return self._deduplicate(columns, within)
         if not approx and (known := columns_of(self._plan)) is not None:
             from mrcore.plan.functions.known_columns import may_have_more
             from mrcore.plan.functions.other_keys import distinct_rows
 
             groups: Dataset[Any] = self.group_by(*[column.name for column in known]).agg()  # which checks the columns
             is_open = self._plan.is_bounded and may_have_more(self._plan)  # changes() must follow groups directly
-            return self._step(distinct_rows, known) if is_open else groups
-        return self._step(nodes.Distinct, bool(approx))
+            return self._transform(distinct_rows, known) if is_open else groups
+        return self._transform(nodes.Distinct, bool(approx))
 
     @overload
     def reduce_by_key(self: Dataset[tuple[K, V]], aggregate: Sum | Min | Max | First) -> Dataset[tuple[K, V]]: ...
@@ -253,90 +410,457 @@ class Dataset(RowMethods[T_co]):
     @overload
     def reduce_by_key(self: Dataset[tuple[K, V]], aggregate: Callable[[V, V], V]) -> Dataset[tuple[K, V]]: ...
     def reduce_by_key(self, aggregate: Any) -> Dataset[Any]:
-        """Aggregates the values of each key: pairs ``(key, result)``, sorted by key.
+        """Aggregates the values of each key: ``(key, result)`` pairs, sorted by key.
 
         Args:
-            aggregate: such as ``mr.Sum()``, or an associative function of two values.
+            aggregate: an aggregate such as ``mr.Sum()``, or an associative function of two values.
         """
         from mrcore.engine.aggregates import check_aggregate
         from mrcore.engine.aggregates.function_aggregates import Reduce
 
         made = Reduce(aggregate) if callable(aggregate) and not hasattr(aggregate, "fold") else aggregate
         check_aggregate(made)
-        return self._pairs("reduce_by_key")._step(nodes.Group, made)
+        self._require_pairs("reduce_by_key")
+        return self._transform(nodes.Group, made)
 
     def group_by_key(self: Dataset[tuple[K, V]]) -> Dataset[tuple[K, Iterable[V]]]:
-        """Groups the values of each key: pairs ``(key, values)``, sorted by key.
+        """Groups the values of each key: ``(key, values)`` pairs, sorted by key.
 
-        ``values`` is an iterator over the values in input order. It can be read once, and a group may be larger than
-        memory. In the result of an end, such as :meth:`collect`, ``values`` is a list.
+        ``values`` is a single-pass iterator in input order, so a group may be larger than memory. In the result of an
+        action, such as :meth:`collect`, it is a list.
         """
-        return self._pairs("group_by_key")._step(nodes.Group)
+        self._require_pairs("group_by_key")
+        return self._transform(nodes.Group)
 
     def partition_by(
         self: Dataset[tuple[K, V]], partitions: int, function: Callable[[K, int], int] | None = None
     ) -> Dataset[tuple[K, V]]:
-        """Distributes the pairs over partitions, each sorted by key. The values of a key stay in input order.
+        """Repartitions the pairs. Each partition is sorted by key, and the values of a key stay in input order.
 
         Args:
-            partitions: how many, 1 to 4096.
-            function: ``function(key, partitions)`` returns the partition of a key, which is taken modulo their number;
-                by default a hash of the key decides.
+            partitions: their number, 1 to 4096.
+            function: the partitioner. ``function(key, partitions)`` returns the partition of a key, which is taken
+                modulo ``partitions``. By default keys are hashed.
         """
         if type(partitions) is not int or not 1 <= partitions <= 4096:
-            raise UsageError(f"partitions out of range: {partitions!r}: write 1 to 4096")
+            raise UsageError(f"partitions must be an integer from 1 to 4096, got {partitions!r}")
         by = None if function is None else function_of("partition_by", function)
-        return self._pairs("partition_by")._step(nodes.Repartition, partitions, by)
+        self._require_pairs("partition_by")
+        return self._transform(nodes.Repartition, partitions, by)
 
-    def union(self, *others: Dataset[T_co]) -> Dataset[T_co]:
-        """Appends the elements of the other datasets to those of this one. Duplicates are kept.
+    # ---- transformations: rows -------------------------------------------------------------------
 
-        Rows whose columns have the same names become rows of one table: a column of ints in one dataset, and of floats
-        in another, is of floats.
+    def extract(self, pattern: str, types: Mapping[str, str | type] | None = None) -> Dataset[dict[str, Any]]:
+        """Parses lines into rows with a regular expression. Each named group becomes a column.
+
+        The pattern may match anywhere in the line, as with ``re.search``. Lines that do not match are dropped, and a
+        group that did not participate is null. Bytes are decoded as UTF-8.
+
+        >>> log = mr.read_text("access.log").extract(r'"GET (?P<path>\\S+)[^"]*" (?P<status>\\d+) (?P<size>\\S+)',
+        ...                                          types={"size": int})
+        >>> log.group_by("path").agg(n=mr.count(), bytes=mr.sum("size")).collect()
+
+        Args:
+            pattern: in the syntax of Python's ``re``, with groups such as ``(?P<size>\\d+)``.
+            types: by column, as for :func:`mrcore.read_csv`; other columns are text. A value that does not parse, such
+                as ``-`` for a number, becomes null.
+
+        Raises:
+            UsageError: the elements are not text, the pattern is invalid or has no named group, or a type is unknown.
         """
-        from mrcore.plan.unions import union_of
+        from mrcore.plan.functions.row_makers import Extracted
 
-        for each in (self, *others):
-            if not isinstance(each, Dataset):
-                raise UsageError(f"union() with what is no dataset: {each!r}")
-            each._refuse_estimate()
-        return Dataset(union_of([each.plan for each in (self, *others)]))
+        if columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
+            raise UsageError("extract() needs text, not rows or pairs: use mr.col('column').extract(pattern)")
+        made = Extracted(pattern, types_of(types))
+        return self._transform(_extract_rows, made)
+
+    def named(self, *names: str, **types: str | type) -> Dataset[dict[str, Any]]:
+        """Converts elements to rows. Each part of a pair or tuple becomes a column; other elements become one column.
+
+        >>> words = mr.read_text("book.txt").words().count().named("word", "n")
+        >>> words.where(mr.col("n") > 9).write_csv("words.csv", single=True)
+
+        The types of text and of counts are known; declare those that your UDFs return. For dicts, the names select the
+        keys.
+
+        >>> visits = mr.read_text("visits.txt", encoding="utf-8").map(str.split).map(lambda v: (v[0], int(v[2])))
+        >>> visits.named(visitor=str, seconds=int).group_by("visitor").agg(longest=mr.max("seconds")).collect()
+
+        Args:
+            names: the leading columns, whose types are known.
+            types: the remaining columns with their types, as for :func:`mrcore.read_jsonl`.
+
+        Raises:
+            UsageError: the number of names and parts differs, a type is unknown, or a name occurs twice.
+        """
+        from mrcore.plan.functions.row_makers import Named
+
+        many, known = len(names) + len(types), part_types(self._plan)
+        if known is not None and many != len(known):
+            raise UsageError(f"named() got {many} names for elements with {len(known)} parts: name each part once")
+        given = dict(zip(names, known or [None] * many, strict=False)) | types_of(types)
+        if not given or len(given) < many or any(not isinstance(name, str) for name in names):
+            raise UsageError("named() needs a distinct str for each column, as in named('word', 'n')")
+        for name, kind in given.items():
+            if kind is None:
+                raise UsageError(f"named(): the type of {name!r} is unknown: declare it, as in named({name}=int)")
+            check_type(kind, is_json=True)
+        made = Named(tuple([Column(name, str(kind)) for name, kind in given.items()]))
+        return self._transform(nodes.Apply, "map", made)
+
+    def field(self, name: str) -> Dataset[Any]:
+        """Returns the non-null values of one column.
+
+        >>> mr.read_jsonl("events.jsonl").field("message").words().count().top(20).collect()
+
+        Raises:
+            UsageError: the column does not exist.
+        """
+        from mrcore.dataflow import grouped
+        from mrcore.plan.functions.row_functions import ColumnOf
+
+        self._refuse_estimate()
+        known = fields_of(self._plan)
+        grouped.check_column(name, None if known is None else grouped.types_of(known), is_key=True)
+        return self._transform(nodes.Apply, "flat_map", ColumnOf(name))
+
+    def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[T_co]:
+        """Keeps the rows for which a predicate is true, and not null.
+
+        >>> mr.read_csv("sales.csv").where(mr.col("amount") > 9).group_by("country").agg(n=mr.count()).collect()
+
+        Args:
+            condition: an expression such as ``mr.col("amount") > 9``, which can run natively; or a UDF of the row.
+
+        Raises:
+            UsageError: a column does not exist, or the types do not match.
+        """
+        from mrcore.dataflow.expressions import Expr
+        from mrcore.plan.text_numbers import fit_expression
+
+        if not isinstance(condition, Expr):
+            return self._transform(nodes.Apply, "filter", function_of("where", condition))
+        made = fit_expression(self._plan, condition.made)
+        if (known := schema_of(self._plan)) is not None:
+            check_condition(made, TypesOf(known))
+        return self._transform(nodes.Where, made)
+
+    def select(self, *columns: str, **computed: Any) -> Dataset[dict[str, Any]]:
+        """Projects each row to the given columns and computed columns.
+
+        >>> mr.read_csv("sales.csv").select("country", cents=mr.col("amount") * 100).take(3)
+
+        Args:
+            columns: the columns to keep.
+            computed: new columns by name, as expressions or as UDFs of the row. A UDF needs a return annotation, as in
+                ``def domain(row) -> str``; it may also return None.
+
+        Raises:
+            UsageError: a column does not exist, a name occurs twice, the types do not match, or a UDF has no return
+                annotation.
+        """
+        if any(not isinstance(name, str) for name in columns):
+            raise UsageError("select() needs column names or keywords, as in select('a', 'b', c=mr.col('d') + 1)")
+        if len({**dict.fromkeys(columns), **computed}) < len(columns) + len(computed):
+            raise UsageError("select() got a duplicate column name: name each column once")
+        made = [(name, Col(name)) for name in columns]
+        return self._select((*made, *_projections(computed)), keeps=False)
+
+    def with_columns(self, **computed: Any) -> Dataset[dict[str, Any]]:
+        """Adds or replaces columns. Arguments and errors are those of :meth:`select`."""
+        return self._select(_projections(computed), keeps=True)
+
+    def sort_by(self, *columns: str, descending: bool | Sequence[bool] = False) -> Dataset[T_co]:
+        """Sorts rows by columns, for :meth:`collect`, :meth:`take` and output to one file (``single``).
+
+        The sort is stable. Null is less than all values, and NaN is the largest number. With several part files, each
+        file is sorted on its own.
+
+        >>> mr.read_csv("sales.csv").sort_by("amount", descending=True).take(10)
+
+        Args:
+            columns: the sort key, most significant first.
+            descending: one value for all columns, or one for each.
+
+        Raises:
+            UsageError: a column does not exist, or has values of several types.
+        """
+        from mrcore.dataflow.grouped import order_of
+        from mrcore.plan.text_numbers import fit_order
+
+        return self._transform(fit_order, order_of("sort_by", self._plan, columns, descending), nodes.Order)
+
+    def join(
+        self, other: Dataset[Any], on: str | Sequence[str] | None = None, how: str = "inner", *,
+        left_on: str | Sequence[str] = (), right_on: str | Sequence[str] = (), suffix: str = "_right",
+    ) -> Dataset[dict[str, Any]]:  # fmt: skip
+        """Joins two datasets of rows on equal keys. A null in a key matches nothing.
+
+        The result has the columns of both sides. The key columns appear once, with their names in this dataset. A small
+        right side is joined by a broadcast hash join, without a shuffle; :meth:`explain` shows the choice.
+
+        >>> events.join(users, on="user", how="left").group_by("country").agg(n=mr.count())
+
+        Args:
+            other: the right side. Its rows with one key must fit in memory.
+            on: the key columns, if both sides use the same names; otherwise pass ``left_on`` and ``right_on``.
+            how: ``inner``; ``left``, ``right`` or ``outer``, which also keep unmatched rows, padded with nulls; or
+                ``semi`` or ``anti``, which return the rows of this dataset that have a match, or that have none.
+            suffix: appended to the columns of ``other`` whose names are taken.
+
+        Raises:
+            UsageError: a column does not exist, the key types differ, or two output columns have the same name.
+        """
+        from mrcore.dataflow.grouped import check_keys_of
+        from mrcore.plan import joins
+        from mrcore.plan.text_numbers import NO_COLUMNS, fit_columns, tell_of_keys
+
+        if how not in joins.HOWS:
+            raise UsageError(f"unknown join type {how!r}: use one of {', '.join(joins.HOWS)}")
+        keys = [(one,) if isinstance(one, str) else tuple(one) for one in ((on, on) if on else (left_on, right_on))]
+        if not keys[0] or len(keys[0]) != len(keys[1]):
+            raise UsageError("join() needs a key: pass on='column', or left_on and right_on of equal length")
+        sides = []
+        for rows, names, partner, partners in zip((self, other), keys, (other, self), keys[::-1], strict=True):
+            schema = schema_of(partner.plan) or NO_COLUMNS
+            met = {name: schema[one] for name, one in zip(names, partners, strict=True) if one in schema}
+            tell_of_keys(rows.plan, names, meets_others=True)
+            sides.append(fit_columns(rows.plan, met))
+        made = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix)
+        known = [fields_of(side) for side in sides]
+        for side, names in zip(sides, keys, strict=True):
+            check_keys_of(side, names)
+        if known[0] is not None and known[1] is not None:
+            left, right = ({one.name: one.type for one in side} for side in (known[0], known[1]))
+            joins.check_keys(left, right, made)
+            fields_of(made)
+        else:
+            from mrcore.plan.unions import difference
+
+            remedy = difference(self._plan) or difference(other.plan) or "call it before map(), or after select()"
+            raise UsageError(f"join() needs rows whose columns are known: {remedy}")
+        return Dataset(made)
+
+    def group_by(self, *columns: str, **computed: Any) -> Grouped[Any]:
+        """Groups rows by key columns. :meth:`Grouped.agg` then returns one row per group, sorted by key.
+
+        >>> mr.read_csv("sales.csv").group_by("country").agg(n=mr.count(), total=mr.sum("amount")).collect()
+        >>> mr.read_jsonl("events.jsonl").group_by(day=mr.col("ts").date()).agg(n=mr.count()).collect()
+
+        Args:
+            columns: the key columns.
+            computed: computed key columns by name, as for :meth:`with_columns`; they follow the others.
+
+        Raises:
+            UsageError: a column does not exist, or none is given.
+        """
+        from mrcore.dataflow.grouped import Grouped, check_keys_of
+
+        self._refuse_estimate()
+        if computed:
+            return self.with_columns(**computed).group_by(*columns, *computed)
+        if any(not isinstance(column, str) for column in columns):
+            raise UsageError(f"group_by() needs one str per column, as in group_by('a', 'b'), got {columns!r}")
+        if not columns or len(set(columns)) < len(columns):
+            raise UsageError(f"group_by() needs at least one column, and each only once, got {columns!r}")
+        check_keys_of(self._plan, columns)
+        return Grouped(self._plan, columns, Dataset)
+
+    def agg(self, **results: Any) -> Dataset[dict[str, Any]]:
+        """Aggregates all rows into one. For empty input, counts are 0 and sums are null, as in SQL.
+
+        >>> mr.read_csv("sales.csv").agg(n=mr.count(), total=mr.sum("amount")).collect()
+
+        Args:
+            results: as for :meth:`Grouped.agg`.
+
+        Raises:
+            UsageError: as for :meth:`Grouped.agg`; or no aggregate is given, or the dataset is unbounded.
+        """
+        from mrcore.dataflow.grouped import aggregates_of
+        from mrcore.plan.whole_rows import aggregate_all
+
+        self._refuse_estimate()
+        if not results:
+            raise UsageError("agg() needs at least one aggregate, as in agg(n=mr.count())")
+        if not self._plan.is_bounded:
+            raise UsageError("agg() of a stream needs groups: call window() or group_by(all=mr.lit(1)) first")
+        return Dataset(aggregate_all(*aggregates_of(self._plan, results)))
+
+    # ---- transformations: event time and streams -------------------------------------------------
+
+    def with_time(
+        self, column: str, *, unit: str | None = None, disorder: str | Timedelta | None = "auto",
+        future: str | Timedelta | None = "1h", idle: str | Timedelta | None = None,
+        format: str | None = None,  # noqa: A002 - the name that Polars and pandas have
+        max_ahead: str | Timedelta | None = "15h",
+    ) -> Dataset[T_co]:  # fmt: skip
+        """Declares the event-time column and the watermark strategy, which :meth:`window` needs.
+
+        >>> events = mr.read_csv("events/").with_time("ts", unit="ms")
+        >>> events.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count()).collect()
+
+        Windows over bounded files count every row, in any order. With a ``disorder``, which streams have by default,
+        the watermark of a file is its greatest event time so far minus the disorder. A row behind the watermark is
+        late, and windows that have ended by then do not count it.
+
+        Args:
+            column: a timestamp, a date, text such as ``2026-01-31T12:30:00Z``, or a number with a ``unit``.
+            unit: ``s``, ``ms``, ``us`` or ``ns`` since 1970; ``iso`` for text, where it is optional.
+            disorder: the out-of-orderness bound, such as ``"5s"``. None: no row is late. ``"auto"`` is ``"5s"`` for a
+                stream, also after :meth:`upto`, and None for all other input.
+            future: a row that is more than this ahead of all earlier rows of its file advances the watermark only if
+                the next row is less than this behind it. Otherwise one wrong clock would make all other rows late. It
+                has no effect without a disorder.
+            idle: the idle timeout. A followed file that has not grown for this long stops holding back the watermark.
+                If all files are idle, the watermark advances with the wall clock, so the last windows close. None:
+                windows wait for every file, and results depend on the rows alone.
+            format: a ``strptime`` format for text, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the
+                order of day and month. None: that order is inferred from the first values of CSV and JSON files.
+            max_ahead: in a stream, rows that are more than this ahead of the wall clock never advance the watermark,
+                however many there are. They count in their own windows, and in ``rows_future``. The default accepts
+                local times of any zone as UTC. None: no limit. :meth:`upto` replays the stream's decisions; other
+                batch jobs read no clock and ignore this argument.
+
+        Raises:
+            UsageError: the column does not exist or holds no times, a duration is invalid, or the order of day and
+                month is ambiguous. A job fails if no row of its bounded input has a time.
+        """
+        from mrcore.dataflow.grouped import check_column
+        from mrcore.formats.time_formats import checked_format
+        from mrcore.plan.text_times import detected_format
+        from mrcore.windowing.times import parse_duration
+
+        types = None if (known := fields_of(self._plan)) is None else {one.name: one.type for one in known}
+        check_column(column, types)
+        kind = None if types is None else types[column]
+        counts, form = kind == "string" and unit in UNITS, ""
+        if format is not None:
+            form = checked_format(format)
+            if unit is not None or kind not in ("string", "int", None):
+                conflict = f"unit={unit!r}: remove one" if unit else f"the {kind} column {column!r}: remove the format"
+                raise UsageError(f"format={format!r} cannot be combined with {conflict}")
+            kind = "string"
+        elif kind == "string" and not counts:
+            form = detected_format(self._plan, column)
+        multiply, divide = _time_unit(column, unit, "int" if counts else kind)
+        if disorder == "auto":
+            disorder = "5s" if _reads_stream(self._plan) else None
+        most = -1 if disorder is None else parse_duration(disorder, "disorder")
+        ahead = -1 if disorder is None or future is None else parse_duration(future, "future")
+        rest = -1 if idle is None else parse_duration(idle, "idle", least=1)
+        skew = -1 if max_ahead is None else parse_duration(max_ahead, "max_ahead")
+        clock = _clock_at_cut(Clock(column, multiply, divide, most, ahead, rest, max_ahead=skew), self._plan)
+        return self._transform(nodes.EventTime, clock, unit == "iso" or kind == "string", form, counts)
+
+    def window(
+        self, windows: Tumbling | Sliding | Sessions, *, grace: str | Timedelta = "0s",
+        early: str | Timedelta | None = None,
+    ) -> Windowed:  # fmt: skip
+        """Assigns rows to event-time windows. Continue with :meth:`Windowed.group_by` or :meth:`Windowed.agg`.
+
+        Args:
+            windows: :class:`mrcore.Tumbling`, :class:`mrcore.Sliding` or :class:`mrcore.Sessions`.
+            grace: the allowed lateness: how long after its end a window still accepts late rows. In a stream, a late
+                row makes its window emit another row with the updated values.
+            early: the interval of early firings, in which an open window of a stream emits a row if it has changed.
+                Bounded input needs none.
+
+        Raises:
+            UsageError: the rows have no event time (see :meth:`with_time`), or lateness is undefined because they are
+                not in file order.
+        """
+        from mrcore.dataflow.windowed import Windowed
+        from mrcore.windowing.times import parse_duration
+        from mrcore.windowing.windows import Sessions, Sliding, Tumbling
+
+        if not isinstance(windows, Tumbling | Sliding | Sessions):
+            raise UsageError(f"window() needs mr.Tumbling('10s'), mr.Sliding(...) or mr.Sessions(...), got {windows!r}")
+        if isinstance(windows, Tumbling) and windows.zone is not None:
+            _check_zone(windows.zone)
+        often = 0 if early is None else parse_duration(early, "early", least=1)
+        return Windowed(clocked(self._plan), windows, (parse_duration(grace, "grace"), often), Dataset)
+
+    def changes(self, *, every: str | Timedelta = "1s") -> Dataset[T_co]:
+        """Emits the changelog of a stream's running counts or groups.
+
+        >>> words = mr.read_text("logs/", follow=True).words(lower=True).count()
+        >>> words.changes(every="1s").write_tsv("counts/", state="state/")
+
+        Each epoch has the keys that received input since the previous one, with their new values. The last epoch that
+        contains a key has its current value. The call must directly follow ``count()``, ``reduce_by_key()``, ``agg()``
+        of rows, or ``distinct()``, whose elements are emitted once. On bounded input it has no effect: only the final
+        values are emitted.
+
+        Args:
+            every: the minimum interval between two epochs with rows.
+        """
+        from mrcore.windowing.times import parse_duration
+
+        return self._transform(nodes.Changes, parse_duration(every, "every", least=1))
+
+    def upto(self, cut: Cut) -> Dataset[T_co]:
+        """Returns the same query as a batch job over the input that a stream had read at the end of an epoch.
+
+        >>> cut = stream.cut()
+        >>> clicks.upto(cut).write_parquet("history/")
+
+        Data appended after the cut is ignored, so this job and the rest of the stream together read each row exactly
+        once. Each run locates the files that have been renamed since. Files deleted before the cut are not included.
+
+        Args:
+            cut: the source offsets that :meth:`mrcore.streaming.runner.handle.StreamHandle.cut` returned for a stream
+                of the same files.
+
+        Raises:
+            UsageError: the dataset does not follow files.
+            InputError: the stream had read only part of a compressed file or of a table.
+        """
+        from mrcore.streaming.planner.up_to_cut import up_to_cut
+
+        if self._plan.is_bounded:
+            raise UsageError("upto() needs an unbounded dataset: read it with follow=True")
+        cut.check()
+        return Dataset(up_to_cut(self._plan, cut))
+
+    # ---- transformations: caching, loops and checks ----------------------------------------------
 
     def checkpoint(self) -> Dataset[T_co]:
-        """Keeps the elements on disk until the job is done, so that a resumed job does not compute them again."""
-        return self._step(nodes.Checkpoint)
+        """Materializes the elements on disk until the job is done, so that a resumed job does not recompute them."""
+        return self._transform(nodes.Checkpoint)
 
     def cache(self) -> Dataset[T_co]:
-        """Keeps the elements on disk for later jobs of this program. The first job that computes them stores them.
+        """Materializes the elements on disk for later jobs of this program. The first job that needs them stores them.
 
-        The files are in the folder for intermediate files. They are removed with the last dataset that was made from
-        this one. If an input has changed, the elements are computed again.
+        The files are in the directory for intermediate files, and are removed with the last dataset derived from this
+        one. If an input has changed, the elements are recomputed.
         """
         from mrcore.runtime.cache import CacheCell
 
-        return self._step(nodes.Cache, CacheCell())
+        return self._transform(nodes.Cache, CacheCell())
 
     def iterate(
         self, body: Callable[[Dataset[T_co]], Dataset[T_co]], rounds: int, *,
         until: Callable[[Dataset[T_co]], object] | None = None,
     ) -> Dataset[T_co]:  # fmt: skip
-        """Calls ``body(dataset)`` in a loop, first with this dataset and then with the result of the round before.
+        """Applies ``body`` repeatedly, first to this dataset and then to the previous round's result.
 
-        Returns the result of the last round. All rounds are one job: they share its worker processes, and what is the
-        same in every round is computed once.
+        Returns the result of the last round. All rounds form one job: they share its worker processes, and
+        loop-invariant datasets are computed once.
 
         Args:
             body: takes a dataset and returns the next one.
-            rounds: how many; 0 returns this dataset.
-            until: called with the result of each round; the loop ends when it returns a true value. It may run ends of
-                that dataset. The round is then a job of its own, which runs during this call, and its elements are
-                cached for the next round.
+            rounds: the number of rounds; 0 returns this dataset.
+            until: a convergence test. It is called with the result of each round, and the loop ends when it returns a
+                true value. It may run actions on that dataset. The round is then a separate job, which runs during this
+                call, and its elements are cached for the next round.
         """
         made: Dataset[T_co] = self
-        for _ in range(whole_number(rounds, 0, "rounds of")):
+        for _ in range(whole_number(rounds, 0, "rounds")):
             made = body(made)
             if not isinstance(made, Dataset):
-                raise UsageError(f"iterate() whose body returned {type(made).__name__}: return a dataset")
+                raise UsageError(f"the body of iterate() must return a dataset, got {type(made).__name__}")
             if until is not None:
                 made = made.cache()
                 is_done = until(made)
@@ -346,37 +870,716 @@ class Dataset(RowMethods[T_co]):
         return made
 
     def verify(self) -> Dataset[T_co]:
-        """Tests the aggregates of the whole chain while the job runs. The elements stay as they are.
+        """Tests the aggregates of the whole chain while the job runs. The elements are unchanged.
 
-        The job fails if an aggregate or a combiner of yours breaks what it promises, such as being associative. The
-        test takes a few values of a key at a time, so finding nothing proves nothing.
+        The job fails if one of your aggregates or combiners violates a property that it declares, such as
+        associativity. The test samples a few values of a key at a time, so passing it is no proof.
         """
-        return self._step(nodes.Verify)
+        return self._transform(nodes.Verify)
 
-    # ---- what the steps share -----------------------------------------------------------------
+    # ---- actions ---------------------------------------------------------------------------------
 
-    def _step(self, kind: Callable[..., nodes.Node], *fields: object) -> Dataset[Any]:
-        """Returns a dataset over one more node."""
+    @overload
+    def collect(self, executor: Executor | None = None, *, run: Literal[True] = True) -> list[T_co]: ...
+    @overload
+    def collect(self, *, run: Literal[False]) -> Sink: ...
+    def collect(self, executor: Executor | None = None, *, run: bool = True) -> list[T_co] | Sink:
+        """Runs the job and returns all elements as a list.
+
+        After a shuffle the elements are sorted by key, and after :meth:`top` by number; otherwise they are in input
+        order. The list is held in memory, outside the job's memory budget.
+
+        Args:
+            executor: where the job runs, such as :class:`mrcore.Inline`; by default ``mrcore.Local()``.
+            run: if False, run nothing and return a :class:`mrcore.Sink` for :func:`mrcore.run`, whose result has the
+                list as ``elements``.
+
+        Raises:
+            UserCodeError: a UDF failed; its traceback is attached as a note.
+            SerializationError: a function or a value cannot be pickled.
+            UsageError, InputError, BudgetError, DiskFullError, MrcoreError: see :mod:`mrcore.errors`.
+        """
+        return self._collect(None, executor, run=run)
+
+    @overload
+    def take(self, count: int, executor: Executor | None = None, *, run: Literal[True] = True) -> list[T_co]: ...
+    @overload
+    def take(self, count: int, *, run: Literal[False]) -> Sink: ...
+    def take(self, count: int, executor: Executor | None = None, *, run: bool = True) -> list[T_co] | Sink:
+        """Runs the job and returns the first ``count`` elements of :meth:`collect`.
+
+        Other arguments and errors are those of :meth:`collect`. Without a shuffle, the job reads little more than these
+        elements need.
+        """
+        return self._collect(whole_number(count, 0, "the count of take()"), executor, run=run)
+
+    def show(self, count: int = 20, executor: Executor | None = None) -> None:
+        """Runs the job and prints the first ``count`` elements: rows as a table, other elements one per line.
+
+        >>> mr.read_csv("sales.csv").group_by("country").agg(total=mr.sum("amount")).show()
+        country  total
+        string   float
+        DE       60.5
+        FR       7.25
+
+        Long texts are truncated, and ``...`` stands for further elements. Errors are those of :meth:`take`.
+        """
+        from mrcore.dataflow.preview import show_elements
+
+        found = self.take(whole_number(count, 0, "the count of show()") + 1, executor)
+        try:
+            print(show_elements(self._plan, found[:count]), *["..."] * (len(found) > count), sep="\n", flush=True)
+        except BrokenPipeError:  # the reader closed the pipe, as `head` does
+            discard_output(sys.stdout.fileno())
+
+    @overload
+    def size(self, executor: Executor | None = None, *, run: Literal[True] = True) -> int: ...
+    @overload
+    def size(self, *, run: Literal[False]) -> Sink: ...
+    def size(self, executor: Executor | None = None, *, run: bool = True) -> int | Sink:
+        """Runs the job and returns the number of elements; after ``distinct(approx=True)`` it is an estimate.
+
+        Arguments and errors are those of :meth:`collect`. With ``run=False``, the job's result has it as ``number``.
+        """
+        found = self._execute(nodes.Size(self._plan), executor, run=run)
+        if isinstance(found, Sink):
+            return found
+        assert found.number is not None
+        return found.number
+
+    def to_arrow(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
+        """Runs the job and returns its rows as an in-memory ``pyarrow.Table``, which pandas, Polars and DuckDB accept.
+
+        The table has the columns that are known before the job runs. It lacks JSON keys that schema inference did not
+        see: those that first occur after the first MiB of a file, or after the 64th file. A warning on standard error
+        then names one such key and its location. To include it, declare its type when you read the files.
+
+        Args:
+            plain_types: use int64 for all ints, double for all floats, and so on. Otherwise Parquet and Arrow columns
+                keep their types, except that timestamps are in UTC without a zone, as in :meth:`collect`.
+
+        Raises:
+            UsageError: pyarrow is missing, or the values of a column have no common type.
+        """
+        from mrcore.formats.arrow_arrays import table_of
+        from mrcore.formats.arrow_library import import_pyarrow
+
+        import_pyarrow()  # before the job runs
+        columns = columns_of(self._plan)
+        if columns is None:
+            return table_of(self.collect(executor), columns)  # type: ignore[arg-type]  # of rows
+        from mrcore.plan.functions.known_columns import without_others
+        from mrcore.runtime.sinks.table import TableSink, table_end
+
+        rows = without_others(self._plan, columns)
+        end = table_end(rows, columns, plain_types=plain_types)
+        if end is None:
+            return table_of(Dataset[Any](rows).collect(executor), columns)
+        sink = TableSink(end.columns)  # reads the tasks' Arrow files, so no Python object is built per row
+        self._execute(end, executor, place=lambda: sink, run=True)
+        return sink.table
+
+    def to_pandas(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
+        """Runs the job and returns its rows as a ``pandas.DataFrame``. It needs pandas and pyarrow."""
+        return self.to_arrow(executor, plain_types=plain_types).to_pandas()
+
+    def to_polars(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
+        """Runs the job and returns its rows as a ``polars.DataFrame``. It needs Polars and pyarrow."""
+        from mrcore.formats.record_batches import import_polars
+
+        polars = import_polars()  # before the job runs
+        return polars.from_arrow(self.to_arrow(executor, plain_types=plain_types))
+
+    def explain(self, executor: Executor | None = None) -> str:
+        """Returns the plan of :meth:`collect` as text: the logical plan, the stages, the workers and the budgets.
+
+        It reads no input, only file names and sizes. For another action or a sink, call that with ``run=False``, and
+        then :meth:`mrcore.Sink.explain` on the result.
+        """
+        is_size = isinstance(self._plan, nodes.Distinct) and self._plan.approx
+        return explain_end(nodes.Size(self._plan) if is_size else nodes.Collect(self._plan), executor)
+
+    def run(
+        self, path: Path | None = None, *, reducers: int | None = None, split: int | str | None = None,
+        single: bool = False, overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        compression: str = "auto",
+    ) -> JobResult:  # fmt: skip
+        """Runs the job and waits for its result. The arguments are those of :meth:`submit`.
+
+        Raises:
+            UsageError, UserCodeError, OutputExistsError: as for :meth:`write_tsv`.
+        """
+        from mrcore.dataflow.starting import run_now
+
+        how = WriteOptions(reducers, single, overwrite, resume, compression)
+        return run_now(self._job("run", path, how, split, executor))[0]
+
+    @overload
+    def submit(
+        self, path: Path | None = None, *, reducers: int | None = None, split: int | str | None = None,
+        single: bool = False, overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        compression: str = "auto",
+    ) -> JobHandle[JobResult]: ...  # fmt: skip
+    @overload
+    def submit(
+        self, path: Path | View | ForEachEpoch, *, state: Path, executor: Executor | None = None,
+        **stream: Unpack[StreamOptions],
+    ) -> StreamHandle: ...
+    @overload
+    def submit(self, path: View | ForEachEpoch, *, run: Literal[False], **stream: Unpack[StreamOptions]) -> Sink: ...
+    def submit(
+        self, path: Path | View | ForEachEpoch | None = None, *, reducers: int | None = None,
+        split: int | str | None = None, single: bool = False, overwrite: bool = False, resume: bool = False,
+        executor: Executor | None = None, run: bool = True, compression: str = "auto", **stream: Any,
+    ) -> JobHandle[JobResult] | StreamHandle | Sink:  # fmt: skip
+        """Starts the job in the background and returns a handle; ``handle.wait()`` returns the result.
+
+        Args:
+            path: where to write the pairs or rows, as :meth:`write_tsv` does with the same arguments; the file name
+                selects the format of rows. None: keep the elements in memory for ``handle.wait().read()``. An unbounded
+                dataset goes to a directory, a :class:`mrcore.View` or a :class:`mrcore.ForEachEpoch`.
+            run: as for :meth:`collect`; only for the sinks of unbounded datasets.
+            stream: as for :meth:`write_csv`.
+
+        Raises:
+            UsageError: as for :meth:`write_tsv`. ``handle.wait()`` raises all other errors.
+        """
+        from mrcore.dataflow.starting import start
+
+        how = WriteOptions(reducers, single, overwrite, resume, compression)
+        if path is not None and not isinstance(path, str | bytes | os.PathLike):
+            from mrcore.dataflow.stream_ends import submit_to
+            from mrcore.dataflow.streams import note_unused
+
+            plain = WriteOptions(None, single=False, overwrite=False, resume=False)
+            unused = [name for name in how._fields if getattr(how, name) != getattr(plain, name)]
+            unused += ["split"] * (split is not None) + ["executor"] * (executor is not None and not run)
+            note_unused(unused, "this sink")
+            return submit_to(path, self._plan, executor, stream, run=run)
+        if path is not None and run and not self._plan.is_bounded:
+            from mrcore.dataflow.streams import note_unused, stream_to
+
+            note_unused([] if split is None else ["split"])
+            handle = stream_to(self._sink("submit", "", path, how), executor, stream)
+            handle.start()
+            return handle
+        if stream or not run:
+            raise TypeError(f"submit() got an unexpected keyword argument {min(stream, default='run')!r}")
+        return start(self._job("submit", path, how, split, executor), lambda results: results[0])
+
+    # ---- sinks -----------------------------------------------------------------------------------
+
+    @overload
+    def write_text(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: Literal[True] = True,
+        compression: str = "auto",
+    ) -> Result[T_co]: ...  # fmt: skip
+    @overload
+    def write_text(self, path: Path, *, run: Literal[False], **how: Unpack[Written]) -> Sink: ...
+    def write_text(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: bool = True,
+        compression: str = "auto",
+    ) -> Result[T_co] | Sink:  # fmt: skip
+        """Writes each element as a line. Arguments, result and errors are those of :meth:`write_tsv`."""
+        sink = self._sink("write_text", "text", path, WriteOptions(reducers, single, overwrite, resume, compression))
+        return self._execute(sink.end, executor, split, sink.place, run=run)
+
+    @overload
+    def write_tsv(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: Literal[True] = True,
+        compression: str = "auto", escape_formulas: bool = False,
+    ) -> Result[T_co]: ...  # fmt: skip
+    @overload
+    def write_tsv(self, path: Path, *, run: Literal[False], **how: Unpack[WrittenCells]) -> Sink: ...
+    @overload
+    def write_tsv(
+        self, path: Path, *, state: Path, executor: Executor | None = None, compression: str = "auto",
+        escape_formulas: bool = False, **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...  # fmt: skip
+    def write_tsv(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        overwrite: bool = False, resume: bool = False, executor: Executor | None = None, run: bool = True,
+        compression: str = "auto", escape_formulas: bool = False, **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        """Writes pairs as ``key TAB value`` lines, or rows as :meth:`write_csv` does but separated by tabs.
+
+        The result's ``read()`` returns the pairs or rows.
+
+        Args:
+            path: a directory for part files, ``_manifest.json`` and ``_SUCCESS``. It is one file with ``single``, or if
+                it has a name such as ``out.tsv`` or ``out.gz``.
+            reducers: the number of part files after a shuffle; by default one per 256 MiB of input, as a power of two.
+            split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
+            single: write one file, in the order of :meth:`collect`.
+            overwrite: replace existing output.
+            resume: continue an interrupted job in ``path``, if there is one; see :func:`mrcore.run`.
+            executor: as for :meth:`collect`.
+            run: as for :meth:`collect`. If False, pass ``split`` and ``executor`` to :func:`mrcore.run` instead.
+            compression: ``"gzip"``, ``"zstd"``, ``"bzip2"``, ``"xz"``, ``"lz4"`` or ``"none"``. With ``"auto"``, the
+                suffix of a single file selects the codec, and part files are uncompressed.
+            escape_formulas: prevent CSV injection: put ``'`` before text that a spreadsheet would run as a formula,
+                which begins with ``=``, ``+``, ``-``, ``@``, TAB or CR. Negative numbers are unchanged.
+            stream: as for :meth:`write_csv`.
+
+        Raises:
+            OutputExistsError: the output already exists, or the path is not writable.
+            UserCodeError: as for :meth:`collect`, or an element is not a pair.
+            SerializationError: as for :meth:`collect`.
+        """
+        how = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas)
+        return self._write(self._sink("write_tsv", "tsv", path, how), executor, split, stream, run=run)
+
+    @overload
+    def write_csv(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        run: Literal[True] = True, compression: str = "auto", escape_formulas: bool = False,
+    ) -> Result[T_co]: ...  # fmt: skip
+    @overload
+    def write_csv(
+        self, path: Path, *, run: Literal[False], partition_by: Names = (), **how: Unpack[WrittenCells]
+    ) -> Sink: ...
+    @overload
+    def write_csv(
+        self, path: Path, *, state: Path, executor: Executor | None = None,
+        compression: str = "auto", escape_formulas: bool = False, **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...  # fmt: skip
+    def write_csv(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        run: bool = True, compression: str = "auto", escape_formulas: bool = False, **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        """Writes rows as CSV. Each file begins with a header line.
+
+        Null is an empty field, and the empty string is ``""``. A float is written as the shortest text that
+        round-trips. Values are written verbatim, so a spreadsheet evaluates text such as ``=1+1`` unless you pass
+        ``escape_formulas``. Other arguments, result and errors are those of :meth:`write_tsv`.
+
+        Args:
+            partition_by: one or more columns for Hive partitioning: ``country=DE/part-00000.csv``. The files omit these
+                columns, and reading the whole directory restores them.
+            stream: ``state=DIR`` and the other :class:`mrcore.dataflow.streams.StreamOptions`, for input that is read
+                with ``follow=True``. The call then runs until it is interrupted.
+
+        Raises:
+            UsageError: the elements are not rows with known columns.
+        """
+        how = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
+        return self._write(self._sink("write_csv", "csv", path, how), executor, split, stream, run=run)
+
+    @overload
+    def write_jsonl(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        run: Literal[True] = True, compression: str = "auto",
+    ) -> Result[T_co]: ...  # fmt: skip
+    @overload
+    def write_jsonl(
+        self, path: Path, *, run: Literal[False], partition_by: Names = (), **how: Unpack[WrittenRows]
+    ) -> Sink: ...
+    @overload
+    def write_jsonl(
+        self, path: Path, *, state: Path, executor: Executor | None = None,
+        compression: str = "auto", **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...  # fmt: skip
+    def write_jsonl(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        run: bool = True, compression: str = "auto", **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        """Writes each element as a line of JSON: a row as an object, a pair as an array.
+
+        NaN and infinities, which JSON lacks, become null. Bytes are written as base64 in rows with known columns, and
+        otherwise as UTF-8 text. Arguments, result and errors are those of :meth:`write_csv`.
+
+        Raises:
+            UserCodeError: an element cannot be represented in JSON.
+        """
+        how = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
+        return self._write(self._sink("write_jsonl", "jsonl", path, how), executor, split, stream, run=run)
+
+    @overload
+    def write_parquet(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        run: Literal[True] = True, plain_types: bool = False,
+    ) -> Result[T_co]: ...  # fmt: skip
+    @overload
+    def write_parquet(
+        self, path: Path, *, run: Literal[False], reducers: int | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, plain_types: bool = False,
+        **stream: Unpack[StreamOptions],
+    ) -> Sink: ...  # fmt: skip
+    @overload
+    def write_parquet(
+        self, path: Path, *, state: Path, executor: Executor | None = None,
+        plain_types: bool = False, **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...  # fmt: skip
+    def write_parquet(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        run: bool = True, plain_types: bool = False, **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        """Writes rows as Parquet, to a directory of part files or to one file. It needs the ``arrow`` extra.
+
+        Columns keep the types that they have in Parquet or Arrow input, and JSON objects and arrays of a uniform shape
+        become structs and lists. Other arguments, result and errors are those of :meth:`write_csv`.
+
+        Args:
+            plain_types: write int64, double, timestamps without a zone and JSON text instead.
+
+        Raises:
+            UsageError: the elements are not rows with known columns, or pyarrow is missing.
+        """
+        how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
+        return self._write(self._sink("write_parquet", "parquet", path, how), executor, split, stream, run=run)
+
+    @overload
+    def write_ipc(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        run: Literal[True] = True, plain_types: bool = False,
+    ) -> Result[T_co]: ...  # fmt: skip
+    @overload
+    def write_ipc(
+        self, path: Path, *, run: Literal[False], reducers: int | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, plain_types: bool = False,
+        **stream: Unpack[StreamOptions],
+    ) -> Sink: ...  # fmt: skip
+    @overload
+    def write_ipc(
+        self, path: Path, *, state: Path, executor: Executor | None = None,
+        plain_types: bool = False, **stream: Unpack[StreamOptions],
+    ) -> StreamResult: ...  # fmt: skip
+    def write_ipc(
+        self, path: Path, *, reducers: int | None = None, split: int | str | None = None, single: bool = False,
+        partition_by: Names = (), overwrite: bool = False, resume: bool = False, executor: Executor | None = None,
+        run: bool = True, plain_types: bool = False, **stream: Any,
+    ) -> Result[T_co] | Sink | StreamResult:  # fmt: skip
+        """Writes rows as Arrow IPC (Feather) files, which other programs can memory-map.
+
+        Arguments, result and errors are those of :meth:`write_parquet`.
+        """
+        how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
+        return self._write(self._sink("write_ipc", "arrow", path, how), executor, split, stream, run=run)
+
+    def write_view(
+        self, path: Path, *, name: str | None = None, key: str | Sequence[str] = (), overwrite: bool = False,
+        executor: Executor | None = None,
+    ) -> ViewResult:  # fmt: skip
+        """Runs the job and publishes its result as the new version of a materialized view for :func:`mrcore.serve`.
+
+        >>> mr.read_text("corpus/").words().count().write_view("words/")
+        >>> counts.upto(stream.cut()).write_view("views/")
+
+        After :meth:`upto`, the version also includes everything that the stream's :class:`mrcore.View` receives after
+        the cut. Publication is one atomic rename: until then readers see the old version, even if a process is killed.
+
+        Args:
+            path: the directory of the view.
+            name: by default the name of the stream's view, of the previous version, or of the directory.
+            key: the primary key of a view without a stream; by default the columns of ``group_by``.
+            overwrite: replace a version that has another name, or that has a stream which this one lacks.
+            executor: as for :meth:`collect`.
+
+        Raises:
+            UsageError: the elements have no keys or a duplicate key; they cannot be merged exactly with the stream's;
+                or the cut is older than that of the current version.
+            OutputExistsError: another job is writing the view, or it needs ``overwrite``.
+        """
+        from mrcore.dataflow.view_ends import folder_of
+        from mrcore.dataflow.view_writing import write_view
+
+        return write_view(self._plan, folder_of(path), name, key, executor, overwrite=overwrite)
+
+    # ---- building plans --------------------------------------------------------------------------
+
+    def _transform(self, kind: Callable[..., nodes.Node], *fields: object) -> Dataset[Any]:
+        """Returns a dataset over the node ``kind(plan, *fields)``."""
         self._refuse_estimate()
         return Dataset(kind(self._plan, *fields))
 
-    def _of(self, plan: nodes.Node) -> Dataset[Any]:
-        return Dataset(plan)
-
     def _apply(self, kind: str, function: object) -> Dataset[Any]:
-        return self._step(nodes.Apply, kind, function_of(kind, function))
+        return self._transform(nodes.Apply, kind, function_of(kind, function))
 
     def _tokens(self, name: str, keys: KeyExtraction) -> Dataset[Any]:
         check_keys(keys)
         if element_type(self._plan) == "pairs":
-            raise UsageError(f"{name}() of pairs: it takes text: call map() before it, for one part of each pair")
-        return self._step(nodes.Tokens, keys)
+            raise UsageError(f"{name}() needs text, got pairs: select the key or the value with map() first")
+        return self._transform(nodes.Tokens, keys)
+
+    def _select(self, columns: tuple[tuple[str, Any], ...], *, keeps: bool) -> Dataset[Any]:
+        from mrcore.plan.text_numbers import fit_expression
+
+        if not columns:
+            raise UsageError(f"{'with_columns' if keeps else 'select'}() needs at least one column")
+        columns = tuple([(name, one if callable(one) else fit_expression(self._plan, one)) for name, one in columns])
+        if any(callable(made) for _, made in columns):
+            from mrcore.dataflow.returned_types import function_returning
+            from mrcore.plan.functions.function_columns import with_functions
+
+            made = [(name, function_returning(name, one) if callable(one) else one) for name, one in columns]
+            return self._transform(with_functions, tuple(made), keeps)
+        if (known := schema_of(self._plan)) is not None:
+            columns_made(known, columns)
+        return self._transform(nodes.Select, columns, keeps)
+
+    def _deduplicate(self, columns: tuple[str, ...], within: str | Timedelta | None) -> Dataset[T_co]:
+        """Drops duplicate events; see :meth:`distinct`."""
+        from mrcore.dataflow.grouped import check_column
+        from mrcore.windowing.times import parse_duration
+
+        plan = self._plan
+        if not columns or within is None:
+            raise UsageError(
+                "de-duplication needs columns and within, as in distinct('id', within='1h'); group_by('id').agg() "
+                "returns each id once"
+            )
+        if not isinstance(plan, nodes.EventTime) or plan.clock.ids:
+            raise UsageError("distinct(within=...) needs event times: call it directly after with_time()")
+        if plan.clock.disorder < 0 and _reads_stream(plan):
+            raise UsageError("distinct(within=...) of a stream needs a watermark: use with_time(..., disorder='5s')")
+        types = None if (known := fields_of(plan)) is None else {one.name: one.type for one in known}
+        for column in columns:
+            check_column(column, types)
+            if types is not None and types[column] == "json":
+                raise UsageError(f"distinct() needs scalar columns, but {column!r} has objects: choose another")
+        horizon = parse_duration(within, "within", least=1)
+        clock = msgspec.structs.replace(plan.clock, ids=columns, within=horizon)
+        return Dataset(nodes.EventTime(plan.input, clock, plan.is_text, plan.format, plan.counts))
 
     def _is_text(self) -> bool:
-        """Whether the elements are lines, words or n-grams as they are in files."""
+        """Whether the elements are lines, words or n-grams that come directly from files."""
         plan = self._plan.input if isinstance(self._plan, nodes.Tokens) else self._plan
         return isinstance(plan, nodes.Scan)
 
-    def _pairs(self, name: str) -> Dataset[Any]:
-        self._need_pairs(name)
-        return self
+    def _refuse_estimate(self) -> None:
+        if isinstance(self._plan, nodes.Distinct) and self._plan.approx:
+            raise UsageError("distinct(approx=True) only estimates the number of elements: call size() on it")
+
+    def _require_pairs(self, name: str) -> None:
+        if (kind := element_type(self._plan)) in ("bytes", "str"):
+            raise UsageError(f"{name}() needs (key, value) pairs, got {kind}: call key_by() or map() first")
+
+    def _no_columns(self, name: str) -> UsageError:
+        from mrcore.plan.unions import difference
+
+        if reason := difference(self._plan):
+            return UsageError(f"{name}() needs rows with one schema: {reason}")
+        return UsageError(
+            f"{name}() needs rows whose columns are known: call it before map(), or declare the columns with named()"
+        )
+
+    # ---- running plans ---------------------------------------------------------------------------
+
+    def _collect(self, limit: int | None, executor: Executor | None, *, run: bool) -> list[Any] | Sink:
+        self._refuse_estimate()
+        found = self._execute(nodes.Collect(self._plan, limit), executor, run=run)
+        if isinstance(found, Sink):
+            return found
+        assert found.elements is not None
+        return found.elements
+
+    def _execute(
+        self, end: nodes.End, executor: Executor | None, split: int | str | None = None,
+        place: Callable[[], Place | None] = in_memory, *, run: bool,
+    ) -> JobResult | Sink:  # fmt: skip
+        """Runs an action or a sink; or, without ``run``, returns it as a :class:`Sink` for :func:`mrcore.run`."""
+        from mrcore.dataflow.starting import run_now
+        from mrcore.plan.physical.lower import graph_of
+
+        if run:
+            _check_bounded(end)
+            options = options_of(executor, parse_split(split))
+            graph = graph_of(end, "", options.memory, options.workers, options.attachments)
+            return run_now((graph, options, [place()]))[0]
+        if executor is not None or split is not None:
+            raise UsageError("executor= and split= cannot be combined with run=False: pass them to mr.run()")
+        return Sink(end, place)
+
+    def _job(
+        self, name: str, path: Path | None, how: WriteOptions, split: int | str | None, executor: Executor | None
+    ) -> Job:
+        """Returns the job that the method ``name`` runs."""
+        from mrcore.plan.physical.lower import graph_of
+
+        _check_bounded(self._plan)
+        options = options_of(executor, parse_split(split))
+        self._refuse_estimate()
+        end: nodes.End = nodes.Collect(self._plan)
+        place = None
+        if path is not None:
+            sink = self._sink(name, "", path, how)
+            end, place = sink.end, sink.place()
+        return graph_of(end, "", options.memory, options.workers, options.attachments), options, [place]
+
+    def _sink(self, name: str, form: str, path: Path, how: WriteOptions) -> Sink:
+        """Returns the sink of the method ``name``.
+
+        Args:
+            form: the format, as in :class:`mrcore.plan.nodes.Write`; ``tsv`` also accepts rows. Empty: the file name
+                selects it.
+        """
+        from mrcore.plan.writes import write_of
+        from mrcore.runtime.sinks.names import target_of
+        from mrcore.runtime.sinks.places import output_path
+        from mrcore.runtime.sinks.spelling import PYTHON
+
+        self._refuse_estimate()
+        by = (how.partition_by,) if isinstance(how.partition_by, str) and how.partition_by else tuple(how.partition_by)
+        columns = None if form == "text" else columns_of(self._plan)
+        if form in ("", "tsv"):
+            self._require_pairs(name)
+        elif columns is None and (by or form not in ("text", "jsonl")):
+            raise self._no_columns(name)
+        if by and how.single:
+            raise UsageError("partition_by cannot be combined with single=True: it writes a directory of files")
+        target = target_of(
+            output_path(path), PYTHON, single=how.single, resume=how.resume, compression=how.compression,
+            is_partitioned=bool(by), is_stream=not self._plan.is_bounded,
+        )  # fmt: skip
+        if not form and columns is None:
+            target.check_pairs("call named() for rows, or write_tsv() for such lines")
+        if form in ("", "tsv"):
+            form = "tsv" if columns is None else "tabs" if form else target.format or "tabs"
+        end = write_of(
+            self._plan, form, columns or (), single=target.single, reducers=how.reducers, by=by,
+            text=target.text_options(form, escape_formulas=how.escape_formulas), plain_types=how.plain_types,
+        )  # fmt: skip
+        if not self._plan.is_bounded:
+            from mrcore.dataflow.streams import note_unused
+
+            note_unused([name for name in ("overwrite", "resume") if getattr(how, name)])
+        return Sink(end, place_at(path, single=target.single, overwrite=how.overwrite, resume=target.resume))
+
+    def _write(
+        self, sink: Sink, executor: Executor | None, split: int | str | None, stream: Mapping[str, Any], *, run: bool
+    ) -> JobResult | Sink | StreamResult:
+        if sink.end.is_bounded and not stream:
+            return self._execute(sink.end, executor, split, sink.place, run=run)
+        from mrcore.dataflow.streams import note_unused, stream_to, with_options
+
+        if not run:
+            self._execute(sink.end, executor, split, sink.place, run=False)  # checks the arguments
+            return with_options(sink, stream)
+        note_unused([] if split is None else ["split"])
+        return stream_to(sink, executor, stream).wait()
+
+
+def _check_bounded(plan: nodes.Node) -> None:
+    if not plan.is_bounded:
+        raise UsageError(
+            "a dataset that follows files is unbounded: write it with write_csv(PATH, state=DIR) or write_jsonl(), or "
+            "remove follow=True to read the current contents"
+        )
+
+
+def _extract_rows(text: nodes.Node, code: Any) -> nodes.Node:
+    """Returns the node of ``extract()``. Files are decoded by the scan, which gives better error messages."""
+    below = text.input if isinstance(text, nodes.Tokens) else text
+    if isinstance(below, nodes.Scan) and below.encoding is None:
+        scan = msgspec.structs.replace(below, encoding="utf-8")
+        text = text.reading((scan,)) if isinstance(text, nodes.Tokens) else scan
+    return nodes.Apply(text, "flat_map", code)
+
+
+def _map_row_batches(
+    plan: nodes.Node, function: Callable[..., Any], columns: tuple[Column, ...], rows: int, schema: Any
+) -> nodes.Node:
+    from mrcore.engine.udf.program import BatchFunction
+    from mrcore.formats import arrow_types, record_batches
+    from mrcore.formats.arrow_library import import_pyarrow
+    from mrcore.plan.functions.known_columns import without_others
+
+    import_pyarrow()
+    stored = _stored_schema(plan, columns)
+    if schema is None:
+        made = record_batches.columns_made(function, arrow_types.schema_of(columns) if stored is None else stored)
+    else:
+        made = record_batches.columns_stated(types_of(schema) if isinstance(schema, dict) else schema)
+    if plan.is_bounded and not isinstance(plan, nodes.Table):  # directly after a scan, the UDF reports other keys
+        plan = without_others(plan, columns)
+    return nodes.RowBatches(plan, BatchFunction(function, rows, columns, made, stored is not None))
+
+
+def _stored_schema(plan: nodes.Node, columns: tuple[Column, ...]) -> Any:
+    """Returns the Arrow schema of batches that come directly from files with nested columns; otherwise None."""
+    if not isinstance(plan, nodes.Table) or not isinstance(plan.form, Columnar) or not plan.is_bounded:
+        return None
+    if any(column.in_path for column in columns) or all(column.type != "json" for column in columns):
+        return None
+    from mrcore.formats.arrow_ipc import open_table
+    from mrcore.formats.inputs import find_inputs
+    from mrcore.storage.mapped import open_input
+
+    for first in find_inputs(plan.paths)[:1]:
+        with open_input(first.path, first.state) as fd:
+            return open_table(plan.form, fd, first.path).schema_given(columns)
+    return None
+
+
+def _map_text_batches(plan: nodes.Node, function: Callable[..., Any]) -> nodes.Node:
+    from mrcore.engine.text.keys import is_plain
+
+    if not isinstance(plan.input if isinstance(plan, nodes.Tokens) else plan, nodes.Scan):
+        raise UsageError(
+            "map_batches() must directly follow read_text() or its words(), or take rows whose columns are known"
+        )
+    keys = plan.keys if isinstance(plan, nodes.Tokens) else nodes.LINES
+    if not is_plain(keys) or keys.lower:
+        raise UsageError("map_batches() needs unmodified words: use the tokenizer whitespace or ascii, without lower")
+    return nodes.Batches(plan, function)
+
+
+def _reads_stream(plan: nodes.Node) -> bool:
+    """Whether the input is a stream's: followed files, files up to a cut, or the rows of a ``StreamDriver``."""
+    return not plan.is_bounded or any(scan.cut or scan.paths == (nodes.PLAYED,) for scan in _scans(plan))
+
+
+def _scans(plan: nodes.Node) -> list[nodes.Table | nodes.Scan]:
+    return [node for node in nodes.walk(plan) if isinstance(node, nodes.Table | nodes.Scan)]
+
+
+def _clock_at_cut(clock: Clock, plan: nodes.Node) -> Clock:
+    """Returns the clock with the stream's watermark decisions, if the plan reads up to a cut."""
+    data = next((scan.cut for scan in _scans(plan) if scan.cut), None)
+    if data is None:
+        return clock
+    from mrcore.connectors.files.cut import Cut
+    from mrcore.streaming.planner.up_to_cut import with_horizons
+
+    return with_horizons(clock, Cut.decode(data))
+
+
+def _check_zone(name: str) -> None:
+    import zoneinfo
+
+    try:
+        zoneinfo.ZoneInfo(name)
+    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError, TypeError) as error:
+        raise UsageError(f"unknown time zone {name!r}: use an installed IANA zone, such as 'Europe/Berlin'") from error
+
+
+def _time_unit(column: str, unit: str | None, kind: str | None) -> tuple[int, int]:
+    """Returns the microseconds per unit of a time column, as a fraction."""
+    from mrcore.windowing.times import DAY
+
+    if kind in ("int", "float") or (kind is None and unit in UNITS):
+        if unit not in UNITS:
+            remedy = f"use one of {', '.join(UNITS)}, or format='%Y%m%d' for numbers such as 20260131"
+            raise UsageError(f"with_time() needs a unit for the numeric column {column!r}, got {unit!r}: {remedy}")
+        return UNITS[unit]
+    if kind not in ("timestamp", "date", "string", None):
+        raise UsageError(f"with_time() needs a column of times, numbers or text, but {column!r} is {kind}")
+    if unit not in ((None, "iso") if kind in ("string", None) else (None,)):
+        raise UsageError(f"unit={unit!r} does not apply to the {kind} column {column!r}: remove the unit")
+    return (DAY, 1) if kind == "date" else UNITS["us"]
+
+
+def _projections(computed: dict[str, Any]) -> tuple[tuple[str, Any], ...]:
+    from mrcore.dataflow.expressions import expression_of
+
+    return tuple([(name, one if callable(one) else expression_of(one).made) for name, one in computed.items()])

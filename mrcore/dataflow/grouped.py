@@ -89,7 +89,7 @@ class Grouped(Generic[DatasetT]):
         from mrcore.plan.nodes import Best
 
         order = order_of("top", self._plan, columns, descending)
-        count = whole_number(count, 1, "top of")
+        count = whole_number(count, 1, "the count of top()")
         return self._make(fit_order(self._plan, order, lambda rows, by: Best(rows, self._by, by, count)))
 
 

@@ -207,11 +207,11 @@ def _ends_in(job: Any) -> list[Sink]:
     except TypeError:
         sinks = [job]
     if not sinks or not all(isinstance(sink, Sink) for sink in sinks):
-        from mrcore.dataflow.ends import Ends
+        from mrcore.dataflow.dataset import Dataset
 
         wrong = next((sink for sink in sinks if not isinstance(sink, Sink)), job)
         remedy = "write a class derived from mr.MapReduce, or a list of ends that were called with run=False"
-        if isinstance(job, Ends):
+        if isinstance(job, Dataset):
             remedy = "call its own run() or submit()"
         raise UsageError(f"not a job: {wrong!r}: {remedy}")
     return sinks

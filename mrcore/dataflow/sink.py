@@ -1,13 +1,15 @@
-"""Ends of datasets that wait to be run together."""
+"""Deferred actions and sinks, which :func:`mrcore.run` runs together as one job."""
 
 from __future__ import annotations
 
+import functools
 from typing import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.dataflow.arguments import Path
     from mrcore.dataflow.executors import Executor
     from mrcore.plan.nodes import End
     from mrcore.runtime.sinks.base import Sink as Place
@@ -15,13 +17,13 @@ if TYPE_CHECKING:
 
 
 class Sink(NamedTuple):
-    """An end that was called with ``run=False``. ``mr.run()`` and ``mr.submit()`` run a list of them as one job.
+    """An action or sink that was called with ``run=False``. ``mr.run()`` and ``mr.submit()`` run several as one job.
 
     Attributes:
-        end: the last node of its plan.
-        place: makes the sink that takes the output; returns None if the output goes to the caller.
-        stream_end: of a stream, what takes the output if that are no files.
-        options: of a stream, as pairs of name and value.
+        end: the root node of its plan.
+        place: creates the writer of the output; returns None if the output goes to the caller.
+        stream_end: the destination of a stream that does not write files.
+        options: the options of a stream, as pairs of name and value.
     """
 
     end: End
@@ -34,11 +36,11 @@ class Sink(NamedTuple):
 
     @property
     def steps(self) -> str:
-        """The calls that made it, as text."""
+        """The calls that built it, as text."""
         return self.show_steps()
 
     def show_steps(self, *, is_whole: bool = False) -> str:
-        """Returns the same; ``is_whole`` as of :func:`mrcore.plan.explain.show_chain`."""
+        """Returns :attr:`steps`; ``is_whole`` is as for :func:`mrcore.plan.explain.show_chain`."""
         from mrcore.plan.explain import show_chain
 
         if self.stream_end is None:
@@ -51,7 +53,7 @@ class Sink(NamedTuple):
 
 
 def explain_end(end: End, executor: Executor | None) -> str:
-    """Returns the plan of an end as text: steps, stages, workers and budgets."""
+    """Returns a plan as text: the logical plan, the stages, the workers and the budgets."""
     from mrcore.dataflow.executors import options_of
     from mrcore.plan.explain import show_stages, show_tree
     from mrcore.plan.physical.estimate import show_sizing
@@ -66,4 +68,13 @@ def explain_end(end: End, executor: Executor | None) -> str:
 
 
 def in_memory() -> None:
-    """The place of a result that goes to the caller: there is none."""
+    """The ``place`` of a result that is returned to the caller."""
+
+
+def place_at(path: Path, *, single: bool, overwrite: bool, resume: bool) -> Callable[[], Place]:
+    """Returns a function that creates a path's writer for each run. An invalid path is rejected at once."""
+    from mrcore.runtime.sinks.places import sink_at
+
+    make = functools.partial(sink_at, path, single=single, overwrite=overwrite, resume=resume)
+    make()
+    return make

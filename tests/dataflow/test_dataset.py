@@ -183,7 +183,7 @@ def test_distinct_keys_and_their_number(source, text, executor):
 
 
 def test_an_estimate_has_no_keys(source):
-    with pytest.raises(mr.UsageError, match=r"distinct\(approx=True\) has no keys.*call size\(\)"):
+    with pytest.raises(mr.UsageError, match=r"distinct\(approx=True\) only estimates.*call size\(\)"):
         mr.read_text(source).words().distinct(approx=True).collect()
 
 
@@ -269,9 +269,9 @@ def test_ngrams_of_lines_are_those_of_the_text(source):
 
 
 def test_ngrams_that_make_no_sense_are_refused(source):
-    with pytest.raises(mr.UsageError, match="n-grams of n-grams"):
+    with pytest.raises(mr.UsageError, match="cannot take n-grams"):
         mr.read_text(source).ngrams(2).ngrams(2)
-    with pytest.raises(mr.UsageError, match="give tokenizer and lower to words"):
+    with pytest.raises(mr.UsageError, match="pass them to words"):
         mr.read_text(source).words().ngrams(2, lower=True)
     for kept in (mr.read_text(source).cache(), mr.read_text(source).checkpoint()):
         with pytest.raises(mr.UsageError, match="before checkpoint"):
@@ -310,5 +310,5 @@ def test_show_prints_rows_as_a_table_and_others_a_line_each(tmp_path, capsys):
     assert capsys.readouterr().out.splitlines() == ["k    a text", "int  string", "1    x\\y", "", "..."]
     rows.where(mr.col("k") > 9).field("a text").show(executor=mr.Inline())
     assert capsys.readouterr().out == "z" * 59 + "…\n"
-    with pytest.raises(mr.UsageError, match=r"show of -1 elements"):
+    with pytest.raises(mr.UsageError, match=r"show\(\) must be an integer of at least 0, got -1"):
         rows.show(-1)

@@ -162,7 +162,7 @@ def test_a_resumed_job_gives_the_same(shell):
 
 @pytest.mark.parametrize("count", [-1, 1.5, "3", True])
 def test_what_is_no_number_is_refused(count):
-    with pytest.raises(mr.UsageError, match=r"limit of .*: write a whole number, 0 or more"):
+    with pytest.raises(mr.UsageError, match=r"limit\(\) must be an integer of at least 0"):
         mr.from_items([1]).limit(count)
 
 

@@ -70,7 +70,7 @@ def test_top_is_of_numbers_or_of_counts(words, executor):
 def test_an_index_goes_on(words, source):
     files = words.index(counts=True).filter(lambda pair: pair[1][0][1] > 1)
     assert files.collect(HERE) == [(b"be", [(os.fsencode(source), 3)]), (b"to", [(os.fsencode(source), 2)])]
-    with pytest.raises(mr.UsageError, match=r"index\(\) behind another step: call it on"):
+    with pytest.raises(mr.UsageError, match=r"index\(\) must directly follow read_text"):
         words.map(len).index()
 
 
@@ -162,10 +162,10 @@ def test_a_chain_that_is_done_is_known_again(words, tmp_path):
 
 
 @each(("step", "said"), [
-    (lambda words: words.reduce_by_key(mr.Sum()), r"reduce_by_key\(\) of bytes: it takes pairs"),
-    (lambda words: words.group_by_key(), r"group_by_key\(\) of bytes"),
-    (lambda words: words.distinct().write_tsv("out"), r"write_tsv\(\) of bytes"),
-    (lambda words: words.count().words(), r"words\(\) of pairs"),
+    (lambda words: words.reduce_by_key(mr.Sum()), r"reduce_by_key\(\) needs .* pairs, got bytes"),
+    (lambda words: words.group_by_key(), r"group_by_key\(\) needs .* pairs, got bytes"),
+    (lambda words: words.distinct().write_tsv("out"), r"write_tsv\(\) needs .* pairs, got bytes"),
+    (lambda words: words.count().words(), r"words\(\) needs text, got pairs"),
     (lambda words: words.distinct(approx=True).map(len), r"call size\(\)"),
 ])  # fmt: skip
 def test_a_step_that_cannot_be_is_refused_when_it_is_named(words, step, said):

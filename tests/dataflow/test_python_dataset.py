@@ -73,7 +73,7 @@ def test_take_gives_the_first(pairs, count):
 
 @each("count", [-1, "3", 1.0, None, True])
 def test_take_of_what_is_no_number_is_refused(pairs, count):
-    with pytest.raises(mr.UsageError, match="0 or more"):
+    with pytest.raises(mr.UsageError, match="at least 0"):
         pairs.take(count, mr.Inline())
 
 

@@ -151,12 +151,12 @@ def job(inputs):
 @pytest.mark.parametrize(("make", "said"), [
     (lambda rows: rows.map_batches(lambda batch: None), "got NoneType: return a record batch"),
     (lambda rows: rows.map_batches(lambda batch: {"a": []}), "column 'a' has no type as long as it has no values"),
-    (lambda rows: rows.map_batches(lambda batch: batch, batch_rows=0), "batch_rows of 0"),
+    (lambda rows: rows.map_batches(lambda batch: batch, batch_rows=0), "batch_rows must be .* got 0"),
     (lambda rows: rows.map_batches(lambda batch: batch, schema={"a": "x"}), "no type 'x'"),
     (lambda rows: rows.map_batches(lambda batch: batch, schema=["a"]), "write a dict of types"),
     (lambda rows: rows.map_batches(lambda batch: batch.select([])), "give each a name of its own"),
-    (lambda rows: rows.map(len).map_batches(lambda batch: batch), "on rows whose columns are known"),
-    (lambda rows: mr.read_text("x").map_batches(lambda batch: batch, batch_rows=5), "with batch_rows or schema"),
+    (lambda rows: rows.map(len).map_batches(lambda batch: batch), "take rows whose columns are known"),
+    (lambda rows: mr.read_text("x").map_batches(lambda batch: batch, batch_rows=5), "batch_rows and schema only"),
 ])  # fmt: skip
 def test_what_makes_no_sense_is_refused(make, said):
     with pytest.raises(mr.UsageError, match=said):

@@ -87,7 +87,7 @@ def test_patterns_that_make_no_sense(log, arguments, said):
 
 def test_rows_and_pairs_are_no_text(log):
     for other in (log.words().count(), log.extract(PATTERN)):
-        with pytest.raises(mr.UsageError, match=r"extract.. of rows or pairs: it takes text"):
+        with pytest.raises(mr.UsageError, match=r"extract.. needs text, not rows or pairs"):
             other.extract(PATTERN)
 
 
@@ -145,11 +145,11 @@ def test_other_elements_are_errors_that_name_the_column(element, said):
 
 
 @pytest.mark.parametrize(("make", "said"), [
-    (lambda: mr.read_text("x").named("a", "b"), "with 2 names, and elements with 1"),
-    (lambda: mr.read_text("x").words().count().named("a"), "with 1 names, and elements with 2"),
-    (lambda: mr.from_items([1]).named("a"), "its type is not known: state it, as named.a=int"),
-    (lambda: mr.from_items([1]).named(), "a name of its own"), (lambda: mr.from_items([1]).named(a=set), "no type"),
-    (lambda: mr.read_text("x").words().count().named("a", "a"), "a name of its own"),
+    (lambda: mr.read_text("x").named("a", "b"), "got 2 names for elements with 1"),
+    (lambda: mr.read_text("x").words().count().named("a"), "got 1 names for elements with 2"),
+    (lambda: mr.from_items([1]).named("a"), "is unknown: declare it, as in named.a=int"),
+    (lambda: mr.from_items([1]).named(), "a distinct str"), (lambda: mr.from_items([1]).named(a=set), "no type"),
+    (lambda: mr.read_text("x").words().count().named("a", "a"), "a distinct str"),
 ])  # fmt: skip
 def test_names_that_do_not_fit(make, said):
     with pytest.raises(mr.UsageError, match=said):

@@ -103,8 +103,8 @@ def test_what_else_the_job_does_makes_no_difference():
 
 
 @pytest.mark.parametrize(("arguments", "said"), [
-    ((2,), "sample of 2: write a fraction from 0 to 1"), ((True,), "sample of True"), (("a",), "sample of 'a'"),
-    ((float("nan"),), "sample of nan"), ((0.1, "x"), "seed 'x': write an int"),
+    ((2,), "a fraction from 0 to 1, .* got 2"), ((True,), "got True"), (("a",), "got 'a'"),
+    ((float("nan"),), "got nan"), ((0.1, "x"), "seed .* must be an integer, got 'x'"),
 ])  # fmt: skip
 def test_what_is_no_fraction_is_refused(arguments, said):
     with pytest.raises(mr.UsageError, match=said):

@@ -276,7 +276,7 @@ def test_a_resumed_job_makes_the_end_that_was_edited_again(tmp_path, words):
     (lambda words: [words.write_text("", overwrite=True, run=False)], "output without a name"),
     (lambda words: [words.write_text("a", run=False), words.write_text("a", run=False)], "two outputs in one place"),
     (lambda words: [words.write_text("a", run=False), words.write_text("a/b", single=True, run=False)], "two outputs"),
-    (lambda words: [words.size(HERE, run=False)], "give it to mr.run"),
+    (lambda words: [words.size(HERE, run=False)], "pass them to mr.run"),
 ])  # fmt: skip
 def test_ends_that_cannot_be_one_job(words, ends, said, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -61,7 +61,7 @@ def test_a_dataset_is_submitted_too(source, tmp_path):
     assert list(counts.submit(executor=here).wait().read()) == counts.collect(here)
     assert list(counts.submit(tmp_path / "out", executor=here).wait().read()) == counts.collect(here)
     assert list(counts.run(executor=here).read()) == list(counts.run(tmp_path / "run", executor=here).read())
-    with pytest.raises(mr.UsageError, match=r"submit\(\) of bytes: it takes pairs"):
+    with pytest.raises(mr.UsageError, match=r"submit\(\) needs .* pairs, got bytes"):
         mr.read_text(source).submit(tmp_path / "other")
 
 

@@ -31,9 +31,9 @@ def test_the_row_has_known_columns(rows, tmp_path):
 
 
 def test_what_is_refused(rows, tmp_path):
-    with pytest.raises(mr.UsageError, match="without an aggregate"):
+    with pytest.raises(mr.UsageError, match="needs at least one aggregate"):
         rows.agg()
     with pytest.raises(mr.UsageError, match="no column 'w'"):
         rows.agg(w=mr.sum("w"))
-    with pytest.raises(mr.UsageError, match="without an end"):
+    with pytest.raises(mr.UsageError, match="of a stream needs groups"):
         mr.read_csv(tmp_path / "a.csv", follow=True).agg(n=mr.count())

@@ -104,12 +104,12 @@ def test_rows_keep_what_they_have(rows):
     (lambda rows: rows.where(a + 1), r"where\(\(a \+ 1\)\): it is int, not true or false"),
     (lambda rows: rows.where(mr.col("z") > 1), "no column 'z': there are a, b, s"),
     (lambda rows: rows.select(x=s + 1), r"\(s \+ 1\): not of string"),
-    (lambda rows: rows.select("a", a=b), "two columns of one name"),
-    (lambda rows: rows.select(), "no columns: name some"),
+    (lambda rows: rows.select("a", a=b), "duplicate column name"),
+    (lambda rows: rows.select(), "needs at least one column"),
     (lambda rows: rows.where(a > 1 and b > 1), "neither true nor false before the job runs"),
     (lambda rows: rows.where(a == [1]), r"\[1\] in an expression"),
     (lambda rows: rows.select(x=1 << 63), "beyond int64"),
-    (lambda rows: rows.where("a"), "where.. of what is no function: 'a'"),
+    (lambda rows: rows.where("a"), "where.. needs a function, got 'a'"),
     (lambda rows: rows.group_by("a").agg(x=mr.sum(b * 2)), r"x: an aggregate of <Expr \(b \* 2\)>: name a column"),
 ])  # fmt: skip
 def test_what_makes_no_sense_is_refused_at_once(rows, step, said):

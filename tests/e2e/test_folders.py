@@ -132,7 +132,7 @@ def test_what_is_refused(shell, monkeypatch):
     assert shell.run(*what, "w", "x.csv").failed(2, "no column 'w': there are k, v")
     assert shell.run(*what, "k", "--partition-by", "v", "x.csv").failed(2, "leave one for the files")
     assert shell.run("convert", "--partition-by", "k", "x.csv").failed(2, "--partition-by without a directory")
-    with pytest.raises(mr.UsageError, match="partition_by with single=True"):
+    with pytest.raises(mr.UsageError, match="partition_by cannot be combined with single=True"):
         read.write_csv("out", partition_by="k", single=True)
     monkeypatch.setattr("mrcore.engine.rows.folder_parts.FOLDERS_MAX", 2)
     with pytest.raises(mr.UsageError, match="more than 2 folders: partition by columns with fewer values"):

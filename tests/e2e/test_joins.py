@@ -89,11 +89,11 @@ def test_keys_of_ints_and_floats_are_grouped_as_floats(tmp_path, how):
 
 
 @pytest.mark.parametrize(("join", "said"), [
-    (lambda a, b: a.join(b), "without a key"), (lambda a, b: a.join(b, "t"), "no column 't'"),
-    (lambda a, b: a.join(b, "k", "full"), "no join 'full': write one of inner"),
+    (lambda a, b: a.join(b), "needs a key"), (lambda a, b: a.join(b, "t"), "no column 't'"),
+    (lambda a, b: a.join(b, "k", "full"), "join type 'full': use one of inner"),
     (lambda a, b: a.join(b, left_on="t", right_on="v"), "state one type"),
     (lambda a, b: a.join(b, "k", suffix=""), "two columns of one name in a join: 'v'"),
-    (lambda a, b: a.map(dict).join(b, "k"), "columns are unknown"),
+    (lambda a, b: a.map(dict).join(b, "k"), "whose columns are known"),
 ])  # fmt: skip
 def test_joins_that_make_no_sense(sides, join, said):
     with pytest.raises(mr.UsageError, match=said):

@@ -202,7 +202,7 @@ def test_rows_are_written_with_their_types(folder, executor):
     result = groups.write_parquet("groups", reducers=2, executor=executor)
     found = [row for path in result.outputs for row in pq.read_table(path).to_pylist()]
     assert sorted(found, key=repr) == sorted(groups.collect(mr.Inline()), key=repr)
-    with pytest.raises(mr.UsageError, match=r"write_parquet\(\) of what has no columns"):
+    with pytest.raises(mr.UsageError, match=r"write_parquet\(\) needs rows whose columns are known"):
         read.map(len).write_parquet("x")
 
 

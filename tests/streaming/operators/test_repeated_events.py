@@ -167,10 +167,10 @@ def test_the_horizon_ends_when_time_has_gone_on_for_so_long():
 
 
 @pytest.mark.parametrize(("wrong", "said"), [
-    (lambda rows: rows.distinct("id"), "takes both"),
-    (lambda rows: rows.distinct(within="1h"), "takes both"),
-    (lambda rows: rows.distinct("id", within="1h"), r"directly behind with_time\(\)"),
-    (lambda rows: rows.with_time("ts", unit="s", disorder=None).distinct("id", within="1h"), "never late"),
+    (lambda rows: rows.distinct("id"), "needs columns and within"),
+    (lambda rows: rows.distinct(within="1h"), "needs columns and within"),
+    (lambda rows: rows.distinct("id", within="1h"), r"directly after with_time\(\)"),
+    (lambda rows: rows.with_time("ts", unit="s", disorder=None).distinct("id", within="1h"), "needs a watermark"),
     (lambda rows: rows.with_time("ts", unit="s").distinct("no", within="1h"), "no column 'no'"),
 ])  # fmt: skip
 def test_what_cannot_be_is_said_at_once(tmp_path, wrong, said):

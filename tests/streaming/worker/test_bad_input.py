@@ -20,7 +20,7 @@ def counted(rows):
 
 
 @pytest.mark.parametrize(("end", "said"), [
-    (lambda rows, out: counted(rows).collect(), "never ends: write it"),
+    (lambda rows, out: counted(rows).collect(), "is unbounded: write it"),
     (lambda rows, out: counted(rows).write_csv(out), "say where its state is: state='DIR'"),
     (lambda rows, out: rows.group_by("user").agg(n=mr.count()).write_csv(out, state=out), "without a window"),
     (lambda rows, out: counted(rows).write_csv(out, state=out / "s", sync="often"), "'epoch', 'interval' or 'none'"),
