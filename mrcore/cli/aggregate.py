@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.options import add_common, add_verb
+from mrcore.cli.parser import Commands
 from mrcore.cli.row_options import add_folders, add_rows, rows_of
 from mrcore.errors import UsageError, did_you_mean
 
@@ -13,44 +14,44 @@ if TYPE_CHECKING:
     from typing import Any
 
 _EXAMPLES = """\
-  mrcore aggregate --by country --agg count,sum:amount,mean:amount sales.csv
-  mrcore aggregate --by country --by year --agg n=count --agg best=max:amount -o out/ sales/
-  mrcore aggregate --by country --agg count -o countries.parquet sales.csv
-  mrcore aggregate --by page --agg median:ms,p95=quantile:ms:0.95,distinct:user,top:ms:3 visits.csv
+mrcore aggregate --by country --agg count,sum:amount sales.csv
+mrcore aggregate --by country --by year --agg best=max:amount -o out/ sales/
+mrcore aggregate --by page --agg median:ms,p95=quantile:ms:0.95 visits.csv
 """
 _RESULTS = """\
-results (NAME=RESULT names the column):
-  count                     rows; count:COLUMN its values that are not null
-  sum:COLUMN mean:COLUMN    exact before they are rounded
-  var:COLUMN std:COLUMN     variance and standard deviation of a sample
-  corr:COLUMN:COLUMN        correlation
-  min max first last        as in max:COLUMN
-  median:COLUMN             the value in the middle, or the mean of the two there
-  quantile:COLUMN:0.95      the value with 95 % of all at it or before it
-                            approx_quantile:COLUMN:0.95 estimates it
-  quantile_cont:COLUMN:0.95 the same, on a line between two values
-  distinct:COLUMN           how many different values; approx_distinct:COLUMN estimates it
-  top:COLUMN:20             the 20 largest values, as a list in JSON
-  collect:COLUMN            all values, in the order of the input
+aggregates (write NAME=AGGREGATE to name the result column):
+  count, count:COLUMN          number of rows; number of non-null values
+  sum:COLUMN, mean:COLUMN      computed exactly, then rounded once
+  var:COLUMN, std:COLUMN       sample variance and standard deviation
+  corr:COLUMN:COLUMN           correlation
+  min, max, first, last        as in max:COLUMN
+  median:COLUMN                middle value, or mean of the two middle values
+  quantile:COLUMN:0.95         discrete quantile
+  quantile_cont:COLUMN:0.95    quantile with linear interpolation
+  approx_quantile:COLUMN:0.95  estimated quantile
+  distinct:COLUMN              number of distinct values
+  approx_distinct:COLUMN       estimated number of distinct values
+  top:COLUMN:20                the 20 largest values, as a JSON list
+  collect:COLUMN               all values, in input order
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
     parser = add_verb(
-        verbs,
-        "aggregate",
-        short="group the rows of CSV, JSON or Parquet: sums, means",
-        about="Groups rows by columns and prints a row for each group, as CSV, sorted by the columns of --by.\n"
-        "Without --by, it prints one row for all. Nulls count as rows, and for nothing else.",
-        examples=_EXAMPLES + "\n" + _RESULTS,
+        verbs, "aggregate --agg AGGREGATE [options] [PATH ...]", "group rows and compute aggregates", _EXAMPLES,
+        _RESULTS,
+        about="Group rows and print one CSV row of aggregates per group, sorted by the --by columns. Without --by, "
+        "all rows form one group. Aggregates of a column ignore nulls.",
     )
     parser.set_defaults(run=run)
+    what = parser.common
+    what.add_argument("--by", action="append", default=[], metavar="COLUMN", help="column to group by; repeatable")
+    what.add_argument(
+        "--agg", action="append", default=[], metavar="AGGREGATE", help="such as count,sum:amount; repeatable"
+    )
     add_rows(parser)
-    what = parser.add_argument_group("what to compute")
-    what.add_argument("--by", action="append", default=[], metavar="COLUMN", help="a column to group by; repeat it")
-    what.add_argument("--agg", action="append", default=[], metavar="RESULT", help="one or several, as below")
-    add_folders(what)
+    add_folders(parser)
     add_common(parser)
 
 

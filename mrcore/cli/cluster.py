@@ -6,6 +6,7 @@ import argparse
 
 from mrcore.cli.datasets import add_actions
 from mrcore.cli.output import write_out
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.errors import MrcoreError, UsageError
 
 TYPE_CHECKING = False
@@ -14,65 +15,52 @@ if TYPE_CHECKING:
 
 ANSWER_S = 10.0
 _SHOW = """\
-states of a worker: live; avoided: its tasks have failed; draining: it is about to stop; suspended:
-its connection has broken; absent, lost: it is gone, and its tasks run elsewhere.
-a job's driver: here; away: it has died or was interrupted, and has ten minutes to come back with
---resume; detached: the job waits for it as long as it takes.
-clocks are compared with the coordinator's. One that is wrong by more than half a second is named.
+Worker states: live; avoided (its tasks have failed); draining (about to stop); suspended (disconnected); absent or lost
+(gone, and its tasks run elsewhere).
+
+Driver states: here; away (crashed or interrupted, with ten minutes to return with --resume); detached (the job waits
+for it indefinitely).
+
+A clock that differs from the coordinator's by more than half a second is reported.
 """
 _RING = """\
-Lists the ring of a cluster: workers of different hosts, each of which keeps a part of what is known
-about its files. A ring needs four hosts; with fewer, the coordinator alone knows it.
+The Chord ring is a distributed index of file locations, kept by workers on different hosts. It needs four hosts; with
+fewer, only the coordinator has the index.
 """
-_LOOKUP = "Says who has an output or the parts of a dataset, and which worker of the ring has the entry about it."
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    about = "Shows who is in a cluster and what it does, and keeps files on its workers."
-    what = "show who is in a cluster, and keep files there"
-    parser = verbs.add_parser("cluster", help=what, description=about, allow_abbrev=False)
-    actions = parser.add_subparsers(dest="action", metavar="ACTION")
-
-    show = actions.add_parser(
-        "show", help="list workers and jobs", description="Lists the workers and the jobs of a cluster.", epilog=_SHOW,
-        formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
-    )  # fmt: skip
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    notes = "The examples assume that $MRCORE_COORDINATOR is set. Otherwise, add --coordinator HOST."
+    parser = add_command(verbs, "cluster COMMAND ...", "inspect a cluster and manage its datasets", notes=notes)
+    actions = parser.add_commands()
+    show = add_command(actions, "show [options]", "list workers and jobs", "mrcore cluster show", _SHOW)
     show.set_defaults(run=run_show)
-    show.add_argument("--json", action="store_true", help="as one object")
-
-    watch = actions.add_parser(
-        "watch", help="print all about it, again and again", allow_abbrev=False,
-        description="Prints what show, members, ring and ls know as one line of JSON, until somebody ends it.",
-    )  # fmt: skip
+    summary = "print the cluster's state periodically as JSON"
+    watch = add_command(actions, "watch [options]", summary, "mrcore cluster watch --every 10s")
     watch.set_defaults(run=run_watch)
-    watch.add_argument("--every", default="2s", metavar="TIME", help="how often (default: 2s)")
-
-    members = actions.add_parser(
-        "members", help="list all processes", allow_abbrev=False,
-        description="Lists who is in a cluster, as its processes tell each other.",
-    )  # fmt: skip
+    watch.add_argument("--every", default="2s", metavar="TIME", help="interval (default: 2s)")
+    members = add_command(actions, "members [options]", "list the members known by gossip", "mrcore cluster members")
     members.set_defaults(run=run_members)
-    ring = actions.add_parser("ring", help="list who keeps what", description=_RING, allow_abbrev=False)
+    ring = add_command(actions, "ring [options]", "show the Chord ring", "mrcore cluster ring", _RING)
     ring.set_defaults(run=run_ring)
-    lookup = actions.add_parser("lookup", help="find who has something", description=_LOOKUP, allow_abbrev=False)
+    summary = "locate a dataset or a task output"
+    lookup = add_command(actions, "lookup [options] KEY", summary, "mrcore cluster lookup cluster:books")
     lookup.set_defaults(run=run_lookup)
-    lookup.add_argument("key", metavar="KEY", help="cluster:NAME, or an output: JOB-p0.STAGE.TASK")
-    for action in (members, ring, lookup):
-        action.add_argument("--json", action="store_true", help="as one object")
-
-    what = "Prints the metrics of a cluster as Prometheus reads them."
-    metrics = actions.add_parser("metrics", help="print what it has counted", description=what, allow_abbrev=False)
+    lookup.add_argument("key", metavar="KEY", help="cluster:NAME, or a task output: JOB-p0.STAGE.TASK")
+    for action in (show, members, ring, lookup):
+        action.add_argument("--json", action="store_true", help="print JSON")
+    metrics = add_command(actions, "metrics [options]", "print metrics in Prometheus format", "mrcore cluster metrics")
     metrics.set_defaults(run=run_metrics)
-
-    what = "Ends a job of any driver, by the name that 'mrcore cluster show' has, and removes its files."
-    cancel = actions.add_parser("cancel", help="end a job that nobody waits for", description=what, allow_abbrev=False)
+    summary = "cancel any driver's job and delete its files"
+    cancel = add_command(actions, "cancel [options] NAME", summary, "mrcore cluster cancel NAME")
     cancel.set_defaults(run=run_cancel)
-    cancel.add_argument("name", metavar="NAME", help="of the job")
-    for action in (show, watch, members, ring, lookup, metrics, cancel, *add_actions(actions)):
-        action.add_argument("--coordinator", metavar="HOST[:PORT]", help="(default: $MRCORE_COORDINATOR)")
-        action.add_argument("--token-file", metavar="FILE", help="has the cluster's submit token")
-        action.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
+    cancel.add_argument("name", metavar="NAME", help="a job name from 'mrcore cluster show'")
+    add_actions(actions)
+    for action in actions.choices.values():
+        action.add_argument("--coordinator", metavar="HOST[:PORT]", help="address (default: $MRCORE_COORDINATOR)")
+        action.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
+        add_verbose(action)
 
 
 def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -8,32 +8,21 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.output import check_open, write_out
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from mrcore.cli.parser import Parser
+from mrcore.cli.parser import Commands, add_command
 
 SHELLS = ("bash", "zsh", "fish")
 _EXAMPLES = """\
-for the shells to come:
-  bash   echo 'eval "$(mrcore completion bash)"' >> ~/.bashrc
-  zsh    echo 'eval "$(mrcore completion zsh)"' >> ~/.zshrc      behind compinit
-  fish   mrcore completion fish > ~/.config/fish/completions/mrcore.fish
+echo 'eval "$(mrcore completion bash)"' >> ~/.bashrc
+echo 'eval "$(mrcore completion zsh)"' >> ~/.zshrc    # after compinit
+mrcore completion fish > ~/.config/fish/completions/mrcore.fish
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[Parser]) -> None:
-    """Adds the verb."""
-    parser = verbs.add_parser(
-        "completion",
-        help="print a script that completes commands in a shell",
-        description="Prints a script with which a shell completes verbs, options, their values, job IDs and files.",
-        epilog=_EXAMPLES,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(verbs, "completion SHELL", "print a shell completion script", _EXAMPLES)
     parser.set_defaults(run=run)
-    parser.add_argument("shell", choices=SHELLS, help="bash, zsh or fish")
+    parser.add_argument("shell", choices=SHELLS, metavar="SHELL", help="bash, zsh or fish")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.service import add_service_verb, serve
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.service import serve
 from mrcore.errors import DiskFullError, UsageError
 
 TYPE_CHECKING = False
@@ -17,79 +18,68 @@ if TYPE_CHECKING:
     from mrcore.distributed.raft.peer_links import Group
     from mrcore.net.tokens import TokenSource
 
-_ABOUT = """\
-Assigns the tasks of all jobs in a cluster to its workers. Start it on one machine, then
-'mrcore worker' on the others, and add --executor cluster to any job.
-"""
 _EXAMPLES = """\
-example:
-  mrcore token new
-  mrcore coordinator --listen 192.168.1.10 --state /var/lib/mrcore
+mrcore token new
+mrcore coordinator --listen 10.0.0.1 --state /var/lib/mrcore
+mrcore coordinator --log raft --peers a,b,c --id 1 --state /var/lib/mrcore
+mrcore coordinator --log pbft --token-file coordinator-1.keys --state state/
+"""
+_NOTES = """\
+Start 'mrcore worker' on the other machines, then add --executor cluster to any job. After a stop or a crash, restart
+the coordinator with the same --state, and jobs continue.
 
-All that it knows is in the directory --state. If it is stopped, or its machine fails, start it
-again with the same directory: jobs go on.
-
-With --log raft, several coordinators have the same log. When the one that leads dies, another
-one leads within about a second, as long as more than half of them are up. Give all the same
---peers, and each its own number; copy the file of tokens to all:
-  mrcore coordinator --log raft --peers 10.0.0.1,10.0.0.2,10.0.0.3 --id 1 --state /var/lib/mrcore
-Workers and jobs get the same list: --coordinator 10.0.0.1,10.0.0.2,10.0.0.3
-
-With --log pbft, coordinators check each other, and one of four may lie. Make their keys once:
-  mrcore coordinator keys --peers 10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4 --out keys
-  mrcore coordinator --log pbft --token-file coordinator-1.keys --state /var/lib/mrcore
+With --log raft, another coordinator takes over within about a second of the leader's failure, as long as a majority is
+up. Give each one the same --peers and token file, and its own --id. Pass the same list to --coordinator of workers and
+jobs. With --log pbft, four coordinators tolerate one Byzantine fault; create their keys with 'mrcore coordinator keys'.
 """
 
 _KEYS = """\
-Writes the token files of a cluster whose coordinators check each other (--log pbft):
-  coordinator-N.keys  for coordinator N alone
-  worker.keys         for the machines of workers
-  driver.keys         for those who run jobs
-  owner.keys          signs the list of coordinators: keep it where no network is
-Each is given to --token-file.
+files (pass each to --token-file):
+  coordinator-N.keys  for coordinator N only
+  worker.keys         for workers
+  driver.keys         for users who run jobs
+  owner.keys          signs the list of coordinators; keep it offline
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = add_service_verb(verbs, "coordinator", "assign the tasks of a cluster's jobs", _ABOUT, _EXAMPLES)
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    usage = "coordinator --state DIR [options]"
+    parser = add_command(verbs, usage, "run a cluster's coordinator", _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
-    parser.add_argument(
+    common, group, metrics = parser.common, parser.group("high availability"), parser.group("metrics")
+    common.add_argument("--state", metavar="DIR", help="directory for this coordinator's log (required)")
+    common.add_argument(
         "--listen", metavar="HOST[:PORT]",
-        help="where workers and drivers connect; several with commas (default: 127.0.0.1, port 7461; with "
-        "--peers, its own address there)",
-    )  # fmt: skip
-    parser.add_argument(
-        "--advertise", metavar="HOST[:PORT]",
-        help="where workers reach its second port (default: beside --listen, port 7460)",
-    )  # fmt: skip
-    parser.add_argument("--state", metavar="DIR", help="a directory that it has for itself; it needs one")
-    parser.add_argument(
+        help="addresses for workers and drivers, separated by commas (default: 127.0.0.1:7461, or its --peers entry)",
+    )
+    common.add_argument(
+        "--advertise", metavar="HOST[:PORT]", help="address of its data port (default: --listen host, port 7460)"
+    )
+    common.add_argument("--token-file", metavar="FILE", help="the cluster's tokens; see 'mrcore help token'")
+    add_verbose(parser)
+    group.add_argument(
         "--log", choices=("file", "raft", "pbft"), default="file",
-        help="who keeps what it decides: its disk, all --peers, or all of them without trusting each other",
+        help="keep the log on local disk (default), or replicate it with Raft or PBFT",
     )
-    parser.add_argument("--peers", metavar="A,B,C", help="HOST[:PORT] of all coordinators, in the same order on each")
-    parser.add_argument("--id", metavar="N", type=int, help="which of --peers this one is, from 1")
-    parser.add_argument(
-        "--join", action="store_true", help="the others have a log already, and this one is new or has lost its --state"
-    )
-    parser.add_argument("--token-file", metavar="FILE", help="has the cluster's tokens, see 'mrcore token --help'")
-    parser.add_argument(
+    group.add_argument("--peers", metavar="A,B,C", help="HOST[:PORT] of all coordinators, in the same order on each")
+    group.add_argument("--id", metavar="N", type=int, help="this coordinator's position in --peers, from 1")
+    group.add_argument("--join", action="store_true", help="join an existing Raft group with a new or lost --state")
+    metrics.add_argument(
         "--metrics", metavar="HOST[:PORT]",
-        help="answer /metrics and /healthz there (port 7459); 'mrcore token show --metrics' prints the token",
-    )  # fmt: skip
-    parser.add_argument("--metrics-cert", metavar="FILE", help="PEM, for HTTPS there; other machines need that")
-    parser.add_argument("--metrics-key", metavar="FILE", help="its key (default: in the same file)")
-    actions = parser.add_subparsers(dest="action", metavar="")
-    keys = actions.add_parser(
-        "keys", help="write the token files of coordinators that check each other", description=_KEYS,
-        formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
-    )  # fmt: skip
+        help="serve /metrics and /healthz (default port: 7459); 'mrcore token show --metrics' prints the token",
+    )
+    metrics.add_argument("--metrics-cert", metavar="FILE", help="PEM certificate for HTTPS; required for remote access")
+    metrics.add_argument("--metrics-key", metavar="FILE", help="its private key (default: in the same file)")
+    keys = add_command(
+        parser.add_commands(), "keys --peers A,B,C --out DIR [options]", "generate the key files for --log pbft",
+        "mrcore coordinator keys --peers a,b,c,d --out keys/", _KEYS,
+    )
     keys.set_defaults(run=run_keys)
-    keys.add_argument("--peers", metavar="A,B,C", required=True, help="HOST[:PORT] of all coordinators: 4, 7 or 10")
-    keys.add_argument("--out", metavar="DIR", required=True, help="a directory for the files")
-    keys.add_argument("--replace", action="store_true", help="new keys for the cluster whose owner.keys is there")
-    keys.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
+    keys.add_argument("--peers", metavar="A,B,C", required=True, help="HOST[:PORT] of all 4, 7 or 10 coordinators")
+    keys.add_argument("--out", metavar="DIR", required=True, help="directory for the files")
+    keys.add_argument("--replace", action="store_true", help="rotate the keys of the cluster with owner.keys in DIR")
+    add_verbose(keys)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -7,6 +7,7 @@ import os
 
 from mrcore.cli.input_options import add_all_files
 from mrcore.cli.output import write_note, write_out
+from mrcore.cli.parser import Commands, add_command
 from mrcore.errors import InputError, UsageError, shown
 
 TYPE_CHECKING = False
@@ -19,33 +20,29 @@ if TYPE_CHECKING:
 ANSWER_S = 30.0
 
 
-def add_actions(actions: argparse._SubParsersAction[argparse.ArgumentParser]) -> list[argparse.ArgumentParser]:
-    """Adds the actions, and returns their parsers."""
-    what = "Copies files to workers, which keep them as a dataset. Jobs read it as cluster:NAME."
-    put = actions.add_parser("put", help="keep files on the workers", description=what, allow_abbrev=False)
+def add_actions(actions: Commands) -> None:
+    """Adds the subcommands."""
+    put = add_command(
+        actions, "put [options] NAME FILE ...", "store files on the workers as a dataset",
+        "mrcore cluster put books corpus/\nmrcore wordcount --executor cluster cluster:books",
+    )
     put.set_defaults(run=run_put)
-    put.add_argument("name", metavar="NAME", help="of the new dataset")
-    put.add_argument("paths", nargs="+", metavar="FILE", help="a file, a folder or a pattern")
-    put.add_argument("--replicas", type=int, default=1, metavar="N", help="hosts that have each file (default: 1)")
+    put.add_argument("name", metavar="NAME", help="name of the new dataset; jobs read it as cluster:NAME")
+    put.add_argument("paths", nargs="+", metavar="FILE", help="a file, a directory or a pattern")
+    put.add_argument("--replicas", type=int, default=1, metavar="N", help="hosts that store each file (default: 1)")
     add_all_files(put)
-
-    what = "Lists the datasets, or the parts of one and the hosts that have them."
-    listing = actions.add_parser("ls", help="list datasets", description=what, allow_abbrev=False)
+    listing = add_command(actions, "ls [options] [NAME]", "list datasets, or the parts of one", "mrcore cluster ls")
     listing.set_defaults(run=run_ls)
-    listing.add_argument("name", nargs="?", metavar="NAME", help="of a dataset")
-    listing.add_argument("--json", action="store_true", help="as one object")
-
-    what = "Copies the parts of a dataset into a new directory."
-    get = actions.add_parser("get", help="copy a dataset to this machine", description=what, allow_abbrev=False)
+    listing.add_argument("name", nargs="?", metavar="NAME", help="dataset name")
+    listing.add_argument("--json", action="store_true", help="print JSON")
+    get = add_command(actions, "get [options] NAME DIR", "download a dataset", "mrcore cluster get books copy/")
     get.set_defaults(run=run_get)
-    get.add_argument("name", metavar="NAME", help="of the dataset")
-    get.add_argument("folder", metavar="DIR", help="a directory that is not there yet")
-
-    what = "Removes a dataset from all workers. Jobs that read it fail."
-    remove = actions.add_parser("rm", help="remove a dataset", description=what, allow_abbrev=False)
+    get.add_argument("name", metavar="NAME", help="dataset name")
+    get.add_argument("folder", metavar="DIR", help="directory to create")
+    summary = "delete a dataset; jobs that read it fail"
+    remove = add_command(actions, "rm [options] NAME", summary, "mrcore cluster rm books")
     remove.set_defaults(run=run_rm)
-    remove.add_argument("name", metavar="NAME", help="of the dataset")
-    return [put, listing, get, remove]
+    remove.add_argument("name", metavar="NAME", help="dataset name")
 
 
 def _name(given: str) -> str:

@@ -5,29 +5,25 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.options import add_common, add_keys, add_verb, keys_of
+from mrcore.cli.parser import Commands
 from mrcore.errors import UsageError
 
 _EXAMPLES = """\
-  mrcore distinct book.txt
-  mrcore distinct --of lines access.log
-  mrcore distinct --approx --tokenizer unicode --lower corpus/
+mrcore distinct book.txt
+mrcore distinct --of lines access.log
+mrcore distinct --approx --tokenizer unicode --lower corpus/
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = add_verb(
-        verbs,
-        "distinct",
-        short="how many different words or lines there are",
-        about="Prints the number of different words, exactly. With --approx the number is an estimate in 16 KiB of\n"
-        "memory a task: its standard error is 0.81 %.",
-        examples=_EXAMPLES,
-    )
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Print the number of distinct words or lines. The count is exact unless --approx is given."
+    parser = add_verb(verbs, "distinct [options] [PATH ...]", "count distinct words or lines", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
-    what = add_keys(parser)
+    what = parser.common
     what.add_argument("--of", choices=("tokens", "lines"), default="tokens", help="what to count (default: tokens)")
-    what.add_argument("--approx", action="store_true", help="estimate by HyperLogLog, standard error 0.81 %%")
+    what.add_argument("--approx", action="store_true", help="use HyperLogLog: 16 KiB per task, standard error 0.81%%")
+    add_keys(parser)
     add_common(parser, parts=False)
 
 

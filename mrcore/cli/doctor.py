@@ -9,6 +9,7 @@ import sys
 
 from mrcore.cli.colour import GREEN, RED, YELLOW, painted
 from mrcore.cli.output import write_out
+from mrcore.cli.parser import Commands, add_command
 from mrcore.errors import MrcoreError, shown
 
 TYPE_CHECKING = False
@@ -27,18 +28,17 @@ CORPUS = b"to be or not to be"
 ANSWER = [(b"be", 2), (b"not", 1), (b"or", 1), (b"to", 2)]
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = verbs.add_parser(
-        "doctor",
-        help="check this installation",
-        description="Checks this installation, its limits and file systems; exit status 1 when a check fails.",
-        allow_abbrev=False,
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(
+        verbs, "doctor [options] [DIR ...]", "check the installation",
+        "mrcore doctor\nmrcore doctor out/\nmrcore doctor --cluster --coordinator 10.0.0.1",
+        about="Check the installation, resource limits and file systems. The exit status is 1 if a check fails.",
     )
-    parser.add_argument("folders", nargs="*", metavar="DIR", help="also check this output or state folder")
-    parser.add_argument("--cluster", action="store_true", help="also check a cluster, from here")
-    parser.add_argument("--coordinator", metavar="HOST[:PORT]", help="of the cluster (default: $MRCORE_COORDINATOR)")
-    parser.add_argument("--token-file", metavar="FILE", help="has the cluster's submit token")
+    parser.add_argument("folders", nargs="*", metavar="DIR", help="also check this output or state directory")
+    parser.add_argument("--cluster", action="store_true", help="also check a cluster from this machine")
+    parser.add_argument("--coordinator", metavar="HOST[:PORT]", help="cluster address (default: $MRCORE_COORDINATOR)")
+    parser.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
     parser.set_defaults(run=run)
 
 

@@ -9,6 +9,7 @@ import select
 
 from mrcore.cli.options import settle_output
 from mrcore.cli.output import check_open
+from mrcore.cli.parser import Parser
 from mrcore.cli.stream_options import add_stream_options, stream_options_of
 from mrcore.errors import UsageError
 from mrcore.notes import note
@@ -36,12 +37,12 @@ FOLLOW_ONLY = tuple([name.replace("_", "-") for name in OPTIONS if name not in _
 """The flags of streams that batch jobs do not have, without their dashes."""
 
 
-def add_follow(parser: argparse.ArgumentParser) -> None:
+def add_follow(parser: Parser) -> None:
     """Adds the options. The verb has those of batch jobs already."""
-    group = parser.add_argument_group("files that grow")
-    group.add_argument("--follow", action="store_true", help="go on, and print the new counts of words that have come")
-    group.add_argument("--every", metavar="TIME", help="how often, such as 500ms or 1m (default: 1s)")
-    group.add_argument("--state", metavar="DIR", help="with which the same command goes on later, and counts on")
+    group = parser.group("streaming")
+    group.add_argument("--follow", action="store_true", help="follow growing files and print updated counts")
+    group.add_argument("--every", metavar="TIME", help="update interval, such as 500ms or 1m (default: 1s)")
+    group.add_argument("--state", metavar="DIR", help="checkpoint directory, to resume after a restart")
     add_stream_options(group)
 
 

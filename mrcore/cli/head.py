@@ -7,6 +7,7 @@ import argparse
 from mrcore.cli.options import add_compression, add_verb, check_streams
 from mrcore.cli.output import write_pieces
 from mrcore.cli.output_options import add_raw_control_chars
+from mrcore.cli.parser import Commands
 from mrcore.cli.row_options import add_rows, rows_of
 from mrcore.errors import UsageError
 
@@ -15,23 +16,18 @@ if TYPE_CHECKING:
     from typing import Any
 
 _EXAMPLES = """\
-  mrcore head events.jsonl.gz
-  mrcore head -n 3 --type id=string sales.parquet
+mrcore head events.jsonl.gz
+mrcore head -n 3 --type year=string sales.parquet
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = add_verb(
-        verbs,
-        "head",
-        short="the first rows of CSV, JSON or Parquet",
-        about="Prints the first rows as CSV. It reads no more than it needs, also of compressed files.",
-        examples=_EXAMPLES,
-    )
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Print the first rows of a table as CSV. Only the start of the input is read, even if it is compressed."
+    parser = add_verb(verbs, "head [options] [PATH ...]", "print the first rows", _EXAMPLES, about=about)
     parser.set_defaults(run=run, output=None)
-    parser.add_argument("-n", "--rows", type=int, default=10, metavar="N", help="how many (default: 10)")
-    add_raw_control_chars(parser)
+    parser.common.add_argument("-n", "--rows", type=int, default=10, metavar="N", help="number of rows (default: 10)")
+    add_raw_control_chars(parser.group("output"))
     add_compression(add_rows(parser))
 
 

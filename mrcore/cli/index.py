@@ -5,26 +5,24 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.options import add_common, add_keys, add_verb, keys_of
+from mrcore.cli.parser import Commands
 
 _EXAMPLES = """\
-  mrcore index -o index/ corpus/
-  mrcore index --counts --lower --tokenizer ascii 'src/**/*.c'
+mrcore index -o index/ corpus/
+mrcore index --counts --lower --tokenizer ascii 'src/**/*.c'
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
     parser = add_verb(
-        verbs,
-        "index",
-        short="inverted index: 'word TAB file,file,...' lines",
-        about="Prints which files each word occurs in: 'word TAB file,file,...' lines, sorted by the words' bytes,\n"
-        "files in path order. In file names backslash, TAB, LF, CR and comma stand behind a backslash.",
-        examples=_EXAMPLES,
+        verbs, "index [options] [PATH ...]", "build an inverted index", _EXAMPLES,
+        "In file names, backslash, TAB, LF, CR and comma are escaped with a backslash.\n",
+        about="Build an inverted index: 'word TAB file,file,...' lines, sorted bytewise, with files in path order.",
     )
     parser.set_defaults(run=run)
-    what = add_keys(parser)
-    what.add_argument("--counts", action="store_true", help="how often, too: 'word TAB file:count,...'")
+    parser.common.add_argument("--counts", action="store_true", help="add frequencies: 'word TAB file:count,...'")
+    add_keys(parser)
     add_common(parser)
 
 

@@ -11,16 +11,14 @@ if TYPE_CHECKING:
 
 def add_all_files(group: argparse._ActionsContainer) -> None:
     """Adds the option that skips nothing."""
-    group.add_argument(
-        "--all-files", action="store_true", help="in folders, also read hidden files, bookkeeping and READMEs"
-    )
+    group.add_argument("--all-files", action="store_true", help="also read hidden files, metadata files and READMEs")
 
 
 def add_hive_partitioning(group: argparse._ActionsContainer) -> None:
     """Adds the option that says which folders are columns."""
     group.add_argument(
         "--hive-partitioning", choices=("auto", "on", "off"), default="auto",
-        help="which folders name=value are columns: all (on), none (off), or those below a folder or in a pattern",
+        help="read name=value directories as columns; auto (default): only those below PATH or in a pattern",
     )  # fmt: skip
 
 

@@ -13,6 +13,7 @@ import sys
 
 from mrcore.cli.inspect_journal import journal_lines
 from mrcore.cli.output import check_open, write_out
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.errors import CorruptionError, InputError, UsageError, shown
 
 TYPE_CHECKING = False
@@ -29,33 +30,26 @@ MANIFEST_BYTES_MAX = 64 << 20  # with the most parts possible, a manifest takes 
 READ_BYTES = 1 << 20
 LINES_A_WRITE = 1000
 
-_EPILOG = """\
-A run file is shown with a line for each segment: its partition, the number of its run there,
-the byte it begins at, its records, its raw and stored bytes, and the raw bytes of its largest
-block. Record lines are 'key TAB value'; the value of a posting list is 'document:count,...'.
-Exit status 1: the file is damaged.
-
-examples:
-  mrcore inspect counts/
-  mrcore inspect counts/_work/map-00000.run --blocks --records 5
+_NOTES = """\
+A run file is shown with one line per segment: partition, run number, byte offset, records, raw and stored size, and raw
+size of the largest block. Records are 'key TAB value'; a posting list is 'document:count,...'. The exit status is 1 if
+the file is corrupt.
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = verbs.add_parser(
-        "inspect",
-        help="show and check a file that mrcore wrote",
-        description="Shows what is in a run file, a journal or an output directory, and checks all of it.",
-        epilog=_EPILOG,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(
+        verbs, "inspect [options] FILE", "show and verify a file that mrcore wrote",
+        "mrcore inspect counts/\nmrcore inspect counts/_work/map-00000.run --blocks --records 5", _NOTES,
     )
     parser.set_defaults(run=run)
     parser.add_argument("file", metavar="FILE", help="a run file, a journal, an output directory or its _manifest.json")
-    parser.add_argument("--blocks", action="store_true", help="of a run file: show the blocks too")
-    parser.add_argument("--records", type=int, nargs="?", const=-1, metavar="N", help="the records too, or N a segment")
-    parser.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
+    parser.add_argument("--blocks", action="store_true", help="also show the blocks of a run file")
+    parser.add_argument(
+        "--records", type=int, nargs="?", const=-1, metavar="N", help="show all records, or N per segment"
+    )
+    add_verbose(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

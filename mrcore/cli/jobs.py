@@ -12,6 +12,7 @@ import time
 
 from mrcore.cli.colour import GREEN, RED, YELLOW, painted
 from mrcore.cli.output import check_open, write_note, write_out
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.tables import clock, progress_text, table
 from mrcore.errors import UsageError, shown
 
@@ -25,82 +26,62 @@ _STATES = ("queued", "running", "succeeded", "failed", "cancelled", "interrupted
 WAIT_S = 5.0
 POLL_S = 0.05
 
-_EPILOG = """\
-JOB is an ID, the beginning of one or of its last part, or 'last'. Jobs that use no worker
-processes (-j 0) leave no record. Records are kept in $XDG_STATE_HOME/mrcore/jobs (default:
-~/.local/state/mrcore/jobs), 200 of them and 512 MiB at most. Jobs of 'mrcore serve' have a record
-as soon as they begin, and stay for as long as it says. With --server or $MRCORE_SERVER, a service is asked.
+_HISTORY = """\
+The history is in $XDG_STATE_HOME/mrcore/jobs (default: ~/.local/state/mrcore/jobs) and keeps up to 200 jobs and
+512 MiB. Jobs without worker processes (-j 0) are not recorded. Jobs of 'mrcore serve' are recorded when they start, and
+kept as long as the service specifies. With --server or $MRCORE_SERVER, the commands query a service instead.
 """
 _LIST = """\
-states: running; succeeded, failed, cancelled, interrupted; crashed: its process died;
-detached: it was left to a cluster; queued: it waits at a service.
+States: queued (at a service), running, succeeded, failed, cancelled, interrupted, crashed (its process died), and
+detached (running on a cluster without its driver).
 """
 _LOGS = """\
-Standard output has what the tasks wrote to theirs and to standard error, and what they said with
-ctx.log; standard error has a line before each attempt that printed. What a worker printed outside
-of tasks is there too, unless --task or --failed asks for less.
-
-examples:
-  mrcore jobs logs last
-  mrcore jobs logs last --failed
-  mrcore jobs logs 20261121-213210 --task map/3
+Standard output gets what tasks printed or logged with ctx.log, and standard error a heading for each attempt. Worker
+output outside tasks is included unless --task or --failed is given.
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    about = "Shows the jobs of this user on this machine, or those of a service, and stops them."
-    parser = _parser(verbs, "jobs", "list, show and cancel jobs", _EPILOG, about)
-    actions = parser.add_subparsers(dest="action", metavar="ACTION")
-
-    lists = _parser(actions, "list", "a line for each job, the newest last", _LIST + _EPILOG)
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    actions = add_command(verbs, "jobs COMMAND ...", "list, inspect and cancel jobs", notes=_HISTORY).add_commands()
+    lists = add_command(
+        actions, "list [options]", "list jobs, newest last", "mrcore jobs list\nmrcore jobs list --state failed",
+        f"{_LIST}\n{_HISTORY}",
+    )
     lists.set_defaults(run=run_list)
-    lists.add_argument("--json", action="store_true", help="print one JSON array")
-    lists.add_argument("--limit", type=int, default=200, metavar="N", help="the newest so many (default: 200)")
-    lists.add_argument("--state", choices=_STATES, help="only these")
-    lists.add_argument("--search", metavar="WORDS", help="only those with all of these in ID, name or paths")
-
-    show = _parser(actions, "show", "all about a job", _EPILOG)
+    lists.add_argument("--limit", type=int, default=200, metavar="N", help="list the newest N jobs (default: 200)")
+    lists.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
+    lists.add_argument("--search", metavar="WORDS", help="only jobs whose ID, name or paths contain all these words")
+    show = add_command(actions, "show [options] JOB", "show a job's tasks and counters", "mrcore jobs show last")
     show.set_defaults(run=run_show)
-    show.add_argument("--json", action="store_true", help="print one JSON object")
-
-    logs = _parser(actions, "logs", "what its tasks printed", f"{_LOGS}\n{_EPILOG}")
+    for action in (lists, show):
+        action.add_argument("--json", action="store_true", help="print JSON")
+    examples = "mrcore jobs logs last --failed\nmrcore jobs logs last --task map/0"
+    logs = add_command(actions, "logs [options] JOB", "print the logs of a job's tasks", examples, _LOGS)
     logs.set_defaults(run=run_logs)
-    logs.add_argument("--task", metavar="PHASE/N", help="of one task: map/3, or by step, stage and task: p0.0.3")
-    logs.add_argument("--failed", action="store_true", help="of attempts that failed or were lost")
-
-    cancel = _parser(actions, "cancel", "stop a job", "Exit status 1: it still runs.\n" + _EPILOG)
+    logs.add_argument("--task", metavar="PHASE/N", help="only this task: map/3, or by step, stage and task: p0.0.3")
+    logs.add_argument("--failed", action="store_true", help="only attempts that failed or were lost")
+    status = "The exit status is 1 if the job is still running after --wait."
+    cancel = add_command(actions, "cancel [options] JOB", "cancel a job", "mrcore jobs cancel last", status)
     cancel.set_defaults(run=run_cancel)
-    cancel.add_argument("--wait", type=float, default=WAIT_S, metavar="SECONDS", help="for its end (default: 5)")
-    cancel.add_argument("--keep", action="store_true", help="of a service: keep its work, for 'mrcore jobs resume'")
-
-    watch = _parser(actions, "watch", "show how far a job is, and end as it does", _EPILOG)
+    cancel.add_argument("--wait", type=float, default=WAIT_S, metavar="SECONDS", help="time to wait (default: 5)")
+    cancel.add_argument("--keep", action="store_true", help="service only: keep finished work for 'mrcore jobs resume'")
+    watch = add_command(
+        actions, "watch [options] JOB", "show a job's progress, and exit with its status", "mrcore jobs watch last"
+    )
     watch.set_defaults(run=run_watch)
-    output = _parser(actions, "output", "print what a job wrote", _EPILOG)
+    output = add_command(actions, "output [options] JOB", "print a job's output", "mrcore jobs output last")
     output.set_defaults(run=run_output)
-    output.add_argument("-o", "--output", metavar="DIR", help="of a service: copy its files there instead")
-    resume = _parser(actions, "resume", "have a service go on with a job", _EPILOG)
+    output.add_argument("-o", "--output", metavar="DIR", help="service only: download the files to this directory")
+    resume = add_command(actions, "resume [options] JOB", "resume a job on a service", "mrcore jobs resume last")
     resume.set_defaults(run=_run_served)
     for action in (show, logs, cancel, watch, output, resume):
-        action.add_argument("job", metavar="JOB", help="its ID, or 'last'")
+        action.add_argument("job", metavar="JOB", help="a job ID, a prefix of it or of its last part, or 'last'")
     for action in (lists, show, logs, cancel, watch, output, resume):
         action.set_defaults(run=_here_or_served(action.get_default("run")))
-        action.add_argument("--server", metavar="URL", help="ask this service (default: $MRCORE_SERVER)")
-        action.add_argument("--token-file", metavar="FILE", help="has a token of the service")
-        action.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
-
-
-def _parser(
-    under: argparse._SubParsersAction[argparse.ArgumentParser], name: str, short: str, epilog: str, about: str = ""
-) -> argparse.ArgumentParser:
-    return under.add_parser(
-        name,
-        help=short,
-        description=about or f"{short[0].upper()}{short[1:]}.",
-        epilog=epilog,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
+        action.add_argument("--server", metavar="URL", help="query this service (default: $MRCORE_SERVER)")
+        action.add_argument("--token-file", metavar="FILE", help="file with a service token")
+        add_verbose(action)
 
 
 def _here_or_served(here: Callable[[argparse.Namespace, set[int]], int]) -> Callable[..., int]:

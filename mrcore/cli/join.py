@@ -7,6 +7,7 @@ import contextlib
 import io
 
 from mrcore.cli.options import add_common, add_verb
+from mrcore.cli.parser import Commands
 from mrcore.cli.row_options import add_folders, add_rows, rows_of
 from mrcore.errors import UsageError, did_you_mean
 
@@ -17,32 +18,29 @@ if TYPE_CHECKING:
 HOWS = ("inner", "left", "right", "outer", "semi", "anti")  # as in mrcore.plan.joins, which takes long to import
 
 _EXAMPLES = """\
-  mrcore join --on country sales.csv countries.csv > joined.csv
-  mrcore join --left-on user.id --right-on id --how left --to parquet -o out/ events.jsonl users.parquet
-  mrcore join --on id --how anti new.csv old.csv
+mrcore join --on country sales.csv countries.csv
+mrcore join --left-on user.id --right-on id --how left events.jsonl users.csv
+mrcore join --on id --how anti new.csv old.csv
+"""
+_NOTES = """\
+The two inputs may differ in format. For several files on one side, use a directory or a quoted pattern. The input with
+fewer rows per key should come second.
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = add_verb(
-        verbs,
-        "join",
-        short="rows of two files with the same key",
-        about="Prints the rows of the first PATH with the columns of those rows of the second that have the same key,\n"
-        "sorted by key. Each PATH is CSV, JSON lines or Parquet by itself; for several files, name a folder or\n"
-        "a quoted pattern. Of the two, the second is better the one with fewer rows for each key.",
-        examples=_EXAMPLES,
-    )
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Join the rows of two tables on equal keys, and print the result sorted by key."
+    parser = add_verb(verbs, "join [options] PATH PATH", "join two tables on a key", _EXAMPLES, _NOTES, about=about)
     parser.set_defaults(run=run)
     add_rows(parser)
-    what = parser.add_argument_group("what to join")
-    what.add_argument("--on", action="append", default=[], metavar="COLUMN", help="a column of the key; repeat it")
-    what.add_argument("--left-on", action="append", default=[], metavar="COLUMN", help="if the first file names it so")
-    what.add_argument("--right-on", action="append", default=[], metavar="COLUMN", help="and the second file so")
-    what.add_argument("--how", choices=HOWS, default="inner", help="which rows also come without a partner, or alone")
-    what.add_argument("--suffix", default="_right", metavar="TEXT", help="for columns whose names are taken")
-    add_folders(what)
+    what = parser.common
+    what.add_argument("--on", action="append", default=[], metavar="COLUMN", help="key column; repeatable")
+    what.add_argument("--left-on", action="append", default=[], metavar="COLUMN", help="key column of the first input")
+    what.add_argument("--right-on", action="append", default=[], metavar="COLUMN", help="key column of the second one")
+    what.add_argument("--how", choices=HOWS, default="inner", help="join type (default: inner)")
+    what.add_argument("--suffix", default="_right", metavar="TEXT", help="for duplicate column names (default: _right)")
+    add_folders(parser)
     add_common(parser)
 
 

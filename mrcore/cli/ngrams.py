@@ -5,29 +5,23 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.options import add_common, add_keys, add_selection, add_verb, keys_of
+from mrcore.cli.parser import Commands
 from mrcore.errors import UsageError
 
 _EXAMPLES = """\
-  mrcore ngrams -n 2 --top 20 book.txt
-  mrcore ngrams -n 1-3 --lower --min-count 10 -o ngrams/ corpus/
+mrcore ngrams -n 2 --top 20 book.txt
+mrcore ngrams -n 1-3 --lower --min-count 10 -o ngrams/ corpus/
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = add_verb(
-        verbs,
-        "ngrams",
-        short="count sequences of words: 'a b TAB count' lines",
-        about="Counts n-grams: N words one after the other in a line, joined by a space. Prints 'words TAB count'\n"
-        "lines, sorted by the words' bytes.",
-        examples=_EXAMPLES,
-    )
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Count n-grams: N consecutive words of a line, joined by spaces. Print 'ngram TAB count', sorted bytewise."
+    parser = add_verb(verbs, "ngrams [options] [PATH ...]", "count sequences of words", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
-    what = add_keys(parser)
-    what.add_argument("-n", default="2", metavar="N[-M]", help="words of an n-gram, or from N to M (default: 2)")
-    what.add_argument("--cross-lines", action="store_true", help="n-grams go on over the end of a line, not of a file")
-    add_selection(what)
+    parser.common.add_argument("-n", default="2", metavar="N[-M]", help="words per n-gram, or a range (default: 2)")
+    parser.common.add_argument("--cross-lines", action="store_true", help="let n-grams span lines, but not files")
+    add_selection(add_keys(parser))
     add_common(parser)
 
 

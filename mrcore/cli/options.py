@@ -8,6 +8,7 @@ import os
 from mrcore import config
 from mrcore.cli.input_options import add_all_files, add_hive_partitioning
 from mrcore.cli.output_options import add_output_format
+from mrcore.cli.parser import Commands, Parser, add_command
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.registry import FORMATS
 
@@ -17,90 +18,74 @@ if TYPE_CHECKING:
     from mrcore.plan.options import ClusterPlace, EnginePlace, Options
 
 INPUT_HELP = """\
-A PATH is a file, a folder with all its subfolders, a quoted glob pattern, or - for standard
-input (the default). With --executor cluster, HOST:PATH is on the disk of a worker, and
-cluster:NAME a dataset there. Text need not be valid UTF-8. SIZE: K, M, G and KiB, MiB, GiB are
-powers of 1024; KB, MB, GB of 1000.
+PATH is a file, a directory (read recursively), a quoted glob pattern, or - for standard input. With --executor cluster,
+HOST:PATH is a file on a worker and cluster:NAME is a cluster dataset. Text need not be valid UTF-8.
+
+In a SIZE, K, M, G, KiB, MiB and GiB are powers of 1024; KB, MB and GB are powers of 1000.
 """
 
 
-def add_verb(
-    verbs: argparse._SubParsersAction[argparse.ArgumentParser], name: str, *, short: str, about: str, examples: str
-) -> argparse.ArgumentParser:
-    """Adds a parser for a verb and returns it."""
-    return verbs.add_parser(
-        name,
-        help=short,
-        description=about,
-        epilog=f"{INPUT_HELP}\nexamples:\n{examples}",
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
+def add_verb(verbs: Commands, usage: str, summary: str, examples: str, notes: str = "", *, about: str) -> Parser:
+    """Adds a command that reads input files, and returns its parser. The arguments are those of ``add_command``."""
+    parser = add_command(verbs, usage, summary, examples, f"{notes}\n{INPUT_HELP}", about=about, is_grouped=True)
+    for subject in ("output", "input", "CSV", "execution"):  # fixes their order
+        parser.group(subject)
+    return parser
 
 
-def add_keys(parser: argparse.ArgumentParser) -> argparse._ArgumentGroup:
-    """Adds the paths, and the options that say what a word is. Returns the option group, for further options."""
-    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input (default: standard input)")
-    add_field(parser)
-    what = parser.add_argument_group("what to count")
+def add_keys(parser: Parser) -> argparse._ActionsContainer:
+    """Adds the paths and the options that define a word. Returns the group of common options."""
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input files (default: standard input)")
+    parser.set_defaults(null=[], type=[], schema=None)
+    what = parser.common
     what.add_argument(
-        "--tokenizer",
-        default="whitespace",
-        metavar="TOKENIZER",
+        "--tokenizer", default="whitespace", metavar="TOKENIZER",
         help="whitespace (default); ascii: runs of [A-Za-z0-9_]; unicode: runs of letters, marks and numbers; "
-        "regex:PATTERN: what Python's re.findall finds in a line: the match, or the one group",
+        "regex:PATTERN: the results of Python's re.findall on each line",
     )
-    what.add_argument("--lower", action="store_true", help="fold A-Z to a-z; with unicode, all letters")
+    what.add_argument("--lower", action="store_true", help="lowercase A-Z, or all letters with the unicode tokenizer")
+    what.add_argument("--field", metavar="COLUMN", help="read the text from this column of a table, such as user.name")
+    add_form(parser)
     return what
 
 
-def add_field(parser: argparse.ArgumentParser) -> None:
-    """Adds the options for text that is in a column of rows."""
-    rows = parser.add_argument_group("text in a column of CSV, JSON lines, Parquet or Arrow")
-    rows.add_argument("--field", metavar="COLUMN", help="the column that holds the text; in JSON also user.name")
-    add_form(rows)
-    parser.set_defaults(null=[], type=[], schema=None)
-
-
-def add_form(group: argparse._ArgumentGroup) -> None:
-    """Adds the options that say how files hold rows."""
-    group.add_argument(
-        "--format", choices=tuple(FORMATS),
-        help="how they hold rows (default: what their names say, or else their first bytes)",
-    )  # fmt: skip
-    group.add_argument("--delimiter", metavar="CHAR", help="between fields; tab: a TAB (detected: , ; TAB |)")
-    group.add_argument("--quote", metavar="CHAR", help="around fields (default: \"; '': none)")
-    group.add_argument("--escape", metavar="CHAR", help="before a quote inside quotes (detected: \\; '': none)")
-    group.add_argument("--comment", metavar="CHAR", help="begins lines to leave out (detected: #; '': none)")
-    group.add_argument(
-        "--lazy-quotes", action=argparse.BooleanOptionalAction, help='stray quotes are text, as in 5" disk (detected)'
-    )  # fmt: skip
-    group.add_argument(
-        "--skip-spaces", action=argparse.BooleanOptionalAction, help="leave out spaces behind delimiters (detected)"
-    )  # fmt: skip
-    group.add_argument("--decimal", metavar="CHAR", help="the decimal separator of numbers (detected: . ,)")
-    group.add_argument("--thousands", metavar="CHAR", help="between groups of three digits, as in 1,234")
-    group.add_argument("--encoding", default="utf-8", metavar="NAME", help="of CSV files, such as cp1252 or utf-16")
-    group.add_argument("--header", metavar="NAMES", help="a,b,c: files have no header line, and these columns")
-    group.add_argument("--no-header", action="store_true", help="files have no header line; columns are c1, c2, ...")
-    group.add_argument("--skip-lines", type=int, metavar="N", help="leave out lines before the header line (detected)")
-    group.add_argument("--drop-empty-rows", action="store_true", help="leave out rows of delimiters alone")
-    group.add_argument("--no-detect", action="store_true", help="what no option states is plain CSV, as in RFC 4180")
-    group.add_argument("--fill", action="store_true", help="take fields that a row of CSV lacks at its end as null")
+def add_form(parser: Parser) -> None:
+    """Adds the options that describe the input format."""
+    group = parser.group("input")
+    group.add_argument("--format", choices=tuple(FORMATS), help="table format (default: by file name, else by content)")
     group.add_argument(
         "--duplicates", choices=("error", "last"), default="error",
-        help="of a key that an object of JSON has twice, the last value, or an error",
+        help="on a duplicate key in a JSON object, fail (default) or keep the last value",
     )
     add_hive_partitioning(group)
+    csv = parser.group("CSV")
+    csv.add_argument("--delimiter", metavar="CHAR", help="field delimiter, or 'tab' (detected: , ; TAB |)")
+    csv.add_argument("--quote", metavar="CHAR", help="quote character (default: \"; '' for none)")
+    csv.add_argument("--escape", metavar="CHAR", help="escapes a quote in a quoted field (detected: \\; '' for none)")
+    csv.add_argument("--comment", metavar="CHAR", help="starts a comment line (detected: #; '' for none)")
+    switch = argparse.BooleanOptionalAction
+    csv.add_argument("--lazy-quotes", action=switch, help='treat stray quotes as text, as in 5" disk (detected)')
+    csv.add_argument("--skip-spaces", action=switch, help="ignore spaces after delimiters (detected)")
+    csv.add_argument("--decimal", metavar="CHAR", help="decimal separator (detected: . ,)")
+    csv.add_argument("--thousands", metavar="CHAR", help="thousands separator, as in 1,234")
+    csv.add_argument("--encoding", default="utf-8", metavar="NAME", help="such as cp1252 or utf-16 (default: utf-8)")
+    csv.add_argument("--header", metavar="NAMES", help="column names a,b,c for files without a header line")
+    csv.add_argument("--no-header", action="store_true", help="files have no header line; columns are c1, c2, ...")
+    csv.add_argument("--skip-lines", type=int, metavar="N", help="lines to skip before the header (detected)")
+    csv.add_argument("--drop-empty-rows", action="store_true", help="skip rows that contain only delimiters")
+    csv.add_argument("--no-detect", action="store_true", help="disable dialect detection and assume RFC 4180")
+    csv.add_argument("--fill", action="store_true", help="read missing trailing fields as null")
 
 
-def add_selection(what: argparse._ArgumentGroup) -> None:
+def add_selection(what: argparse._ActionsContainer) -> None:
     """Adds the options that select which counts to keep."""
-    what.add_argument("--min-count", type=int, default=1, metavar="N", help="leave out what occurs less often")
-    what.add_argument("--top", type=int, metavar="K", help="only the K most frequent, by count, then word")
+    what.add_argument(
+        "--min-count", type=int, default=1, metavar="N", help="omit results that occur fewer than N times"
+    )
+    what.add_argument("--top", type=int, metavar="K", help="keep the K most frequent, sorted by count, then word")
 
 
-def add_common(parser: argparse.ArgumentParser, *, parts: bool = True, small: int = config.SMALL_INPUT) -> None:
+def add_common(parser: Parser, *, parts: bool = True, small: int = config.SMALL_INPUT) -> None:
     """Adds the options that say where the result goes and how the job runs.
 
     Args:
@@ -109,60 +94,67 @@ def add_common(parser: argparse.ArgumentParser, *, parts: bool = True, small: in
             and the verb starts them itself.
     """
     parser.set_defaults(small=small)
-    where = parser.add_argument_group("output")
+    common, where = parser.common, parser.group("output")
+    what = "a file such as out.csv.gz, a directory of part files, or cluster:NAME" if parts else "output file"
+    common.add_argument("-o", "--output", metavar="PATH", help=f"{what} (default: standard output)")
+    common.add_argument("--overwrite", action="store_true", help="replace existing output")
     if parts:
-        what = "a file such as out.csv.gz, a directory of part files, or cluster:NAME (default: standard output)"
-        where.add_argument("-o", "--output", metavar="PATH", help=what)
-        where.add_argument("--single", action="store_true", help="-o is one file, whatever its name; sorted as a whole")
-    else:
-        where.add_argument("-o", "--output", metavar="PATH", help="a file (default: standard output)")
+        common.add_argument("--resume", action="store_true", help="resume the job in -o DIR; do nothing if it is done")
+        where.add_argument("--single", action="store_true", help="write -o as one file, sorted as a whole")
+    common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
     add_output_format(where)
-    where.add_argument("--overwrite", action="store_true", help="replace output that is there")
-    if parts:
-        where.add_argument("--resume", action="store_true", help="go on with the job in -o; if it is done, do nothing")
-    where.add_argument("--json", action="store_true", help="print one JSON object about the job")
-    how = parser.add_argument_group("how to run")
-    how.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
-    how.add_argument("--memory", metavar="SIZE", help="for all processes together (default: half of what is available)")
-    how.add_argument("-R", "--reducers", type=int, metavar="N", help="part files (default: one for each 256 MiB)")
-    how.add_argument("--split", metavar="SIZE|file", help="bytes a map task, or one task a file")
+    where.add_argument("-R", "--reducers", type=int, metavar="N", help="part files to write (default: one per 256 MiB)")
+    add_compression(parser.group("input"))
+    how = parser.group("execution")
+    how.add_argument("--split", metavar="SIZE|file", help="input bytes per map task, or one task per file")
     how.add_argument("--tmp", metavar="DIR", help="for intermediate files without -o DIR (default: $TMPDIR or /tmp)")
-    how.add_argument("--tmp-limit", metavar="SIZE", help="bytes that intermediate files may take at a time")
-    add_compression(how)
+    how.add_argument("--tmp-limit", metavar="SIZE", help="disk budget for intermediate files")
+    how.add_argument("--dry-run", action="store_true", help="print the plan without running it")
+    how.add_argument("--json", action="store_true", help="print a job report as JSON")
     how.add_argument(
-        "--executor", choices=("local", "cluster", "dask", "ray"), default="local", help="where to run (default: local)"
-    )  # fmt: skip
-    how.add_argument(
-        "--coordinator", metavar="HOST[:PORT]", help="of the cluster (default: $MRCORE_COORDINATOR); of Dask or Ray"
-    )  # fmt: skip
-    how.add_argument("--token-file", metavar="FILE", help="has the cluster's submit token")
-    how.add_argument(
-        "--detach", action="store_true", help="leave a step to the cluster; --resume begins the next one"
-    )  # fmt: skip
-    how.add_argument("--replicas", type=int, metavar="N", help="workers that have each intermediate file (default: 1)")
-    how.add_argument("--verify-tasks", type=int, metavar="N", help="further workers that check each task (default: 0)")
-    faults = parser.add_argument_group("when something fails")
-    faults.add_argument("--max-attempts", type=int, default=4, metavar="N", help="of a task (default: 4)")
+        "--progress", choices=("auto", "on", "off"), default="auto",
+        help="show a progress line (default: on a terminal)",
+    )
+    how.add_argument("-q", "--quiet", action="store_true", help="show no progress")
+    how.add_argument("-v", "--verbose", action="store_true", help="print statistics, and internal tracebacks on errors")
+    faults = parser.group("fault tolerance")
+    faults.add_argument("--max-attempts", type=int, default=4, metavar="N", help="attempts per task (default: 4)")
     faults.add_argument(
         "--skip-bad", type=_number_or_text, default=0, metavar="N",
-        help="records of the job that may be left out: a number, or a percentage",
-    )  # fmt: skip
-    faults.add_argument("--skipped", metavar="FILE", help="list them there (default: _skipped.jsonl in -o DIR)")
-    faults.add_argument("--speculation", choices=("auto", "off"), default="auto", help="second attempts of slow tasks")
-    faults.add_argument("--hedge", choices=("on", "off"), help="fetch late files from copies, too (default: on)")
-    faults.add_argument("--task-timeout", type=float, default=0, metavar="SECONDS", help="end tasks that read nothing")
-    how.add_argument("--dry-run", action="store_true", help="print the plan and stop")
-    how.add_argument("--progress", choices=("auto", "on", "off"), default="auto", help="on standard error")
-    how.add_argument("-q", "--quiet", action="store_true", help="no progress")
-    how.add_argument("-v", "--verbose", action="store_true", help="say what was done; tracebacks of mrcore's own")
+        help="skip up to N malformed or failing records; a count or a percentage",
+    )
+    faults.add_argument("--skipped", metavar="FILE", help="list of skipped records (default: _skipped.jsonl in -o DIR)")
+    faults.add_argument(
+        "--speculation", choices=("auto", "off"), default="auto",
+        help="speculative execution of slow tasks (default: auto)",
+    )
+    faults.add_argument(
+        "--task-timeout", type=float, default=0, metavar="SECONDS",
+        help="stop an attempt that reads nothing for this long",
+    )
+    far = parser.group("cluster")
+    far.add_argument(
+        "--executor", choices=("local", "cluster", "dask", "ray"), default="local",
+        help="where to run the job (default: local)",
+    )
+    far.add_argument(
+        "--coordinator", metavar="HOST[:PORT]",
+        help="address of the cluster (default: $MRCORE_COORDINATOR), or of Dask or Ray",
+    )
+    far.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
+    far.add_argument("--detach", action="store_true", help="submit one step and exit; --resume starts the next")
+    far.add_argument("--replicas", type=int, metavar="N", help="copies of each intermediate file (default: 1)")
+    far.add_argument("--hedge", choices=("on", "off"), help="also fetch slow files from a replica (default: on)")
+    far.add_argument("--verify-tasks", type=int, metavar="N", help="extra workers that verify each task (default: 0)")
 
 
 def add_compression(group: argparse._ArgumentGroup) -> None:
-    """Adds the options that say which files of folders to read, and whether to unpack them."""
+    """Adds the options that say which files of folders to read, and whether to decompress them."""
     add_all_files(group)
     group.add_argument(
         "--compression", choices=("auto", "none"), default="auto",
-        help="auto: unpack compressed files, decode UTF-16, refuse binary formats; none: take all bytes as they are",
+        help="auto (default): decompress, decode UTF-16 and reject binary formats; none: read the raw bytes",
     )  # fmt: skip
 
 

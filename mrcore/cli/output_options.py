@@ -11,12 +11,11 @@ def add_output_format(group: argparse._ActionsContainer) -> None:
     """Adds all of them."""
     group.add_argument(
         "--to", choices=("csv", "tsv", *[name for name in FORMATS if name != "csv"]),
-        help="the format (default: for rows what the name of the file says, else csv; tsv for counts and pairs)",
+        help="output format (default: by file name, else csv, for rows; tsv for counts and pairs)",
     )  # fmt: skip
     group.add_argument(
         "--plain-types", action="store_true",
-        help="write Parquet and Arrow with int64, double, timestamps without a zone and JSON text, instead of the "
-        "types of the input",
+        help="write Parquet and Arrow with int64, double, naive timestamps and JSON text, not the input types",
     )  # fmt: skip
     add_output_compression(group)
     add_escape_formulas(group)
@@ -27,7 +26,7 @@ def add_output_compression(group: argparse._ActionsContainer) -> None:
     """Adds the option that compresses files, or keeps their names from doing so."""
     group.add_argument(
         "--output-compression", choices=("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4"), default="auto",
-        help="of the file, or of the part files (default: what the name of a file says, such as .gz or .zst)",
+        help="compress the output (default: by file name, such as .gz or .zst)",
     )  # fmt: skip
 
 
@@ -35,12 +34,10 @@ def add_escape_formulas(group: argparse._ActionsContainer) -> None:
     """Adds the option for files that a spreadsheet will open."""
     group.add_argument(
         "--escape-formulas", action="store_true",
-        help="a spreadsheet runs text in CSV or TSV that begins with = + - @ as a formula: put ' before such text",
+        help="prefix CSV or TSV text that starts with = + - @ with ' to keep a spreadsheet from running formulas",
     )  # fmt: skip
 
 
 def add_raw_control_chars(group: argparse._ActionsContainer) -> None:
     """Adds the option that lets control codes through to a terminal."""
-    group.add_argument(
-        "--raw-control-chars", action="store_true", help="on a terminal, print control codes in values unescaped"
-    )  # fmt: skip
+    group.add_argument("--raw-control-chars", action="store_true", help="do not escape control codes on a terminal")

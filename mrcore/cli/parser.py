@@ -1,8 +1,9 @@
-"""The parser to which every verb adds its own. Its error messages suggest what the user may have meant."""
+"""The argument parser of every command: the layout of its help page, and usage errors that suggest corrections."""
 
 from __future__ import annotations
 
 import argparse
+import functools
 
 from mrcore.cli.output import write_out
 from mrcore.errors import UsageError, did_you_mean
@@ -10,11 +11,59 @@ from mrcore.errors import UsageError, did_you_mean
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from typing import Any, NoReturn
+    from typing import Any, NoReturn, TypeAlias
+
+Commands: TypeAlias = "argparse._SubParsersAction[Parser]"
+WIDTH = 79
+"""Of help pages, on any terminal."""
 
 
 class Parser(argparse.ArgumentParser):
-    """A parser whose errors have the same form as all other errors of the command."""
+    """A command's parser. Its help shows usage, summary, examples, common options, titled groups and notes, in order.
+
+    Attributes:
+        summary: one line, for the list of commands.
+        examples: shell lines. By default, the first example of each subcommand.
+        common: takes the options that are listed first.
+    """
+
+    def __init__(self, *, is_grouped: bool = False, **settings: Any) -> None:
+        formatter = functools.partial(argparse.RawDescriptionHelpFormatter, width=WIDTH, max_help_position=26)
+        super().__init__(formatter_class=formatter, allow_abbrev=False, add_help=False, **settings)
+        self.summary = self.examples = ""
+        self._titled: dict[str, argparse._ArgumentGroup] = {}
+        self.common: argparse._ActionsContainer = self.group("common") if is_grouped else self
+        self.common.add_argument("-h", "--help", action="help", help="show this help and exit")
+
+    def group(self, subject: str) -> argparse._ArgumentGroup:
+        """Returns the option group of a subject. Groups are listed in the order of their first use."""
+        if subject not in self._titled:
+            self._titled[subject] = self.add_argument_group(f"{subject} options")
+        return self._titled[subject]
+
+    def add_commands(self) -> Commands:
+        """Returns the container for subcommands."""
+        return self.add_subparsers(title="commands", dest="action", metavar="COMMAND", prog=self.prog)
+
+    def format_help(self) -> str:
+        """Returns the help page. Texts are laid out only here, so that jobs do not pay for it at start-up."""
+        import textwrap
+
+        def fill(text: str | None) -> str:  # a paragraph with indented lines is a table, and keeps its layout
+            return "\n\n".join([
+                part if "\n " in part else textwrap.fill(part, WIDTH, break_on_hyphens=False)
+                for part in (text or "").strip().split("\n\n")
+            ])  # fmt: skip
+
+        examples = self.examples or "\n".join([one.examples.partition("\n")[0] for one in below(self).values()])
+        texts = self.description, self.epilog
+        summary, _, more = fill(self.description).partition("\n\n")
+        self.description = f"{summary}\n\nexamples:\n{textwrap.indent(examples.strip(), '  ')}\n\n{more}"
+        self.epilog = fill(self.epilog)
+        try:
+            return super().format_help()
+        finally:
+            self.description, self.epilog = texts
 
     def error(self, message: str) -> NoReturn:
         """Raises UsageError."""
@@ -24,25 +73,50 @@ class Parser(argparse.ArgumentParser):
         if action.choices is None or value in action.choices:
             return
         known = [str(choice) for choice in action.choices]
-        nearest = did_you_mean(str(value), known)
+        choose = did_you_mean(str(value), known) or f": choose one of {', '.join(known)}"
         if isinstance(action, argparse._SubParsersAction):
-            what = str(action.metavar).lower()
-            raise argparse.ArgumentError(None, f"no {what} {value!r}{nearest or ': there are ' + ', '.join(known)}")
-        choose = nearest or f": choose one of {', '.join(known)}"
+            raise argparse.ArgumentError(None, f"unknown command {value!r}{choose}")
         raise argparse.ArgumentError(action, f"invalid choice: {value!r}{choose}")
 
 
-def below(parser: argparse.ArgumentParser) -> dict[str, argparse.ArgumentParser]:
-    """Returns the parsers of the verbs, or of a verb's actions, by name."""
+def add_command(
+    under: Commands, usage: str, summary: str, examples: str = "", notes: str = "", *, about: str = "",
+    is_grouped: bool = False,
+) -> Parser:  # fmt: skip
+    """Adds a subcommand and returns its parser.
+
+    Args:
+        usage: its name and its operands.
+        notes: paragraphs for the end of the help page.
+        about: replaces the summary on its own help page.
+        is_grouped: it has so many options that they are listed in titled groups.
+    """
+    name, _, operands = usage.partition(" ")
+    parser = under.add_parser(
+        name, help=summary, usage=f"%(prog)s {operands}", description=about or f"{summary[0].upper()}{summary[1:]}.",
+        epilog=notes, is_grouped=is_grouped,
+    )  # fmt: skip
+    parser.summary, parser.examples = summary, examples
+    return parser
+
+
+def add_verbose(*parsers: Parser) -> None:
+    """Adds ``-v`` to commands for which it only affects errors."""
+    for parser in parsers:
+        parser.common.add_argument("-v", "--verbose", action="store_true", help="show internal tracebacks on errors")
+
+
+def below(parser: argparse.ArgumentParser) -> dict[str, Parser]:
+    """Returns the parsers of the subcommands by name."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
-            found: dict[str, argparse.ArgumentParser] = action.choices
+            found: dict[str, Parser] = action.choices
             return found
     return {}
 
 
 def parser_of(parser: argparse.ArgumentParser, words: Sequence[str | None]) -> argparse.ArgumentParser:
-    """Returns the parser of a verb, or of a verb's action."""
+    """Returns the parser of the subcommand that the words name."""
     for word in words:
         if word is not None:
             parser = below(parser)[word]

@@ -7,7 +7,7 @@ import importlib
 import sys
 
 from mrcore.cli.output import write_out
-from mrcore.cli.parser import Parser, parser_of, print_help
+from mrcore.cli.parser import Parser, below, parser_of, print_help
 from mrcore.errors import did_you_mean
 from mrcore.version import __version__
 
@@ -15,23 +15,24 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_EPILOG = """\
-examples:
-  mrcore wordcount --top 20 book.txt      count the words of a file
-  mrcore run jobs.py -o out/ corpus/      run a job of your own
-
-'mrcore help VERB' shows the options of a verb. 'mrcore doctor' checks this installation.
+_EXAMPLES = """\
+mrcore wordcount --top 20 book.txt
+mrcore aggregate --by country --agg count,sum:amount sales.csv
+mrcore convert -o sales.parquet sales.csv
+mrcore run count.py -o counts/ corpus/
 """
 
 
-_VERBS = {
-    "wordcount": "wordcount", "top": "wordcount", "ngrams": "ngrams", "distinct": "distinct", "index": "index",
-    "aggregate": "aggregate", "head": "head", "schema": "schema", "convert": "convert", "join": "join", "run": "run",
-    "stream": "stream", "view": "view", "doctor": "doctor", "inspect": "inspect", "jobs": "jobs", "trace": "trace",
-    "coordinator": "coordinator", "worker": "worker", "token": "token", "cluster": "cluster", "verify": "verify",
-    "serve": "serve", "submit": "submit", "simulate": "simulate",
-    "completion": "completion", "help": "help_verb",
-}  # fmt: skip
+_SUBJECTS = {
+    "text": ("wordcount", "top", "ngrams", "distinct", "index"),
+    "tables": ("head", "schema", "aggregate", "join", "convert"),
+    "jobs": ("run", "jobs", "trace"),
+    "streams and views": ("stream", "view"),
+    "cluster": ("coordinator", "worker", "cluster", "token", "verify"),
+    "service": ("serve", "submit"),
+    "tools": ("doctor", "inspect", "simulate", "completion", "help"),
+}
+_VERBS = {verb: verb for verbs in _SUBJECTS.values() for verb in verbs} | {"top": "wordcount", "help": "help_verb"}
 """The module of each verb."""
 _NEED_ALL = ("completion", "help")  # verbs that tell of all others
 
@@ -42,18 +43,20 @@ def build_parser(verb: str | None = None) -> Parser:
     Args:
         verb: the only one that is needed, which saves the time to load the others.
     """
-    modules = dict.fromkeys(_VERBS.values()) if verb is None or verb in _NEED_ALL else [_VERBS[verb]]
+    needs_all = verb is None or verb in _NEED_ALL
     parser = Parser(
-        prog="mrcore",
-        description="Count, sort and reduce big files with native kernels in worker processes.",
-        epilog=_EPILOG,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
+        prog="mrcore", usage="%(prog)s [options] COMMAND ...",
+        description="MapReduce and stream processing for text and tables, on one machine or many.",
+        epilog="Run 'mrcore help COMMAND' for the examples and options of a command.",
+    )  # fmt: skip
+    parser.examples = _EXAMPLES
     parser.add_argument("--version", action="version", version=f"mrcore {__version__}")
-    verbs = parser.add_subparsers(dest="verb", metavar="VERB", parser_class=Parser)
-    for module in modules:
+    verbs = parser.add_subparsers(dest="verb", metavar="COMMAND", prog="mrcore", help=argparse.SUPPRESS)
+    for module in dict.fromkeys([module for name, module in _VERBS.items() if needs_all or name == verb]):
         importlib.import_module(f"mrcore.cli.{module}").add_parser(verbs)
+    for subject, names in _SUBJECTS.items() if needs_all else ():  # argparse cannot list subcommands in groups
+        lines = "".join([f"\n  {name:<13}{below(parser)[name].summary}" for name in names])
+        parser.description = f"{parser.description}\n\n{subject}:{lines}"
     return parser
 
 
@@ -93,7 +96,7 @@ def _check_unknown(parser: argparse.ArgumentParser, arguments: argparse.Namespac
     if not unknown:
         return
     if not unknown[0].startswith("-"):
-        parser.error(f"one argument too many: {unknown[0]}")
+        parser.error(f"unexpected argument: {unknown[0]}")
     name = unknown[0].partition("=")[0]
     known = [flag for action in parser._actions for flag in action.option_strings if flag.startswith("--")]
-    parser.error(f"no option {name}{did_you_mean(name.replace('_', '-'), known)}")
+    parser.error(f"unknown option {name}{did_you_mean(name.replace('_', '-'), known)}")

@@ -6,6 +6,7 @@ import argparse
 
 from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import add_form
+from mrcore.cli.parser import Parser
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
 
@@ -23,30 +24,29 @@ _FOR_CSV: dict[str, tuple[object, ...]] = {
 """Options that other files do not have, and their values that say nothing."""
 
 
-def add_rows(parser: argparse.ArgumentParser) -> argparse._ArgumentGroup:
+def add_rows(parser: Parser) -> argparse._ArgumentGroup:
     """Adds the paths, and the options that say how the files hold rows. Returns the group of these."""
-    files = "files of CSV, JSON lines, Parquet or Arrow"
-    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help=files)
-    form = parser.add_argument_group("how files hold rows")
-    add_form(form)
-    form.add_argument("--null", action="append", default=[], metavar="TEXT", help="a text that stands for null, as NA")
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="CSV, JSON Lines, Parquet or Arrow files")
+    add_form(parser)
+    form = parser.group("input")
+    form.add_argument("--null", action="append", default=[], metavar="TEXT", help="read this text as null, such as NA")
     form.add_argument(
         "--type", action="append", default=[], metavar="COLUMN=TYPE",
-        help="int, float, string, bool, date, timestamp, binary, 'decimal(2)', 'date(%%d/%%m/%%Y)', 'timestamp(DMY)' "
-        "(default: by the first MiB of each file)",
-    )  # fmt: skip
+        help="int, float, string, bool, date, timestamp, binary, 'decimal(2)', 'date(%%d/%%m/%%Y)' or "
+        "'timestamp(DMY)' (default: inferred from the first MiB of each file)",
+    )
     form.add_argument(
         "--schema", metavar="FILE",
-        help="what `mrcore schema` has printed, or such text, as 'id int, amount float': all columns and types",
-    )  # fmt: skip
+        help="all columns and types: the output of 'mrcore schema', or text such as 'id int, amount float'",
+    )
     return form
 
 
-def add_folders(group: argparse._ArgumentGroup) -> None:
+def add_folders(parser: Parser) -> None:
     """Adds the option that divides the rows among folders."""
-    group.add_argument(
+    parser.group("output").add_argument(
         "--partition-by", action="append", default=[], metavar="COLUMN",
-        help="in -o DIR, a folder for each value, as country=DE/; repeat it",
+        help="write Hive partitions such as country=DE/ in -o DIR; repeatable",
     )  # fmt: skip
 
 

@@ -13,6 +13,7 @@ from mrcore.cli.early_workers import start_workers
 from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import add_common, add_verb, check_streams, options_of, settle_output
 from mrcore.cli.output import check_open
+from mrcore.cli.parser import Commands
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
 
 TYPE_CHECKING = False
@@ -28,33 +29,31 @@ if TYPE_CHECKING:
     R = TypeVar("R")
 
 _EXAMPLES = """\
-  mrcore run count.py -o counts/ corpus/
-  mrcore run jobs.py:Grep corpus/ -- 'err(or)?'
-
-JOB.py[:NAME] names a class derived from mrcore.MapReduce, or a function that takes the inputs and
-returns a dataset; NAME may be left out where there is one class. What follows -- is given to the
-class, or to the function behind the inputs, as str. Modules beside JOB.py can be imported.
+mrcore run count.py -o counts/ corpus/
+mrcore run jobs.py:Grep corpus/ -- 'err(or)?'
+"""
+_NOTES = """\
+NAME is a subclass of mrcore.MapReduce, or a function that takes the input paths and returns a dataset. It is optional
+if the file has one such class. Arguments after -- are passed as strings to the class, or to the function after the
+paths. The job can import modules from its own directory.
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
     parser = add_verb(
-        verbs,
-        "run",
-        short="run a job of your own, written in Python",
-        about="Runs a MapReduce class or a pipeline function and prints 'key TAB value' lines, sorted by key.",
-        examples=_EXAMPLES,
+        verbs, "run [options] JOB.py[:NAME] [PATH ...] [-- ARG ...]", "run a batch job written in Python", _EXAMPLES,
+        _NOTES, about="Run a MapReduce class or a pipeline function, and print 'key TAB value' lines, sorted by key.",
     )
     parser.set_defaults(run=run, job_arguments=[])
-    parser.add_argument("job", metavar="JOB.py[:NAME]", help="the job")
-    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input (default: standard input)")
+    parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the class or function in it")
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input files (default: standard input)")
+    code = parser.group("job")
+    code.add_argument("--env", action="append", metavar="NAME", help="pass this environment variable to all workers")
+    code.add_argument("--file", action="append", metavar="FILE", help="send a file along, for mrcore.data_file(NAME)")
+    code.add_argument("--verify", action="store_true", help="check on the data that combiners are associative")
+    code.add_argument("--combiner", choices=("on", "off"), default="on", help="off: shuffle all values uncombined")
     add_common(parser, small=0)
-    sent = parser.add_argument_group("sent with the job")
-    sent.add_argument("--env", action="append", metavar="NAME", help="a variable of this environment, for all workers")
-    sent.add_argument("--file", action="append", metavar="FILE", help="a data file: mrcore.data_file(NAME) finds it")
-    parser.add_argument("--verify", action="store_true", help="look for values that show a combiner is not associative")
-    parser.add_argument("--combiner", choices=("on", "off"), default="on", help="off: map tasks shuffle all values")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -5,30 +5,26 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.options import add_compression, add_verb, check_streams
+from mrcore.cli.parser import Commands
 from mrcore.cli.row_options import add_rows, rows_of
 
 _EXAMPLES = """\
-  mrcore schema events.jsonl.gz
-  mrcore schema --json sales/
+mrcore schema events.jsonl.gz
+mrcore schema --json sales/
+"""
+_NOTES = """\
+A column of type json may hold any value. Nested fields are named by path, such as user.name. A last line shows the CSV
+dialect if it is not the default. To disable type inference, save the output, edit it, and pass it to --schema.
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = add_verb(
-        verbs,
-        "schema",
-        short="the columns of CSV, JSON or Parquet, and their types",
-        about="Prints the name and the type of each column, as all verbs and functions take them: for CSV and JSON\n"
-        "lines as the first MiB of each file shows them. Values of type json may be anything, such as\n"
-        "objects; what is inside an object is named by its path, as user.name. Save the lines, edit them, and\n"
-        "give them to other verbs with --schema; then no type is guessed. A last line names the dialect of\n"
-        "CSV, if it is not the plain one.",
-        examples=_EXAMPLES,
-    )
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Print each column's name and type. For CSV and JSON, types are inferred from the first MiB of each file."
+    parser = add_verb(verbs, "schema [options] [PATH ...]", "print columns and types", _EXAMPLES, _NOTES, about=about)
     parser.set_defaults(run=run, output=None)
     add_compression(add_rows(parser))
-    parser.add_argument("--json", action="store_true", help="print one JSON object")
+    parser.common.add_argument("--json", action="store_true", help="print JSON")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -8,7 +8,8 @@ import os
 import sys
 
 from mrcore.cli.output import write_out
-from mrcore.cli.service import add_service_verb, serve
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.service import serve
 from mrcore.errors import InputError, MrcoreError, UsageError, reason, shown
 
 TYPE_CHECKING = False
@@ -20,61 +21,62 @@ if TYPE_CHECKING:
     from mrcore.service.server import HttpService
     from mrcore.service.settings import Settings
 
-_ABOUT = """\
-Runs the job service: an HTTP API and a dashboard, with which people submit, watch and cancel jobs.
-It prints a link that signs one browser in. Jobs go on when the service ends, and it finds them again.
+_NOTES = """\
+The service prints a link that signs in one browser. Jobs keep running when it stops, and it finds them on restart.
+
+Unless --no-bundles is given, anyone who may submit a job can run any code as the service's user. Create tokens with
+'mrcore token new --scope SCOPE'.
 """
 _EXAMPLES = """\
-Whoever may submit a job can run any code as the user of the service, unless --no-bundles is given.
-
-examples:
-  mrcore serve --allow /data
-  mrcore token new --scope submitter --name ann
-  mrcore serve --allow /data --listen 0.0.0.0 --host jobs.example.org --tls-cert C --tls-key K
-  mrcore serve --allow /data --coordinator head --token-file cluster.token
+mrcore serve --allow /data
+mrcore serve --allow /data --coordinator 10.0.0.1 --token-file cluster.token
+mrcore serve --allow /data --listen 0.0.0.0 --host jobs.example.org \\
+  --tls-cert cert.pem --tls-key key.pem
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = add_service_verb(verbs, "serve", "run the job service, with its dashboard", _ABOUT, _EXAMPLES)
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    summary = "run the job service: an HTTP API and a dashboard"
+    parser = add_command(verbs, "serve [options]", summary, _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
-    where = parser.add_argument_group("where it is")
-    where.add_argument("--listen", default="127.0.0.1", metavar="HOST[:PORT]", help="(default: 127.0.0.1:7463)")
-    where.add_argument("--tls-cert", metavar="FILE", help="speak HTTPS with this certificate")
-    where.add_argument("--tls-key", metavar="FILE", help="and this key")
-    where.add_argument("--host", action="append", default=[], metavar="NAME", help="a name by which it may be asked")
-    where.add_argument(
-        "--behind-proxy", action="append", default=[], metavar="NAME[:PORT]", help="a proxy that speaks HTTPS for it"
-    )  # fmt: skip
-    add_state(where)
-    what = parser.add_argument_group("what jobs may do")
-    what.add_argument(
-        "--allow", action="append", default=[], metavar="DIR", help="read and write here (default: the current folder)"
-    )  # fmt: skip
-    what.add_argument("--jobs-dir", metavar="DIR", help="has files of jobs that a submission may name")
-    what.add_argument("--no-bundles", action="store_true", help="take no code from submitters")
-    what.add_argument("--coordinator", metavar="HOST[:PORT]", help="run jobs on this cluster")
-    what.add_argument("--token-file", metavar="FILE", help="has the cluster's submit token")
-    parser.add_argument_group("what it answers for").add_argument(
-        "--views", action="append", default=[], metavar="DIR", help="a view, or a folder of views; it may come later"
-    )  # fmt: skip
-    much = parser.add_argument_group("limits")
-    much.add_argument("--running", type=int, default=2, metavar="N", help="jobs at a time (default: 2)")
-    much.add_argument("--memory", metavar="SIZE", help="for all of them (default: half of what is available)")
-    much.add_argument("--queued", type=int, default=10_000, metavar="N", help="jobs that may wait (default: 10000)")
-    much.add_argument("--streams", type=int, default=8, metavar="N", help="streams at a time (default: 8)")
-    much.add_argument(
-        "--max-restarts", type=int, default=5, metavar="N", help="of a stream that crashes, in a row (default: 5)"
+    common, where, what, much = parser.common, parser.group("network"), parser.group("job"), parser.group("limit")
+    common.add_argument(
+        "--allow", action="append", default=[], metavar="DIR", help="jobs may read and write here (default: .)"
     )
-    much.add_argument("--rate", type=float, default=500, metavar="N", help="changes a second and token (default: 500)")
-    much.add_argument("--keep-jobs", type=int, default=100_000, metavar="N", help="in the history (default: 100000)")
-    much.add_argument("--keep-for", default="90d", metavar="TIME", help="after their end (default: 90d)")
+    common.add_argument("--listen", default="127.0.0.1", metavar="HOST[:PORT]", help="default: 127.0.0.1:7463")
+    common.add_argument(
+        "--views", action="append", default=[], metavar="DIR",
+        help="serve this view or directory of views; it need not exist yet",
+    )
+    add_state(common)
+    add_verbose(parser)
+    where.add_argument("--tls-cert", metavar="FILE", help="serve HTTPS with this certificate")
+    where.add_argument("--tls-key", metavar="FILE", help="its private key")
+    where.add_argument("--host", action="append", default=[], metavar="NAME", help="accept requests for this host name")
+    where.add_argument(
+        "--behind-proxy", action="append", default=[], metavar="NAME[:PORT]",
+        help="a reverse proxy that terminates TLS",
+    )
+    what.add_argument("--jobs-dir", metavar="DIR", help="directory of job files that submissions may name")
+    what.add_argument("--no-bundles", action="store_true", help="reject code uploaded by submitters")
+    what.add_argument("--coordinator", metavar="HOST[:PORT]", help="run jobs on this cluster")
+    what.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
+    much.add_argument("--running", type=int, default=2, metavar="N", help="concurrent jobs (default: 2)")
+    much.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    much.add_argument("--queued", type=int, default=10_000, metavar="N", help="queued jobs (default: 10000)")
+    much.add_argument("--streams", type=int, default=8, metavar="N", help="concurrent streams (default: 8)")
+    much.add_argument(
+        "--max-restarts", type=int, default=5, metavar="N", help="consecutive restarts of a stream (default: 5)"
+    )
+    much.add_argument("--rate", type=float, default=500, metavar="N", help="writes per second per token (default: 500)")
+    much.add_argument("--keep-jobs", type=int, default=100_000, metavar="N", help="jobs in history (default: 100000)")
+    much.add_argument("--keep-for", default="90d", metavar="TIME", help="retention of finished jobs (default: 90d)")
 
 
 def add_state(group: argparse._ActionsContainer) -> None:
     """Adds the option that says where the service keeps its state."""
-    group.add_argument("--state", metavar="DIR", help="takes the place of $XDG_STATE_HOME (default: ~/.local/state)")
+    group.add_argument("--state", metavar="DIR", help="overrides $XDG_STATE_HOME (default: ~/.local/state)")
 
 
 def use_state(arguments: argparse.Namespace) -> None:

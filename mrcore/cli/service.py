@@ -36,18 +36,6 @@ class Service(Protocol):
 S = TypeVar("S", bound=Service)
 
 
-def add_service_verb(
-    verbs: argparse._SubParsersAction[argparse.ArgumentParser], name: str, short: str, about: str, examples: str
-) -> argparse.ArgumentParser:
-    """Adds a parser for a verb and returns it."""
-    parser = verbs.add_parser(
-        name, help=short, description=about, epilog=examples, allow_abbrev=False,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )  # fmt: skip
-    parser.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
-    return parser
-
-
 def serve(
     arguments: argparse.Namespace, make: Callable[[Callable[[str], None]], S],
     finish: Callable[[S], None] = lambda service: None,

@@ -6,6 +6,7 @@ import argparse
 import time
 
 from mrcore.cli.output import write_note, write_out
+from mrcore.cli.parser import Commands, add_command
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
@@ -15,20 +16,18 @@ if TYPE_CHECKING:
 SEEDS_MAX = 1 << 32
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = verbs.add_parser(
-        "simulate",
-        help="play failure stories of a cluster",
-        description="Plays stories of a simulated cluster, in which the real scheduler, journal and messages meet "
-        "slow, dying and lying workers, bad networks and bad disks, and checks what must hold in all of them. "
-        "The same seed tells the same story. Exit status 1 when a law is broken.",
-        allow_abbrev=False,
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(
+        verbs, "simulate (--seed N | --seeds A:B) [options]", "test the scheduler in a deterministic simulation",
+        "mrcore simulate --seeds 0:20\nmrcore simulate --seed 7 --verbose",
+        "The real scheduler, journal and protocol run against slow, crashing and Byzantine workers, and faulty "
+        "networks and disks. A seed always gives the same run. The exit status is 1 if an invariant is violated.",
     )
     which = parser.add_mutually_exclusive_group(required=True)
-    which.add_argument("--seed", metavar="N", type=_seed, help="play one story")
-    which.add_argument("--seeds", metavar="A:B", type=_seeds, help="play stories A to B - 1, until one breaks a law")
-    parser.add_argument("--verbose", action="store_true", help="print every line of the story (with --seed)")
+    which.add_argument("--seed", metavar="N", type=_seed, help="run one simulation")
+    which.add_argument("--seeds", metavar="A:B", type=_seeds, help="run seeds A to B - 1; stop at the first violation")
+    parser.add_argument("--verbose", action="store_true", help="print the full trace (with --seed)")
     parser.add_argument("--coverage", action="store_true", help="print how often each kind of event happened")
     parser.set_defaults(run=run)
 

@@ -10,6 +10,7 @@ import argparse
 import os
 
 from mrcore.cli.output import check_open, write_note, write_out
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.stream_run import add_run
 from mrcore.errors import MrcoreError, UsageError, shown
 
@@ -17,52 +18,35 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.streaming.runner.control import Ended
 
-_EPILOG = """\
-STATE is the folder that --state named when the stream was started. A stream that was stopped or
-killed goes on when it is started again with the same state, and gives each row once.
-"""
+_NOTES = "A stopped or killed stream resumes when it is started with the same --state, with exactly-once output."
 _LIST = """\
-The stream that began or ended last is the last one.
-
-states: running; stopped: it can go on; drained: it has ended for good; failed, interrupted or
-crashed: it can go on, too, as soon as its error is mended.
+The stream that started or ended most recently is listed last. Its status is running, drained (ended permanently),
+stopped, failed, interrupted or crashed. The last four can be resumed once any error is fixed.
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    about = "Runs datasets that follow files and never end, and shows, stops and drains them."
-    parser = _parser(verbs, "stream", "run, show and stop streams, which never end", "", about)
-    actions = parser.add_subparsers(dest="action", metavar="ACTION")
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    actions = add_command(verbs, "stream COMMAND ...", "run, inspect and stop streams", notes=_NOTES).add_commands()
     add_run(actions)
-    lists = _parser(actions, "list", "a line for each stream", _LIST)
+    lists = add_command(actions, "list [options]", "list streams", "mrcore stream list", _LIST)
     lists.set_defaults(run=run_list)
-    show = _parser(actions, "show", "how far a stream is", _EPILOG)
-    show.set_defaults(run=run_show)
-    stop = _parser(actions, "stop", "end a stream so that it can go on later", _EPILOG)
-    stop.set_defaults(run=run_stop)
-    drain = _parser(actions, "drain", "end a stream for good, when all its rows are out", _EPILOG)
-    drain.set_defaults(run=run_drain)
-    inspect = _parser(actions, "inspect", "what the state of a stream holds", _EPILOG)
-    inspect.set_defaults(run=run_inspect)
-    replay = _parser(actions, "replay", "make the rows of an epoch again, and compare them", _EPILOG)
-    replay.set_defaults(run=run_replay)
-    for action in (show, stop, drain, inspect, replay):
-        action.add_argument("state", metavar="STATE", help="folder of the stream's state")
-    replay.add_argument("epoch", metavar="N", type=int, help="an epoch behind the last snapshot: 'inspect' lists them")
-    for action in (lists, show, inspect):
-        action.add_argument("--json", action="store_true", help="print one line of JSON")
-    for action in (lists, show, stop, drain, inspect, replay):
-        action.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
-
-
-def _parser(
-    under: argparse._SubParsersAction[argparse.ArgumentParser], name: str, short: str, epilog: str, about: str = ""
-) -> argparse.ArgumentParser:
-    return under.add_parser(
-        name, help=short, description=about or f"{short[0].upper()}{short[1:]}.", epilog=epilog,
-        formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
-    )  # fmt: skip
+    for name, summary, run in (
+        ("show", "show a stream's progress, watermark and lag", run_show),
+        ("stop", "stop a stream so that it can be resumed", run_stop),
+        ("drain", "emit all pending rows and end a stream permanently", run_drain),
+        ("inspect", "show a stream's checkpoint and epochs", run_inspect),
+        ("replay", "recompute an epoch and compare it with the output", run_replay),
+    ):
+        usage, example = f"{name} [options] STATE", f"mrcore stream {name} clicks.state"
+        parser = add_command(actions, usage + " N" * (name == "replay"), summary, example + " 1" * (name == "replay"))
+        parser.set_defaults(run=run)
+        parser.add_argument("state", metavar="STATE", help="the stream's --state directory")
+        add_verbose(parser)
+    parser.add_argument("epoch", metavar="N", type=int, help="an epoch after the last checkpoint; 'inspect' lists them")
+    for name in ("list", "show", "inspect"):
+        actions.choices[name].add_argument("--json", action="store_true", help="print JSON")
+    add_verbose(lists)
 
 
 def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -9,6 +9,7 @@ import sys
 
 from mrcore.cli.output import write_note
 from mrcore.cli.output_options import add_escape_formulas, add_output_compression
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.stream_options import add_stream_options, stream_options_of
 from mrcore.errors import UsageError, shown
 
@@ -20,46 +21,40 @@ if TYPE_CHECKING:
 
 INTERVAL_S = 0.5
 """How often the line that says how far the stream is is drawn."""
-_EPILOG = """\
-JOB.py[:NAME] names a function that takes the inputs and returns a dataset whose files are read with
-follow=True, or an end of one that was called with run=False. NAME may be left out where there is one
-function. What follows -- is given to it behind the inputs, as str.
+_EXAMPLES = """\
+mrcore stream run clicks.py 'logs/*.csv' -o clicks/ --state clicks.state
+mrcore stream run jobs.py:errors app.log --state errors.state -- 'err(or)?'
+"""
+_NOTES = """\
+NAME is a function that takes the input paths and returns a dataset read with follow=True, or a sink created with
+run=False. It is optional if the file has one function. Arguments after -- are passed as strings after the paths.
 
-Ctrl-C, SIGTERM and 'mrcore stream stop' end the stream, so that the same command goes on later. A
-second Ctrl-C kills it, and that harms nothing either: each row comes out once.
-
-examples:
-  mrcore stream run clicks.py 'logs/*.csv' -o clicks/ --state clicks.state
-  mrcore stream run jobs.py:errors app.log --state errors.state -- 'err(or)?'
+Ctrl-C, SIGTERM and 'mrcore stream stop' stop the stream, and the same command resumes it. A second Ctrl-C kills it,
+which is also safe: each row is written exactly once.
 """
 
 
-def add_run(actions: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
+def add_run(actions: Commands) -> None:
     """Adds the action."""
-    parser = actions.add_parser(
-        "run",
-        help="run a stream of your own, written in Python",
-        description="Runs a stream until it is stopped. It goes on where it was when its state is there.",
-        epilog=_EPILOG,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
+    usage = "run --state DIR [options] JOB.py[:NAME] [PATH ...]"
+    parser = add_command(actions, usage, "run or resume a stream written in Python", _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run, job_arguments=[])
-    parser.add_argument("job", metavar="JOB.py[:NAME]", help="the function")
-    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="files, folders and patterns to follow")
-    parser.add_argument("--state", metavar="DIR", required=True, help="what the stream needs to go on after its end")
-    parser.add_argument("-o", "--output", metavar="DIR", help="where rows go, unless the function says so")
-    parser.add_argument(
-        "--format", choices=("csv", "tsv", "jsonl"), help="of the files there (default: csv; tsv for counts)"
-    )  # fmt: skip
-    add_escape_formulas(parser)
-    add_output_compression(parser)
-    parser.add_argument("--drain", action="store_true", help="read what is there, close all windows, and end for good")
-    parser.add_argument("-j", "--workers", type=int, metavar="N", help="processes that read the files (default: 1)")
-    parser.add_argument("--memory", metavar="SIZE", help="that it may hold, with all processes (default: 256 MiB)")
-    add_stream_options(parser)
-    parser.add_argument("-q", "--quiet", action="store_true", help="no progress")
-    parser.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
+    parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the function in it")
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="files, directories or patterns to follow")
+    common, output = parser.common, parser.group("output")
+    common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory, to resume after a restart")
+    common.add_argument("-o", "--output", metavar="DIR", help="output directory, unless the function returns a sink")
+    common.add_argument("--drain", action="store_true", help="read existing input, close all windows, end permanently")
+    common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: 1)")
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: 256 MiB)")
+    common.add_argument("-q", "--quiet", action="store_true", help="show no progress")
+    add_verbose(parser)
+    output.add_argument(
+        "--format", choices=("csv", "tsv", "jsonl"), help="output format (default: csv; tsv for counts)"
+    )
+    add_escape_formulas(output)
+    add_output_compression(output)
+    add_stream_options(parser.group("streaming"))
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import os
 
+from mrcore.cli.options import INPUT_HELP
 from mrcore.cli.output import check_open, write_note, write_out
-from mrcore.cli.parser import below
+from mrcore.cli.parser import Commands, Parser, add_command, below
 from mrcore.cli.submitted_verbs import FIELDS, NOT_SUBMITTED, add_verbs, named_actions
 from mrcore.errors import MrcoreError, UsageError
 
@@ -15,51 +17,50 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.client.handle import ServedHandle
 
-_ABOUT = """\
-Sends a job to 'mrcore serve', and prints its ID. The verbs and their options are those of the command.
+_ABOUT = "Submit a job to 'mrcore serve' and print its ID. Commands take the same options as when run locally."
+_EXAMPLES = """\
+mrcore submit wordcount --lower -o counts/ corpus/
+mrcore submit run count.py corpus/ --wait --server https://example.org:7463
 """
-_EPILOG = """\
-Paths are those of the service's machine. Relative ones count from its first --allow; from your
-current folder if you run the service yourself on this machine. JOB.py travels with the Python
-files and packages beside it.
-
-examples:
-  mrcore submit wordcount --lower -o counts/ corpus/
-  mrcore submit run visits.py -o means/ visits/ --wait --server https://jobs.example.org:7463
+_NOTES = """\
+Paths refer to the service's machine. Relative paths start at its first --allow, or at the current directory if you run
+the service on this machine. JOB.py is uploaded with the Python files and packages in its directory.
 """
 _OURS = ("json", "progress", "quiet", "verbose", "token-file")  # they mean for this command what they do for a verb
 _ADDED = ("server", "priority", "name", "wait", "on-server", "key")
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = verbs.add_parser(
-        "submit", help="send a job to the service", description=_ABOUT, epilog=_EPILOG, allow_abbrev=False,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )  # fmt: skip
-    parser.set_defaults(server=None, token_file=None, priority=0, name="", wait=False, on_server=False, key=None)
-    parser.add_argument("--token-file", metavar="FILE", help="has a token of the service")
-    add_verbs(parser.add_subparsers(dest="action", metavar="VERB"))
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    usage = "submit [options] COMMAND ..."
+    parser = add_command(verbs, usage, "submit a job to the service", _EXAMPLES, _NOTES, about=_ABOUT)
+    add_verbs(parser.add_commands())
     _add_options(parser)
+    parser.add_argument("--token-file", metavar="FILE", help="file with a service token")
+    parser.set_defaults(server=None, token_file=None, priority=0, name="", wait=False, on_server=False, key=None)
     for inner in below(parser).values():
         inner.set_defaults(run=run, verb_parser=inner)
+        inner.examples = inner.examples.partition("\n")[0].replace("mrcore", "mrcore submit --wait", 1)
+        inner.epilog = str(inner.epilog).replace(INPUT_HELP, _NOTES)
         _add_options(inner)
         for name, action in named_actions(inner):
             if name == "token-file":
-                action.default, action.help = argparse.SUPPRESS, "has a token of the service"
+                action.default, action.help = argparse.SUPPRESS, "file with a service token"
+            elif name == "paths":
+                action.help = "input files on the service's machine"
             elif name in NOT_SUBMITTED and name not in (*_OURS, "help"):
                 action.help = argparse.SUPPRESS
 
 
-def _add_options(parser: argparse.ArgumentParser) -> None:
+def _add_options(parser: Parser) -> None:
     """Adds the options that may stand before the verb or behind it. A default here would hide one that was given."""
-    group = parser.add_argument_group("the service", argument_default=argparse.SUPPRESS)
-    group.add_argument("--server", metavar="URL", help="(default: $MRCORE_SERVER, or yours on this machine)")
-    group.add_argument("--priority", type=int, metavar="N", help="of your waiting jobs, the highest starts first")
-    group.add_argument("--name", metavar="TEXT", help="for the list of jobs")
-    group.add_argument("--wait", action="store_true", help="watch the job, and end as it does")
-    group.add_argument("--on-server", action="store_true", help="JOB.py is under the service's --jobs-dir")
-    group.add_argument("--key", metavar="TEXT", help="a second submission with this key gives the first one's job")
+    add = functools.partial(parser.common.add_argument, default=argparse.SUPPRESS)
+    add("--server", metavar="URL", help="service address (default: $MRCORE_SERVER, or your local service)")
+    add("--wait", action="store_true", help="wait for the job and exit with its status")
+    add("--priority", type=int, metavar="N", help="of your queued jobs, the highest starts first")
+    add("--name", metavar="TEXT", help="name shown in the job list")
+    add("--on-server", action="store_true", help="JOB.py is in the service's --jobs-dir")
+    add("--key", metavar="TEXT", help="idempotency key: a repeated submission returns the first job")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

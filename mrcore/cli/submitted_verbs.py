@@ -6,7 +6,7 @@ import argparse
 import importlib
 
 from mrcore.cli.follow import FOLLOW_ONLY, USELESS
-from mrcore.cli.parser import Parser, below
+from mrcore.cli.parser import Commands, Parser, below
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ FIELDS = ("output", "reducers", "combiner", "workers", "memory", "paths", "job",
 _PATHS = ("PATH", "DIR", "FILE")
 
 
-def add_verbs(under: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
+def add_verbs(under: Commands) -> None:
     """Adds a parser for each of these verbs."""
     for module in MODULES:
         importlib.import_module(f"mrcore.cli.{module}").add_parser(under)
@@ -43,14 +43,13 @@ def grammar() -> Grammar:
     from mrcore.cli.stream_run import add_run
     from mrcore.service.settings import Grammar
 
-    parser = Parser(prog="mrcore", allow_abbrev=False)
-    kind: type[argparse.ArgumentParser] = Parser
-    add_verbs(under := parser.add_subparsers(dest="verb", parser_class=kind))
+    parser = Parser(prog="mrcore")
+    add_verbs(under := parser.add_subparsers(dest="verb"))
     verbs = {
         verb: {name: _option(one) for name, one in named_actions(its) if name not in (*NOT_SUBMITTED, *FIELDS)}
         for verb, its in below(parser).items()
     }
-    add_run(actions := under.add_parser("stream").add_subparsers(dest="action", parser_class=kind))
+    add_run(actions := under.add_parser("stream").add_commands())
     left_out = {*NOT_SUBMITTED, *FIELDS, *[name.replace("_", "-") for name in USELESS], "tmp"}
     left_out -= {"every", *FOLLOW_ONLY}
     streams = {

@@ -6,86 +6,69 @@ import argparse
 import os
 
 from mrcore.cli.output import check_open, write_note, write_out
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.serve import add_state
 from mrcore.errors import UsageError, shown
 
 _ABOUT = """\
-Makes the tokens of a cluster, and prints what other machines need of them. A join token lets a
-worker in. A submit token lets a driver in, which can run any code on all workers.
-With --scope, it makes a token of 'mrcore serve' instead, which 'list' shows and 'revoke' ends.
+Manage cluster and service tokens. A join token admits a worker. A submit token admits a driver, which can run any code
+on all workers. 'new --scope', 'list' and 'revoke' manage the tokens of 'mrcore serve'.
 """
 _PLACES = """\
-Tokens are in the first of these places that is set: --token-file, $MRCORE_TOKEN_FILE,
-$MRCORE_TOKEN, ~/.config/mrcore/token. Only you may be able to read the file (chmod 600).
+Tokens are read from the first of --token-file, $MRCORE_TOKEN_FILE, $MRCORE_TOKEN and ~/.config/mrcore/token that is
+set. The file must be readable only by you (chmod 600).
 """
 _NEW = f"""\
 {_PLACES}
-To replace the tokens of a running cluster:
-  1. Where the coordinator runs: mrcore token new --replace
-     The old join token stays valid beside the new one. The old submit token does not: drivers on
-     other machines need the new one for their next connection.
-  2. Give each worker's machine the new join token, see 'mrcore token show --help'. Workers and
-     coordinator read their files again when they change, so that none has to start again.
-  3. Remove the line of the old join token from the coordinator's file.
-If somebody else has seen a token, do step 3 at once. Connections that are open stay open: start
-the coordinator again to end them.
+To rotate the tokens of a running cluster:
+  1. On the coordinator, run 'mrcore token new --replace'. The old join token
+     stays valid. Drivers need the new submit token for their next connection.
+  2. Copy the new join token to each worker ('mrcore help token show').
+     Workers and coordinator reload the file; no restart is needed.
+  3. Remove the old join token from the coordinator's file.
+
+If a token has leaked, do step 3 at once, and restart the coordinator to close open connections.
 """
-_SHOW = f"""\
-{_PLACES}
-examples:
-  mrcore token show --join | ssh worker7 'umask 077; mkdir -p ~/.config/mrcore
-                                          cat > ~/.config/mrcore/token'
+_SHOW = """\
+mrcore token show --submit
+mrcore token show --join | ssh worker7 \\
+  'umask 077; mkdir -p ~/.config/mrcore; cat > ~/.config/mrcore/token'
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = _parser(verbs, "token", "make and show tokens, of a cluster or the service", _ABOUT, _PLACES)
-    actions = parser.add_subparsers(dest="action", metavar="ACTION")
-
-    new = _parser(actions, "new", "make a file with new tokens", "Makes a file with a token of each kind.", _NEW)
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(verbs, "token COMMAND ...", "manage cluster and service tokens", notes=_PLACES, about=_ABOUT)
+    actions = parser.add_commands()
+    examples = "mrcore token new\nmrcore token new --scope submitter --name ci --expires 30d"
+    new = add_command(actions, "new [options]", "create cluster tokens, or a service token", examples, _NEW)
     new.set_defaults(run=run_new)
-    new.add_argument("--replace", action="store_true", help="the tokens of a file that is there")
-    served = new.add_argument_group("a token of the service; it is printed, or written into --token-file")
+    new.add_argument("--token-file", metavar="FILE", help="file to write; without it, a service token is printed")
+    new.add_argument("--replace", action="store_true", help="replace the tokens in an existing file")
+    served = new.group("service token")
     served.add_argument(
         "--scope", choices=("viewer", "submitter", "admin"),
-        help="viewer: sees all jobs and outputs; submitter: runs code, too; admin: may do all",
-    )  # fmt: skip
-    served.add_argument("--name", metavar="NAME", help="the owner of its jobs")
-    served.add_argument("--expires", metavar="TIME", help="such as 30d (default: never)")
-
-    lists = _parser(actions, "list", "the tokens of the service", "Lists the tokens of 'mrcore serve'.", "")
+        help="viewer: reads all jobs and outputs; submitter: also runs code; admin: full access",
+    )
+    served.add_argument("--name", metavar="NAME", help="token name, recorded as the owner of its jobs")
+    served.add_argument("--expires", metavar="TIME", help="lifetime, such as 30d (default: unlimited)")
+    lists = add_command(actions, "list [options]", "list service tokens", "mrcore token list")
     lists.set_defaults(run=run_served)
-    lists.add_argument("--json", action="store_true", help="print one JSON array")
-    revoke = _parser(actions, "revoke", "end a token of the service", "Ends a token at once. Its jobs go on.", "")
+    lists.add_argument("--json", action="store_true", help="print JSON")
+    summary = "revoke a service token; its jobs keep running"
+    revoke = add_command(actions, "revoke [options] NAME", summary, "mrcore token revoke ci")
     revoke.set_defaults(run=run_served)
-    revoke.add_argument("name", metavar="NAME", help="as 'mrcore token list' shows it")
+    revoke.add_argument("name", metavar="NAME", help="a name from 'mrcore token list'")
     for group in (served, lists, revoke):
         add_state(group)
-
-    show = _parser(actions, "show", "print tokens for other machines", "Prints the newest tokens.", _SHOW)
+    show = add_command(actions, "show [options]", "print the newest cluster tokens", _SHOW, _PLACES)
     show.set_defaults(run=run_show)
     kinds = show.add_mutually_exclusive_group()
-    kinds.add_argument("--join", action="store_true", help="only what belongs on a worker's machine")
-    kinds.add_argument("--submit", action="store_true", help="only what belongs on the machine of a driver")
-    kinds.add_argument("--metrics", action="store_true", help="the token that only reads a coordinator's /metrics")
-    for action in (new, show):
-        action.add_argument("--token-file", metavar="FILE", help="the coordinator's file")
-    for action in (new, show, lists, revoke):
-        action.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
-
-
-def _parser(
-    under: argparse._SubParsersAction[argparse.ArgumentParser], name: str, short: str, about: str, epilog: str
-) -> argparse.ArgumentParser:
-    return under.add_parser(
-        name,
-        help=short,
-        description=about,
-        epilog=epilog,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
+    kinds.add_argument("--join", action="store_true", help="only the join token, for workers")
+    kinds.add_argument("--submit", action="store_true", help="only the submit token, for drivers")
+    kinds.add_argument("--metrics", action="store_true", help="the read-only token for the coordinator's /metrics")
+    show.add_argument("--token-file", metavar="FILE", help="the coordinator's token file")
+    add_verbose(new, show, lists, revoke)
 
 
 def run_served(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -6,6 +6,7 @@ import argparse
 import os
 
 from mrcore.cli.output import check_open, write_pieces
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.stamp_text import stamp_text
 from mrcore.errors import OutputExistsError, UsageError, shown
 
@@ -15,29 +16,25 @@ if TYPE_CHECKING:
 
 FORMATS = ("chrome", "perfetto", "otlp", "log")
 _FORMATS = """\
-JOB is an ID of 'mrcore jobs list', the beginning of one, or 'last'.
-
 formats:
-  chrome    JSON for https://ui.perfetto.dev, which does not upload it, or chrome://tracing
-  perfetto  the same in Perfetto's own form, which is smaller
-  otlp      the job's spans as OpenTelemetry's JSON, as a collector gets them
-  log       lines with stamps, which merge with the logs of a cluster's machines
+  chrome    JSON for https://ui.perfetto.dev (no upload) or chrome://tracing
+  perfetto  the same timeline in Perfetto's smaller binary format
+  otlp      OpenTelemetry spans as JSON, as sent to a collector
+  log       timestamped lines that can be merged with the cluster's logs
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = verbs.add_parser(
-        "trace", help="write a job's time line or its spans", description="Writes when which worker ran which task.",
-        epilog=_FORMATS, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
-    )  # fmt: skip
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    examples = "mrcore trace last -o trace.json\nmrcore trace last --format log"
+    parser = add_command(verbs, "trace [options] JOB", "export a job's timeline, spans or log", examples, _FORMATS)
     parser.set_defaults(run=run)
-    parser.add_argument("job", metavar="JOB", help="its ID, or 'last'")
-    parser.add_argument("--format", choices=FORMATS, help="(default: chrome)")
-    parser.add_argument("-o", "--output", metavar="FILE", help="where to (default: standard output)")
-    parser.add_argument("--otlp", metavar="FILE", help="the same as --format otlp -o FILE")
-    parser.add_argument("--overwrite", action="store_true", help="replace a file that is there")
-    parser.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
+    parser.add_argument("job", metavar="JOB", help="a job ID from 'mrcore jobs list', a prefix of one, or 'last'")
+    parser.add_argument("--format", choices=FORMATS, help="see below (default: chrome)")
+    parser.add_argument("-o", "--output", metavar="FILE", help="output file (default: standard output)")
+    parser.add_argument("--otlp", metavar="FILE", help="short for --format otlp -o FILE")
+    parser.add_argument("--overwrite", action="store_true", help="replace an existing file")
+    add_verbose(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

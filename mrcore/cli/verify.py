@@ -5,31 +5,25 @@ from __future__ import annotations
 import argparse
 import os
 
-_ABOUT = """\
-Checks that an output directory is what the coordinators of a cluster have signed. Jobs on clusters
-whose coordinators check each other (--log pbft) write the receipt into the directory. Nobody is
-asked for anything: the signatures are in the receipt.
-"""
-_EXAMPLES = """\
-example:
-  mrcore verify counts/_receipt.json counts
+from mrcore.cli.parser import Commands, add_command, add_verbose
 
-Compare the fingerprint that is printed with the one of your cluster: 'mrcore coordinator keys'
-prints it, too. With --fingerprint, mrcore does that.
+_NOTES = """\
+Jobs on a cluster with --log pbft write a receipt with the coordinators' signatures into the output directory. The check
+needs no network. Compare the printed fingerprint with the one from 'mrcore coordinator keys', or pass --fingerprint.
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = verbs.add_parser(
-        "verify", help="check an output against its receipt", description=_ABOUT, epilog=_EXAMPLES, allow_abbrev=False,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )  # fmt: skip
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    parser = add_command(
+        verbs, "verify [options] FILE DIR", "check an output against its signed receipt",
+        "mrcore verify counts/_receipt.json counts/", _NOTES,
+    )
     parser.set_defaults(run=run)
     parser.add_argument("receipt", metavar="FILE", help="the receipt")
-    parser.add_argument("output", metavar="DIR", help="the output")
-    parser.add_argument("--fingerprint", metavar="TEXT", help="of the cluster's keys")
-    parser.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
+    parser.add_argument("output", metavar="DIR", help="the output directory")
+    parser.add_argument("--fingerprint", metavar="TEXT", help="expected fingerprint of the cluster's keys")
+    add_verbose(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

@@ -6,6 +6,7 @@ import argparse
 import os
 
 from mrcore.cli.output import check_open, write_note, write_out, write_pieces
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.view_rebuild import PLACES, add_rebuild, find_view
 from mrcore.errors import MrcoreError, shown
 
@@ -14,50 +15,39 @@ if TYPE_CHECKING:
     from mrcore.views.queries import ViewAsOf, ViewFacts, ViewParts
 
 _GET = """\
-With a whole key, the exit status is 1 if the view does not have it. Standard error says as of which
-cut and watermark the answer is.
-
-examples:
-  mrcore view get views/ error                 the number of a word
-  mrcore view get views/ --prefix err          all words that begin so
-  mrcore view get sales/ DE --top 3 --by total the best three of the rows whose key begins with DE
+mrcore view get counts/ error
+mrcore view get counts/ --prefix err
+mrcore view get totals/ DE --top 3 --by total
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    about = "A view answers for keys: from the result of a batch job, from a stream, or from both."
-    parser = _parser(verbs, "view", "ask views for keys, and rebuild their batch parts", "", about)
-    actions = parser.add_subparsers(dest="action", metavar="ACTION")
-    lists = _parser(actions, "list", "a line for each view", "")
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    about = "Query and rebuild views. A view serves key lookups from a batch result, a stream, or both."
+    actions = add_command(verbs, "view COMMAND ...", "query and rebuild materialized views", about=about).add_commands()
+    lists = add_command(actions, "list [options] [DIR ...]", "list views", "mrcore view list")
     lists.set_defaults(run=run_list)
-    lists.add_argument("views", nargs="*", metavar="DIR", help="a view, or a folder of views (default: . and views)")
-    show = _parser(actions, "show", "what a view is made of", "")
+    lists.add_argument("views", nargs="*", metavar="DIR", help="a view or a directory of views (default: . and views)")
+    show = add_command(actions, "show [options] VIEW", "show a view's columns and parts", "mrcore view show counts/")
     show.set_defaults(run=run_show)
-    get = _parser(actions, "get", "the row of a key, or the rows of a prefix or a top", _GET)
+    get = add_command(
+        actions, "get [options] VIEW [KEY ...]", "look up rows by key, prefix or rank", _GET,
+        "The exit status is 1 if KEY is not found. The answer's version, cut and watermark go to standard error.",
+    )
     get.set_defaults(run=run_get)
     for action in (show, get):
-        action.add_argument("view", metavar="VIEW", help="its folder, or its name")
-        action.add_argument("--views", action="append", metavar="DIR", help="where names are (default: . and views)")
-    get.add_argument("key", nargs="*", metavar="KEY", default=[], help="the values of the first columns of the key")
-    get.add_argument("--prefix", metavar="TEXT", help="what the next column begins with")
-    get.add_argument("--top", type=int, metavar="K", help="the rows with the largest values")
-    get.add_argument("--by", metavar="COLUMN", help="of these values")
-    get.add_argument("--limit", type=int, default=100, metavar="N", help="most rows (default: 100)")
-    get.add_argument("-q", "--quiet", action="store_true", help="do not say as of when the answer is")
+        action.add_argument("view", metavar="VIEW", help="the view's directory or name")
+        action.add_argument("--views", action="append", metavar="DIR", help="search path (default: . and views)")
+    get.add_argument("key", nargs="*", metavar="KEY", default=[], help="values of the leading key columns")
+    get.add_argument("--prefix", metavar="TEXT", help="prefix of the next key column")
+    get.add_argument("--top", type=int, metavar="K", help="return the K rows with the largest values")
+    get.add_argument("--by", metavar="COLUMN", help="column by which --top ranks")
+    get.add_argument("--limit", type=int, default=100, metavar="N", help="maximum number of rows (default: 100)")
+    get.add_argument("-q", "--quiet", action="store_true", help="omit the 'as of' line")
     for action in (lists, show, get):
-        action.add_argument("--json", action="store_true", help="print one line of JSON")
-        action.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
+        action.add_argument("--json", action="store_true", help="print JSON")
+        add_verbose(action)
     add_rebuild(actions)
-
-
-def _parser(
-    under: argparse._SubParsersAction[argparse.ArgumentParser], name: str, short: str, epilog: str, about: str = ""
-) -> argparse.ArgumentParser:
-    return under.add_parser(
-        name, help=short, description=about or f"{short[0].upper()}{short[1:]}.", epilog=epilog,
-        formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
-    )  # fmt: skip
 
 
 def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:

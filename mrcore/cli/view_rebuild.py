@@ -9,6 +9,7 @@ import os
 import time
 
 from mrcore.cli.output import write_note
+from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.errors import InputError, MrcoreError, UsageError, did_you_mean, shown
 
 TYPE_CHECKING = False
@@ -20,41 +21,37 @@ if TYPE_CHECKING:
 
 PLACES = (".", "views")
 """Where a view is looked for by its name."""
-_EPILOG = """\
-Without JOB.py, the running stream of the view says what the job is. JOB.py[:NAME] names a function
-as 'mrcore stream run' takes it: what its dataset reads with follow=True counts up to the cut, and a
-dataset that follows nothing makes a view without a stream.
+_EXAMPLES = """\
+mrcore view rebuild counts --every 1h
+mrcore view rebuild views/ --state counts.state   # first time, without at=
+mrcore view rebuild words/ jobs.py:words corpus/
+"""
+_NOTES = """\
+By default the job comes from the view's running stream. JOB.py is as for 'mrcore stream run': inputs with follow=True
+are read up to the stream's current offsets, and a dataset without such inputs creates a view without a stream.
 
-Readers have the old version until the new one is complete. Ctrl-C or a kill harms nothing. With
---every, a rebuild that fails after the first one is reported, and the next one tries again.
-
-examples:
-  mrcore view rebuild counts --every 1h
-  mrcore view rebuild views/ --state counts.state      the first time, if the stream's view has no at=
-  mrcore view rebuild words/ jobs.py:words corpus/
+Readers see the old version until the new one is complete, so interrupting a rebuild is safe. With --every, a failure
+after the first rebuild is reported and retried at the next interval.
 """
 
 
-def add_rebuild(actions: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
+def add_rebuild(actions: Commands) -> None:
     """Adds the action."""
-    parser = actions.add_parser(
-        "rebuild", help="write the batch part of a view anew, once or again and again",
-        description="Makes a new version of a view, whose batch part has all that its stream has read so far.",
-        epilog=_EPILOG, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
-    )  # fmt: skip
+    usage = "rebuild [options] VIEW [JOB.py[:NAME] [PATH ...]]"
+    parser = add_command(actions, usage, "recompute the batch part of a view", _EXAMPLES, _NOTES)
     parser.set_defaults(run=run, job_arguments=[])
-    parser.add_argument("view", metavar="VIEW", help="its folder, or its name")
+    parser.add_argument("view", metavar="VIEW", help="the view's directory or name")
     parser.add_argument("job", nargs="?", metavar="JOB.py[:NAME]", help="the function (default: the stream's)")
-    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="its inputs")
-    parser.add_argument("--every", metavar="TIME", help="rebuild so often, such as 1h, until Ctrl-C")
-    parser.add_argument("--views", action="append", metavar="DIR", help="where names are (default: . and views)")
-    parser.add_argument("--state", metavar="DIR", help="of the stream (default: the one that the view has)")
-    parser.add_argument("--name", metavar="NAME", help="of the view, if the stream has several, or there is none")
-    parser.add_argument("--overwrite", action="store_true", help="replace a version of another name or stream")
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="its input files")
+    parser.add_argument("--every", metavar="TIME", help="repeat at this interval, such as 1h, until Ctrl-C")
+    parser.add_argument("--views", action="append", metavar="DIR", help="search path (default: . and views)")
+    parser.add_argument("--state", metavar="DIR", help="the stream's state (default: recorded in the view)")
+    parser.add_argument("--name", metavar="NAME", help="view name, if the stream has several or there is no stream")
+    parser.add_argument("--overwrite", action="store_true", help="replace a view of another name or stream")
     parser.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores)")
-    parser.add_argument("--memory", metavar="SIZE", help="that the job may hold (default: half of what is available)")
-    parser.add_argument("-q", "--quiet", action="store_true", help="no line for each version")
-    parser.add_argument("-v", "--verbose", action="store_true", help="tracebacks of mrcore's own")
+    parser.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    parser.add_argument("-q", "--quiet", action="store_true", help="do not report new versions")
+    add_verbose(parser)
 
 
 def find_view(arguments: argparse.Namespace, *, may_be_new: bool = False) -> bytes:

@@ -6,41 +6,34 @@ import argparse
 
 from mrcore.cli.follow import add_follow, check_follows, follow
 from mrcore.cli.options import add_common, add_keys, add_selection, add_verb, keys_of
+from mrcore.cli.parser import Commands
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
 
 _EXAMPLES = """\
-  mrcore wordcount --top 20 book.txt
-  mrcore wordcount --lower --tokenizer unicode -o counts/ corpus/
-  zcat logs.gz | mrcore wordcount -
-  mrcore wordcount --follow --every 1s logs/*.log
+mrcore wordcount --top 20 book.txt
+mrcore wordcount --lower --tokenizer unicode -o counts/ corpus/
+zcat logs.gz | mrcore wordcount
+mrcore wordcount --follow --every 1s app.log
 """
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
+def add_parser(verbs: Commands) -> None:
     """Adds the verbs."""
-    parser = add_verb(
-        verbs,
-        "wordcount",
-        short="count words: 'word TAB count' lines, sorted by word",
-        about="Counts words exactly and prints 'word TAB count' lines, sorted by the words' bytes.",
-        examples=_EXAMPLES,
-    )
+    about = "Count words exactly and print 'word TAB count' lines, sorted bytewise by word."
+    parser = add_verb(verbs, "wordcount [options] [PATH ...]", "count words", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
     add_selection(add_keys(parser))
     add_common(parser)
     add_follow(parser)
     best = add_verb(
-        verbs,
-        "top",
-        short="the K most frequent words",
-        about="Prints the K most frequent words as 'word TAB count' lines, by count, then word.",
-        examples="  mrcore top 20 book.txt\n",
+        verbs, "top [options] K [PATH ...]", "print the most frequent words", "mrcore top 20 book.txt",
+        about="Print the K most frequent words as 'word TAB count' lines, sorted by count, then word.",
     )
     best.set_defaults(run=run, min_count=1, follow=False, every=None, state=None)
-    best.add_argument("top", type=int, metavar="K", help="how many")
+    best.add_argument("top", type=int, metavar="K", help="number of words")
     add_keys(best)
     add_common(best, parts=False)
 

@@ -7,26 +7,19 @@ import os
 import signal
 import time
 
-from mrcore.cli.service import add_service_verb, serve, write_line
+from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.service import serve, write_line
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.cli.stop_requests import Requests
     from mrcore.distributed.worker.start import RunningWorker
 
-_ABOUT = """\
-Runs tasks of a cluster's jobs on this machine, and gives their outputs to other workers.
-"""
-_EXAMPLES = """\
-example:
-  mrcore worker --coordinator 192.168.1.10
+_NOTES = """\
+Tasks keep running during a network outage. A worker that restarts with the same --dir keeps its task outputs.
 
-Other workers connect to port 7462 of this machine, or to the next free one. After a break of the
-network the worker goes on with what it runs. Started again with the same --dir, it still has
-the outputs that it had.
-
-After SIGTERM the worker drains: it takes no new tasks, and stays until its tasks have ended and no
-job needs its outputs, for --patience at most. A second signal, or Ctrl-C, ends it at once.
+On SIGTERM the worker drains: it accepts no new tasks, and exits when its tasks have finished and no job needs its
+outputs, or after --patience. A second signal or Ctrl-C stops it at once.
 """
 PATIENCE_S = 60
 """Systemd kills a service 90 seconds after SIGTERM, and a worker may need 20 of them to close."""
@@ -35,30 +28,33 @@ _LOOK_S = 0.05
 _TASK_BYTES_MIN = 16 << 20
 
 
-def add_parser(verbs: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Adds the verb."""
-    parser = add_service_verb(verbs, "worker", "run tasks for a cluster", _ABOUT, _EXAMPLES)
+def add_parser(verbs: Commands) -> None:
+    """Adds the command."""
+    example = "mrcore worker --coordinator 10.0.0.1 -j 8 --memory 16G"
+    parser = add_command(verbs, "worker [options]", "run a cluster worker", example, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
-    parser.add_argument(
-        "--coordinator", metavar="HOST[:PORT]", help="several with commas (default: $MRCORE_COORDINATOR)"
+    common, network = parser.common, parser.group("network")
+    common.add_argument(
+        "--coordinator", metavar="HOST[:PORT]", help="addresses, separated by commas (default: $MRCORE_COORDINATOR)"
     )
-    parser.add_argument("--token-file", metavar="FILE", help="has the cluster's join token")
-    parser.add_argument("-j", "--workers", type=int, metavar="N", help="tasks at a time (default: cores)")
-    parser.add_argument("--memory", metavar="SIZE", help="for all tasks together (default: half of what is available)")
-    parser.add_argument("--dir", metavar="DIR", help="for files (default: ~/.local/state/mrcore/worker)")
-    parser.add_argument("--disk", metavar="SIZE", help="what these files may take (default: no limit)")
-    parser.add_argument(
-        "--data-port", type=int, metavar="PORT",
-        help="the only port that it opens (default: $MRCORE_DATA_PORT, or the first free one from 7462)",
-    )  # fmt: skip
-    parser.add_argument("--advertise", metavar="HOST[:PORT]", help="where others reach this machine's data port")
-    parser.add_argument("--host", metavar="NAME", help="the machine that fails with this worker (default: its name)")
-    parser.add_argument("--plain-data", action="store_true", help="send outputs without TLS: for closed networks only")
-    parser.add_argument("--pin", metavar="PIN", help="the coordinator's certificate, as it prints it")
-    parser.add_argument(
+    common.add_argument("--token-file", metavar="FILE", help="file with the cluster's join token")
+    common.add_argument("-j", "--workers", type=int, metavar="N", help="concurrent tasks (default: cores)")
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    common.add_argument("--dir", metavar="DIR", help="data directory (default: ~/.local/state/mrcore/worker)")
+    common.add_argument("--disk", metavar="SIZE", help="disk budget for --dir (default: no limit)")
+    common.add_argument(
         "--patience", type=int, default=PATIENCE_S, metavar="SECONDS",
-        help=f"how long it may drain after SIGTERM (default: {PATIENCE_S})",
-    )  # fmt: skip
+        help=f"drain timeout after SIGTERM (default: {PATIENCE_S})",
+    )
+    add_verbose(parser)
+    network.add_argument(
+        "--data-port", type=int, metavar="PORT",
+        help="port for other workers, the only one it opens (default: $MRCORE_DATA_PORT, or the first free from 7462)",
+    )
+    network.add_argument("--advertise", metavar="HOST[:PORT]", help="address at which others reach the data port")
+    network.add_argument("--host", metavar="NAME", help="failure domain of this worker (default: the host name)")
+    network.add_argument("--plain-data", action="store_true", help="send outputs without TLS; trusted networks only")
+    network.add_argument("--pin", metavar="PIN", help="certificate pin, as printed by the coordinator")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

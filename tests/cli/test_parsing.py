@@ -12,23 +12,25 @@ VERBS = sorted(below(build_parser()))
 
 
 @pytest.mark.parametrize(("line", "said"), [
-    ("wordcuont x", "no verb 'wordcuont': did you mean 'wordcount'?: see 'mrcore --help'"),
+    ("wordcuont x", "unknown command 'wordcuont': did you mean 'wordcount'?: see 'mrcore --help'"),
     ("WordCount x", "did you mean 'wordcount'?"), ("ngram x", "did you mean 'ngrams'?"),
-    ("job list", "did you mean 'jobs'?"), ("qqq", "no verb 'qqq': there are wordcount, top, ngrams"),
-    ("jobs lst", "no action 'lst': did you mean 'list'?: see 'mrcore jobs --help'"),
-    ("jobs qqq", "no action 'qqq': there are list, show, logs, cancel"),
-    ("wordcount --toknizer ascii x", "no option --toknizer: did you mean '--tokenizer'?: see 'mrcore wordcount --"),
-    ("wordcount --min_count=3 x", "no option --min_count: did you mean '--min-count'?"),
-    ("run --out o j.py x", "no option --out: did you mean '--output'?"),
-    ("jobs show --jsn last", "no option --jsn: did you mean '--json'?: see 'mrcore jobs show --help'"),
+    ("job list", "did you mean 'jobs'?"), ("qqq", "unknown command 'qqq': choose one of wordcount, top, ngrams"),
+    ("jobs lst", "unknown command 'lst': did you mean 'list'?: see 'mrcore jobs --help'"),
+    ("jobs qqq", "unknown command 'qqq': choose one of list, show, logs, cancel"),
+    ("wordcount --toknizer ascii x",
+     "unknown option --toknizer: did you mean '--tokenizer'?: see 'mrcore wordcount --"),
+    ("wordcount --min_count=3 x", "unknown option --min_count: did you mean '--min-count'?"),
+    ("run --out o j.py x", "unknown option --out: did you mean '--output'?"),
+    ("jobs show --jsn last", "unknown option --jsn: did you mean '--json'?: see 'mrcore jobs show --help'"),
     ("trace --overwite last", "did you mean '--overwrite'?"),
     ("simulate --sed 1 --seeds 0:1", "did you mean '--seed'?"),
-    ("wordcount --zzz x", "no option --zzz: see 'mrcore wordcount --help'"), ("wordcount -k x", "no option -k"),
+    ("wordcount --zzz x", "unknown option --zzz: see 'mrcore wordcount --help'"),
+    ("wordcount -k x", "unknown option -k"),
     ("--versoin", "did you mean '--version'?: see 'mrcore --help'"),
     ("wordcount --progress onn x", "argument --progress: invalid choice: 'onn': did you mean 'on'?"),
     ("wordcount --progress 7 x", "invalid choice: '7': choose one of auto, on, off"),
-    ("completion bahs", "did you mean 'bash'?"), ("completion bash now", "one argument too many: now"),
-    ("jobs show a b", "one argument too many: b"), ("trace last -- b", "one argument too many: b"),
+    ("completion bahs", "did you mean 'bash'?"), ("completion bash now", "unexpected argument: now"),
+    ("jobs show a b", "unexpected argument: b"), ("trace last -- b", "unexpected argument: b"),
 ])  # fmt: skip
 def test_what_was_mistyped_and_what_it_may_have_been(line, said):
     with pytest.raises(UsageError) as caught:
@@ -38,7 +40,7 @@ def test_what_was_mistyped_and_what_it_may_have_been(line, said):
 
 
 @pytest.mark.parametrize(("line", "start", "some"), [
-    ("", "usage: mrcore [", "mrcore wordcount --top 20"), ("help", "usage: mrcore [", "'mrcore help VERB'"),
+    ("", "usage: mrcore [", "mrcore wordcount --top 20"), ("help", "usage: mrcore [", "'mrcore help COMMAND'"),
     ("jobs", "usage: mrcore jobs", "list"), ("help jobs", "usage: mrcore jobs", "cancel"),
     ("help jobs show", "usage: mrcore jobs show", "--json"), ("help help", "usage: mrcore help", "jobs show"),
     *((f"help {verb}", f"usage: mrcore {verb}", "--help") for verb in VERBS),
@@ -53,9 +55,9 @@ def test_help(capsys, line, start, some):
 
 
 @pytest.mark.parametrize(("line", "said"), [
-    ("help wordcuont", "no verb 'wordcuont': did you mean 'wordcount'?"),
-    ("help jobs sho", "no action 'sho' of 'mrcore jobs': did you mean 'show'?"),
-    ("help doctor x", "no action 'x' of 'mrcore doctor': there are none"),
+    ("help wordcuont", "unknown command 'wordcuont': did you mean 'wordcount'?"),
+    ("help jobs sho", "unknown command 'sho' of 'mrcore jobs': did you mean 'show'?"),
+    ("help doctor x", "unknown command 'x' of 'mrcore doctor': it has no subcommands"),
 ])  # fmt: skip
 def test_help_about_what_is_not_there(line, said):
     arguments = parse(line.split())

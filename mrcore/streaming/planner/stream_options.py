@@ -92,20 +92,19 @@ def _path(name: str, kind: str) -> Callable[[Any], bytes]:
 
 OPTIONS = {
     "sync": Option(
-        "what a power failure may take: nothing, a second (default), or more", choices=("epoch", "interval", "none")
+        "output that a power failure can lose: nothing (epoch), about a second (interval, the default), or more (none)",
+        choices=("epoch", "interval", "none"),
     ),
     "epoch": Option(
-        "the least time between epochs (default: windows at once, other rows after 100ms)", "TIME", _duration("epoch")
+        "minimum time between epochs (default: 100ms; none for closed windows)", "TIME", _duration("epoch")
     ),
-    "snapshot": Option("the state is written down so often (10s)", "TIME", _duration("snapshot", least=1)),
-    "compact": Option("merge files of old epochs, up to this size", "SIZE", _compact),
-    "on_gap": Option("if input was deleted before it was read (default: fail)", choices=("fail", "skip")),
-    "upgrade": Option("go on with changed steps, or with fewer inputs"),
-    "skip_bad": Option("bad rows that may be skipped: a number in all, or a percentage", "N", _skip_bad),
-    "skipped": Option(
-        "append them to this file (default: skipped.jsonl in the state)", "FILE", _path("skipped", "file")
-    ),
-    "olddir": Option("a folder elsewhere into which the logs are rotated", "DIR", _path("olddir", "folder")),
+    "snapshot": Option("checkpoint interval (default: 10s)", "TIME", _duration("snapshot", least=1)),
+    "compact": Option("merge the files of old epochs up to this size", "SIZE", _compact),
+    "on_gap": Option("when unread input was deleted (default: fail)", choices=("fail", "skip")),
+    "upgrade": Option("resume with changed transformations or fewer inputs"),
+    "skip_bad": Option("skip up to N malformed or failing rows; a total or a percentage", "N", _skip_bad),
+    "skipped": Option("dead-letter file (default: skipped.jsonl in --state)", "FILE", _path("skipped", "file")),
+    "olddir": Option("directory into which logs are rotated", "DIR", _path("olddir", "folder")),
 }
 
 
