@@ -22,7 +22,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Clock, TypesOf, check_condition, columns_made
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
-from mrcore.formats.row_form import Column, Columnar, check_type
+from mrcore.formats.row_form import Column, Columnar, check_type, file_format
 from mrcore.plan import nodes
 from mrcore.plan.clocks import clocked
 from mrcore.plan.key_checks import check_keys, check_words
@@ -1266,6 +1266,17 @@ class Dataset(Generic[T_co]):
         how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
         return self._write(self._sink("write_ipc", "arrow", path, how), executor, split, stream, run=run)
 
+    def write_files(
+        self, path: Path, *, format: str, reducers: int | None = None, split: int | str | None = None,  # noqa: A002
+        single: bool = False, partition_by: Names = (), overwrite: bool = False, resume: bool = False,
+        executor: Executor | None = None, run: bool = True, compression: str = "auto", **stream: Any,
+    ) -> Any:  # fmt: skip
+        """Writes rows in any format of :func:`mrcore.read_files`. Everything else is as in :meth:`write_csv`."""
+        from mrcore.formats.table_formats import check_format
+
+        how = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
+        return self._write(self._sink("write_files", check_format(format), path, how), executor, split, stream, run=run)
+
     def write_view(
         self, path: Path, *, name: str | None = None, key: str | Sequence[str] = (), overwrite: bool = False,
         executor: Executor | None = None,
@@ -1511,13 +1522,12 @@ def _stored_schema(plan: nodes.Node, columns: tuple[Column, ...]) -> Any:
         return None
     if any(column.in_path for column in columns) or all(column.type != "json" for column in columns):
         return None
-    from mrcore.formats.arrow_ipc import open_table
     from mrcore.formats.inputs import find_inputs
     from mrcore.storage.mapped import open_input
 
     for first in find_inputs(plan.paths)[:1]:
         with open_input(first.path, first.state) as fd:
-            return open_table(plan.form, fd, first.path).schema_given(columns)
+            return file_format(plan.form).open(fd, first.path).schema_given(columns)
     return None
 
 

@@ -22,7 +22,7 @@ STEPS = frozenset({
     "with_time", "words",
 })  # fmt: skip
 """The methods that streams have between their reader and their end."""
-ENDS = frozenset({"submit", "write_csv", "write_ipc", "write_jsonl", "write_parquet", "write_tsv"})
+ENDS = frozenset({"submit", "write_csv", "write_files", "write_ipc", "write_jsonl", "write_parquet", "write_tsv"})
 
 
 class _Call(NamedTuple):

@@ -18,8 +18,7 @@ import os
 import struct
 from typing import Any
 
-from mrcore.formats.parquet import BATCH_ROWS, MEMORY, ParquetFile, RowGroup, TableFile
-from mrcore.formats.row_form import Arrow
+from mrcore.formats.parquet import BATCH_ROWS, MEMORY, RowGroup, TableFile
 from mrcore.formats.table_writer import TableWriter
 
 TYPE_CHECKING = False
@@ -27,7 +26,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.row_form import Columnar
 
 MAGIC = b"ARROW1"
 STREAM = b"\xff\xff\xff\xff"  # with which a stream begins
@@ -129,13 +127,3 @@ class ArrowWriter(TableWriter):
 
     def _write_group(self, table: Any) -> None:
         self._file.write_table(table.combine_chunks())
-
-
-def open_table(form: Columnar, fd: int, path: bytes) -> ParquetFile | ArrowFile:
-    """Returns an open file of a form; ``fd`` is a descriptor that the caller closes.
-
-    Raises:
-        InputError: it is none, or a damaged one.
-        UsageError: pyarrow is missing.
-    """
-    return ArrowFile(fd, path) if isinstance(form, Arrow) else ParquetFile(fd, path)

@@ -19,6 +19,10 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.formats.table_writer import TableWriter
 
+FORMATS: dict[str, FileFormat] = {}
+COLUMNAR: dict[str, FileFormat] = {}
+SUFFIXES: dict[bytes, str] = {}  # to the names of formats
+
 
 class FileFormat(NamedTuple):
     """A format of files of rows.
@@ -66,19 +70,23 @@ def _load(reference: str) -> Any:
     return getattr(importlib.import_module(module), name)
 
 
-FORMATS = {one.name: one for one in (
-    FileFormat("csv", "CSV", (b".csv", b".tsv"), "csv"),
-    FileFormat("jsonl", "JSON lines", (b".jsonl", b".ndjson", b".json"), "jsonl"),
-    FileFormat(
-        "parquet", "Parquet", (b".parquet", b".pq"), "parquet", is_compressed=True, has_statistics=True,
-        magic=(b"PAR1\x15", b"PARE\x15"), trailers=(b"PAR1",),  # 15 begins a page header or the footer
-        reader="mrcore.formats.parquet:ParquetFile", writer="mrcore.formats.table_writer:ParquetWriter",
-    ),
-    FileFormat(
-        "arrow", "Arrow", (b".arrow", b".feather", b".ipc"), "ipc",
-        magic=(b"ARROW1\0\0", b"\xff\xff\xff\xff??\0\0?\0\0\0"), trailers=(b"ARROW1", b"\xff\xff\xff\xff\0\0\0\0"),
-        reader="mrcore.formats.arrow_ipc:ArrowFile", writer="mrcore.formats.arrow_ipc:ArrowWriter",
-    ),
-)}  # fmt: skip
-COLUMNAR = {name: one for name, one in FORMATS.items() if one.reader}
-SUFFIXES = {suffix: one.name for one in FORMATS.values() for suffix in one.suffixes}
+def register(entry: FileFormat) -> None:
+    """Adds a format. Other modules derive constants from the table, so all entries precede their import."""
+    FORMATS[entry.name] = entry
+    SUFFIXES.update(dict.fromkeys(entry.suffixes, entry.name))
+    if entry.reader:
+        COLUMNAR[entry.name] = entry
+
+
+register(FileFormat("csv", "CSV", (b".csv", b".tsv"), "csv"))
+register(FileFormat("jsonl", "JSON lines", (b".jsonl", b".ndjson", b".json"), "jsonl"))
+register(FileFormat(
+    "parquet", "Parquet", (b".parquet", b".pq"), "parquet", is_compressed=True, has_statistics=True,
+    magic=(b"PAR1\x15", b"PARE\x15"), trailers=(b"PAR1",),  # byte 15 begins a page header or the footer
+    reader="mrcore.formats.parquet:ParquetFile", writer="mrcore.formats.table_writer:ParquetWriter",
+))  # fmt: skip
+register(FileFormat(
+    "arrow", "Arrow", (b".arrow", b".feather", b".ipc"), "ipc",
+    magic=(b"ARROW1\0\0", b"\xff\xff\xff\xff??\0\0?\0\0\0"), trailers=(b"ARROW1", b"\xff\xff\xff\xff\0\0\0\0"),
+    reader="mrcore.formats.arrow_ipc:ArrowFile", writer="mrcore.formats.arrow_ipc:ArrowWriter",
+))  # fmt: skip
