@@ -1,11 +1,11 @@
-"""One of several coordinators of a cluster that check each other: f of 3f + 1 may lie, and the cluster goes on.
+"""A coordinator whose log is replicated with PBFT: a group of 3f + 1 tolerates f Byzantine faults.
 
 ::
 
     worker ──▶ all coordinators ──▶ PbftReplica: one order of all requests ──▶ ClusterMachine ──▶ worker
                (a signed request)   (they vote)                               (each has one)      (does what f + 1 say)
 
-The state directory is as that of :mod:`mrcore.distributed.coordinator.server`, but for these::
+The state directory is that of :mod:`mrcore.distributed.coordinator.server`, with these additions::
 
     pbft/           this coordinator's votes, and its last states
     seat            which coordinator of which cluster it is
@@ -14,9 +14,7 @@ The state directory is as that of :mod:`mrcore.distributed.coordinator.server`, 
 from __future__ import annotations
 
 import functools
-import os
 import select
-import threading
 import time
 from typing import Any
 
@@ -25,9 +23,8 @@ import msgspec
 from mrcore.cluster.pbft.config import PbftConfig
 from mrcore.cluster.pbft.messages import Message, encode
 from mrcore.distributed.coordinator.blob_copies import BlobCopies
-from mrcore.distributed.coordinator.home import BLOB_BYTES_MAX, Door
-from mrcore.distributed.coordinator.state_folder import PBFT, claim_state, own_folder
-from mrcore.distributed.limited_log import LimitedLog
+from mrcore.distributed.coordinator.replicated import ReplicatedCoordinator
+from mrcore.distributed.coordinator.state_folder import PBFT
 from mrcore.distributed.pbft.client_desk import ClientDesk
 from mrcore.distributed.pbft.clients import is_coordinator, key_of_client, number_of_coordinator, speaking
 from mrcore.distributed.pbft.cluster_machine import AWAY_NS, ClusterMachine, Facts
@@ -37,12 +34,9 @@ from mrcore.distributed.pbft.receipts import statement
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.net.addresses import parse_addresses
 from mrcore.net.certificates import own_certificate
-from mrcore.net.event_loop import EventLoop
 from mrcore.net.process_clock import process_clock
 from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.net.signatures import SignatureBook, SigningKey
-from mrcore.storage.blobs import BlobStore
-from mrcore.storage.clock_file import ClockFile
 from mrcore.version import __version__
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.frames import FRAME_MAX
@@ -64,7 +58,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.pbft.membership import Membership
     from mrcore.net.greeting import Known, PeerConnection
 
-LOOK_S, CLOSE_S = 1.0, 10.0
+TICK_S = 1.0
 
 
 class Ordered(msgspec.Struct, frozen=True, array_like=True, tag="ordered"):
@@ -77,47 +71,29 @@ _ANY: Any = Introduce | Ordered | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
 _DECODER: msgspec.msgpack.Decoder[Introduce | Ordered | Copying] = msgspec.msgpack.Decoder(_ANY)
 
 
-class PbftCoordinator:
-    """See the module. The constructor listens; after that, all happens on the thread of ``loop``.
+class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
+    """One member of a PBFT group: it orders clients' requests with its peers, and executes each one.
 
     Args:
-        options: as for a coordinator that is alone. Its tokens have the key of this one.
-        members: all coordinators.
-        key: with which this one signs.
+        key: this member's signing key.
 
     Attributes:
-        addresses: where it listens.
-        machine: runs what was ordered.
-
-    Raises:
-        UsageError: the state directory is that of another coordinator, or has lost its log.
-        MrcoreError: its log cannot be opened, or the system does not let it listen.
+        machine: the replicated state machine.
     """
 
     def __init__(
         self, options: ServerOptions, members: Membership, key: SigningKey, secret: bytes,
         config: PbftConfig | None = None,
     ) -> None:  # fmt: skip
-        self._options, self._members, self._note = options, members, LimitedLog(options.note)
-        self._key, self.number, folder = key, members.coordinators.index(key.public), options.folder
-        self._lock, clock = claim_state(folder, PBFT), process_clock()
-        clock.keep(clock_file := ClockFile(os.path.join(folder, b"clock")), options.note)
-        self._end_stamps = functools.partial(clock.release, clock_file)
-        self._is_over = False
+        self._members, self._key, self.number = members, key, members.coordinators.index(key.public)
         self._signatures = SignatureBook()
-        self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
-        try:
-            disk = open_disk(folder, members.fingerprint, self.number)
-        except BaseException:
-            self._leave_folder()
-            raise
-        self.loop, self._files = EventLoop(), EventLoop()  # files have a thread of their own: a disk may take seconds
-        with self.loop.holding():  # the others may call before all is here
-            self._assemble(disk, secret, config or PbftConfig(size=len(members.addresses)))
+        super().__init__(
+            options, PBFT, lambda: open_disk(options.folder, members.fingerprint, self.number),
+            lambda disk: self._assemble(disk, secret, config or PbftConfig(size=len(members.addresses))),
+        )  # fmt: skip
         self.loop.soon(lambda: self.loop.add(self))
 
     def _assemble(self, disk: PbftDisk, secret: bytes, config: PbftConfig) -> None:
-        """Makes the parts that know of each other."""
         options, members, folder = self._options, self._members, self._options.folder
         others = [number for number in range(len(members.addresses)) if number != self.number]
         self._copies = BlobCopies(
@@ -136,28 +112,21 @@ class PbftCoordinator:
             number: ReplicaConnection(self.loop, parse_addresses(members.addresses[number], 0)[0], me, tokens, self)
             for number in others
         }
-        self._inward: dict[PeerConnection, str] = {}  # and the numbers of those who have introduced themselves
-        self._next_look_ns, self._was_behind = 0, False
-        self._door = Door(folder, options.addresses, options.tokens, self.loop, self._admit, options.note)
-        self.addresses = self._door.addresses
-
-    @property
-    def is_alive(self) -> bool:
-        """Whether this coordinator takes part."""
-        return self.loop.is_alive and self._files.is_alive and not self._is_over
+        self._incoming: dict[PeerConnection, str] = {}  # and the numbers of those who have introduced themselves
+        self._next_tick_ns, self._was_behind = 0, False
 
     def tell_metrics(self, told: Callable[[str], None]) -> None:
         """Calls ``told`` with the metrics of the cluster, and with those of this process. Any thread may call this."""
         self.loop.soon(lambda: told(self.machine.metrics() + self.runner.times.text()))
 
     def _verify(self, who: int | str, data: bytes, signature: bytes) -> bool:
-        """Says whether a coordinator, or a client, has signed something."""
+        """Verifies the signature of a coordinator or a client."""
         if isinstance(who, str) and not is_coordinator(who):
             return self._signatures.holds(key_of_client(who), data, signature)
         number, keys = number_of_coordinator(who) if isinstance(who, str) else who, self._members.coordinators
         return 0 <= number < len(keys) and self._signatures.holds(keys[number], data, signature)
 
-    # ---- what the replica wants: see mrcore.distributed.pbft.pbft_runner.RunnerOwner ------------------------------
+    # ---- PBFT actions: see mrcore.distributed.pbft.pbft_runner.RunnerOwner ------------------------------
 
     def send(self, to: int | str, message: Message) -> None:
         """Sends a message to a coordinator, or the answer to a request."""
@@ -167,25 +136,18 @@ class PbftCoordinator:
             self._links[to].send(msgspec.msgpack.encode(Ordered(message)))
 
     def change_view(self, action: ReportView) -> None:
-        """Writes into the log who leads."""
+        """Logs the primary of a new view."""
         if action.is_active:
             self._note(f"coordinator {action.primary + 1} leads in view {action.view}")
 
-    def fail(self, error: Exception) -> None:
-        """Ends: what this coordinator says could be forgotten."""
-        self._options.note(f"the coordinator ends: {type(error).__name__}: {error}")
-        self._is_over = True
-        self._door.close()
-        self._end_connections()
-
-    # ---- what the machine says: see mrcore.distributed.pbft.cluster_machine.Outside -------------------------------
+    # ---- state machine output: see mrcore.distributed.pbft.cluster_machine.Outside -------------------------------
 
     def say(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
-        """Tells a client."""
+        """Sends a reply to a client."""
         self._desk.say(client, Said(connection, number, data, is_over))
 
     def forget(self) -> None:
-        """Hears that all will be said again."""
+        """Drops buffered replies and pins, because the state machine will emit them again."""
         self._desk.forget()
         pinned, self._pinned = self._pinned, {}
         for owner in pinned:  # steps may have ended of which this coordinator has not heard
@@ -200,30 +162,30 @@ class PbftCoordinator:
         self._files.soon(lambda: self._copies.settle(step, blobs))
 
     def pin(self, owner: str, names: Sequence[str]) -> None:
-        """Keeps files."""
+        """Protects blobs from eviction."""
         self._pinned[owner] = None
         self._files.soon(lambda: self.blobs.pin(owner, names))
 
     def unpin(self, owner: str) -> None:
-        """Lets files go."""
+        """Releases pinned blobs."""
         self._pinned.pop(owner, None)
         self._files.soon(lambda: self.blobs.unpin(owner))
 
-    # ---- what clients say: see mrcore.distributed.pbft.client_desk.DeskOwner --------------------------------------
+    # ---- client requests: see mrcore.distributed.pbft.client_desk.DeskOwner --------------------------------------
 
     @property
     def standing(self) -> Standing:
-        """Where this coordinator is in the order."""
+        """This replica's view and sequence number."""
         replica = self.runner.replica
         return Standing(replica.views.view, replica.execution.last, self.machine.said)
 
     def take_request(self, request: Request) -> None:
-        """Has a request ordered."""
+        """Submits a request for ordering."""
         if not is_coordinator(request.client):
             self.runner.request(request)
 
     def take_blobs(self, client: str, message: OfferBlobs | AskPiece | BlobPiece) -> None:
-        """Gets and gives files."""
+        """Handles a message of a blob transfer."""
         self._files.soon(lambda: self._copies.take(client, message))
 
     def meet(self, client: str) -> None:
@@ -231,12 +193,12 @@ class PbftCoordinator:
         self._files.soon(lambda: self._copies.met(client))
 
     def prove(self, step: str) -> bytes:
-        """Signs what a step has come to, as far as this coordinator knows."""
+        """Signs a step's outputs as this replica knows them."""
         outputs = self.machine.outputs(step)
         return self._key.sign(statement(step, outputs)) if outputs else b""
 
     def lose(self, client: str, connection: int, *, is_broken: bool) -> None:
-        """Tells all coordinators of a client that is gone."""
+        """Reports a disconnected client to the group."""
         self._files.soon(lambda: self._copies.leave(client))
         if self.machine.callers.get(client) == connection:  # else it has said goodbye
             self.runner.notice(client, connection, is_broken=is_broken)
@@ -248,41 +210,38 @@ class PbftCoordinator:
         elif (link := self._links.get(int(name))) is not None:
             link.send(msgspec.msgpack.encode(message))
 
-    # ---- connections that this coordinator has made: see mrcore.net.reconnecting.ReplicaHandler --------
+    # ---- outgoing connections: see mrcore.net.reconnecting.ReplicaHandler --------
 
     def on_connected(self, link: ReplicaConnection) -> None:
-        """Says who this is."""
+        """Introduces this replica."""
         number = next(number for number, one in self._links.items() if one is link)
         link.send(msgspec.msgpack.encode(self._introduction(number)))
         self._files.soon(lambda: self._copies.met(str(number)))
 
     def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
-        """Raises ProtocolError: a coordinator speaks on the connections that it has made."""
+        """Raises ProtocolError: a peer sends only on its own outgoing connections."""
         raise ProtocolError("unexpected message on an outgoing peer connection")
 
     def on_auth_failed(self, link: ReplicaConnection, error: AuthenticationError) -> None:
-        """Notes that a token is wrong."""
+        """Logs the rejected token."""
         self._note(f"{link.address}: {error}")
 
     def _introduction(self, to: int) -> Introduce:
         members = self._members
         return Introduce(str(to), str(self.number), __version__, members.addresses, "-", "", members.name, "")
 
-    # ---- connections that others have made ----------------------------------------------------------------------
+    # ---- incoming connections ----------------------------------------------------------------------------------
 
     def _admit(self, known: Known) -> None:
         if known.peer.role is not Role.PEER:
             self._desk.admit(known)
             return
         frames = StampedFrames(process_clock(), FRAME_MAX)
-        self._inward[known.connection] = ""
+        self._incoming[known.connection] = ""
         hear = functools.partial(self._hear, known.connection, frames)
-        self._loop_watch(known.connection, hear)
+        self.loop.watch(known.connection.fd, select.POLLIN, hear)
         if known.rest:
             hear(0, known.rest)
-
-    def _loop_watch(self, connection: PeerConnection, hear: functools.partial[None]) -> None:
-        self.loop.watch(connection.fd, select.POLLIN, hear)
 
     def _hear(self, connection: PeerConnection, frames: StampedFrames, mask: int, data: bytes | None = None) -> None:
         if mask & select.POLLOUT:
@@ -291,18 +250,18 @@ class PbftCoordinator:
         try:
             for payload in frames.feed(data or b""):
                 message = decode_payload(_DECODER, payload)
-                if not self._inward[connection]:
-                    self._inward[connection] = self._meet(message)
-                self._take(self._inward[connection], message)
+                if not self._incoming[connection]:
+                    self._incoming[connection] = self._meet(message)
+                self._take(self._incoming[connection], message)
         except (AuthenticationError, ProtocolError) as error:
             self._note(f"refused a coordinator: {error}")
             data = b""
         if data == b"":
-            self._inward.pop(connection, None)
+            self._incoming.pop(connection, None)
             connection.abort()
 
     def _meet(self, message: object) -> str:
-        """Returns the number of who speaks.
+        """Checks an introduction, and returns the number of the peer.
 
         Raises:
             ProtocolError: it belongs to another cluster, or has another list of its members.
@@ -325,17 +284,17 @@ class PbftCoordinator:
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
 
-    timeout_s = LOOK_S
+    timeout_s = TICK_S
 
     def work(self, now_ns: int) -> None:
-        """Looks for clients that are gone, and at the clock."""
-        if now_ns >= self._next_look_ns:
-            self._next_look_ns = now_ns + int(LOOK_S * 1e9)
+        """Detects disconnected clients and clock skew."""
+        if now_ns >= self._next_tick_ns:
+            self._next_tick_ns = now_ns + int(TICK_S * 1e9)
             self._desk.look(self.machine.callers)
-            self._look_at_clock()
+            self._check_clock()
 
-    def _look_at_clock(self) -> None:
-        """Says once that the time of the order is ahead of this machine's."""
+    def _check_clock(self) -> None:
+        """Warns once if the log's time is ahead of the local clock."""
         replica = self.runner.replica
         ahead_ns = replica.execution.time_ns - time.time_ns()
         if ahead_ns > replica.config.clock_ns_max and not self._was_behind:
@@ -347,37 +306,12 @@ class PbftCoordinator:
         elif ahead_ns <= 0:
             self._was_behind = False
 
-    def leave(self, error: BaseException | None) -> None:
-        """Notes the error that ended the thread, if there was one."""
-        self._is_over = True
-        if error is not None:
-            self._options.note(f"the coordinator ends: {type(error).__name__}: {error}")
-
-    def _end_connections(self) -> None:
+    def _close_connections(self) -> None:
         for link in self._links.values():
             link.close()
-        for connection in list(self._inward):
+        for connection in list(self._incoming):
             connection.close()
         self._desk.close()
 
-    def close(self) -> None:
-        """Ends this coordinator in order. The others go on."""
-        done = threading.Event()
-
-        def stop() -> None:
-            self._is_over = True
-            self._door.close()
-            self._end_connections()
-            done.set()
-
-        self.loop.soon(stop)
-        done.wait(CLOSE_S)
+    def _close_log(self) -> None:
         self.runner.close()
-        for loop in (self.loop, self._files):
-            loop.close()
-        self._copies.close()
-        self._leave_folder()
-
-    def _leave_folder(self) -> None:
-        self._end_stamps()
-        os.close(self._lock)

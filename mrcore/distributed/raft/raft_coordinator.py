@@ -1,12 +1,12 @@
-"""One of several coordinators of a cluster, of which one leads: when it dies, the next one goes on by itself.
+"""A coordinator whose log is replicated with Raft, for automatic failover.
 
-Each has the whole log, and what drivers have sent for their tasks. The one that leads runs a
-:class:`mrcore.distributed.coordinator.server.ClusterServer` for as long as that lasts, as a coordinator does that is
-alone. All others tell workers and drivers where it is::
+Each replica stores the whole log and the blobs that drivers submit. The leader runs a
+:class:`mrcore.distributed.coordinator.server.ClusterServer` for its term, like a single coordinator. Followers redirect
+workers and drivers to it::
 
     worker --> coordinator 2: "1 leads" --> coordinator 1: ClusterServer --> its log --> a quorum of 1, 2 and 3
 
-The state directory is as that of :mod:`mrcore.distributed.coordinator.server`, but for these::
+The state directory is that of :mod:`mrcore.distributed.coordinator.server`, with these additions::
 
     raft/           this coordinator's part of the log, its term and its vote
     coordinators    which state directories the coordinators have
@@ -14,7 +14,6 @@ The state directory is as that of :mod:`mrcore.distributed.coordinator.server`, 
 
 from __future__ import annotations
 
-import functools
 import os
 import threading
 from typing import NamedTuple
@@ -22,10 +21,9 @@ from typing import NamedTuple
 from mrcore.cluster.raft.actions import Role as RaftRole
 from mrcore.cluster.raft.config import RaftConfig
 from mrcore.distributed.coordinator.blob_copies import BlobCopies
-from mrcore.distributed.coordinator.home import BLOB_BYTES_MAX, Door
+from mrcore.distributed.coordinator.replicated import CLOSE_S, ReplicatedCoordinator
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
-from mrcore.distributed.coordinator.state_folder import RAFT, claim_state, own_folder
-from mrcore.distributed.limited_log import LimitedLog
+from mrcore.distributed.coordinator.state_folder import RAFT
 from mrcore.distributed.raft.file_keeper import FileKeeper
 from mrcore.distributed.raft.founding import open_disk
 from mrcore.distributed.raft.group_changes import number_of
@@ -36,10 +34,6 @@ from mrcore.distributed.raft.raft_runner import RaftRunner
 from mrcore.distributed.raft.replica import Replica
 from mrcore.distributed.raft.succession import Succession, uncertainty
 from mrcore.errors import MrcoreError
-from mrcore.net.event_loop import EventLoop
-from mrcore.net.process_clock import process_clock
-from mrcore.storage.blobs import BlobStore
-from mrcore.storage.clock_file import ClockFile
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.greetings import Role
 from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs
@@ -59,69 +53,48 @@ if TYPE_CHECKING:
 CONFIG = RaftConfig(heartbeat_ns=250_000_000, election_ns=1_000_000_000)
 """A coordinator whose process dies is noticed at once, so heartbeats are only for machines and networks that die."""
 COMPACT_BYTES = 16 << 20  # a log larger than this, and than twice the last snapshot, is compacted
-LOOK_S, CHANGE_S, AGAIN_S, CLOSE_S = 0.02, 1.0, 1.0, 10.0
+POLL_S, CHANGE_S, RETRY_S = 0.02, 1.0, 1.0
 
 
-class _Waiting(NamedTuple):
-    """Entries that are not final yet."""
+class _Proposal(NamedTuple):
+    """Proposed entries that are not committed yet."""
 
     last: int  # index of the last one
     told: Callable[[int], None]
 
 
-class RaftCoordinator:
-    """See the module. The constructor listens; after that, all happens on the thread of ``loop``.
-
-    Args:
-        options: as for a coordinator that is alone.
-        group: all coordinators.
+class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
+    """One member of a Raft group: it applies committed entries as a follower, and runs the cluster as the leader.
 
     Attributes:
-        addresses: where it listens.
-        server: what it runs while it leads, else None.
-        replica: what the final entries have come to, unless it leads.
-
-    Raises:
-        UsageError: another coordinator has the state directory.
-        MrcoreError: its log cannot be opened, or the system does not let it listen.
+        server: the cluster server while it leads, else None.
+        replica: the state built from committed entries; None while it leads.
     """
 
     def __init__(self, options: ServerOptions, group: Group, config: RaftConfig | None = None) -> None:
-        self._options, self._group, self._note = options, group, LimitedLog(options.note)
-        folder = options.folder
         if len(group.names) > 1:
-            options.tokens.for_dialler(Role.PEER)  # it says what to do if there is none
-        self._lock, clock = claim_state(folder, RAFT), process_clock()
-        clock.keep(clock_file := ClockFile(os.path.join(folder, b"clock")), options.note)
-        self._end_stamps = functools.partial(clock.release, clock_file)
-        self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
+            options.tokens.for_dialler(Role.PEER)  # raises if the token is missing
+        self._group = group
         self.server: ClusterServer | None = None
-        self._home: RaftHome | None = None
-        self._busy: threading.Thread | None = None  # begins or ends a server
-        self._succession: Succession | None = None
-        self._waiting: list[_Waiting] = []
-        self._lobby = Lobby()
-        self._is_over, self._next_change_ns, self._why_not = False, 0, ""
-        try:
-            disk = open_disk(folder, group)
-        except BaseException:
-            self._leave_folder()
-            raise
-        self._snapshot_bytes, self._bytes, self._applied = len(disk.state.snapshot.data), 0, disk.state.snapshot.index
-        self.loop = EventLoop()
-        with self.loop.holding():  # the others may call before all is here
-            self._assemble(group, disk, config or CONFIG)
+        self._backend: RaftHome | None = None
+        self._busy: threading.Thread | None = None  # starts or stops a server
+        self._takeover: Succession | None = None
+        self._waiting: list[_Proposal] = []
+        self._pending = Lobby()
+        self._next_change_ns, self._why_not = 0, ""
+        super().__init__(
+            options, RAFT, lambda: open_disk(options.folder, group), lambda disk: self._assemble(disk, config or CONFIG)
+        )
         self.loop.soon(lambda: self.loop.add(self))
-        self.loop.soon(self._found)
+        self.loop.soon(self._bootstrap)
 
-    def _assemble(self, group: Group, disk: RaftDisk, config: RaftConfig) -> None:
-        """Makes the parts that know of each other."""
-        options, folder = self._options, self._options.folder
+    def _assemble(self, disk: RaftDisk, config: RaftConfig) -> None:
+        options, folder, group = self._options, self._options.folder, self._group
+        self._snapshot_bytes, self._bytes, self._applied = len(disk.state.snapshot.data), 0, disk.state.snapshot.index
         others = [name for name in group.names if name != group.me]
         self.links = PeerLinks(
             self.loop, group, folder, options.tokens, self._take, self._met, self._lost, options.note
         )
-        self._files = EventLoop()  # blobs have a thread of their own, because a disk may take seconds for a large one
         self._copies = BlobCopies(
             self.blobs, others, lambda name, message: self.loop.soon(lambda: self.links.send(name, message)), self._note
         )
@@ -130,27 +103,20 @@ class RaftCoordinator:
         )
         self.replica: Replica | None = self._keeper.replica_of(disk.state.snapshot)
         self.runner = RaftRunner(self.loop, self.links.me, disk, config, self)
-        self._door = Door(folder, options.addresses, options.tokens, self.loop, self._admit, options.note)
-        self.addresses = self._door.addresses
-
-    @property
-    def is_alive(self) -> bool:
-        """Whether this coordinator takes part."""
-        return self.loop.is_alive and self._files.is_alive and not self._is_over
 
     def tell_metrics(self, told: Callable[[str], None]) -> None:
         """Calls ``told`` with the metrics of the cluster; with none if another one leads. Any thread may call this."""
         told("") if (server := self.server) is None else server.tell_metrics(told)
 
-    # ---- what the node wants: see mrcore.distributed.raft.raft_runner.RunnerOwner --------------------------------
-    # It is in the midst of its actions, so nothing here may call it.
+    # ---- Raft actions: see mrcore.distributed.raft.raft_runner.RunnerOwner --------------------------------
+    # The runner is not reentrant, so these must not call it.
 
     def send(self, to: str, message: Message) -> None:
         """Sends a message to another coordinator."""
         self.links.send(to, message)
 
     def commit(self, action: Commit) -> None:
-        """Takes entries that are final, and tells those who wait for them."""
+        """Applies committed entries, and completes the proposals among them."""
         self._applied = action.start + len(action.entries) - 1
         if self.replica is not None:
             self.replica.apply(action.entries)
@@ -163,38 +129,35 @@ class RaftCoordinator:
             one.told(one.last)
 
     def restore(self, action: Restore) -> None:
-        """Takes a snapshot of the leader."""
+        """Installs a snapshot from the leader."""
         self._applied, self._bytes = action.snapshot.index, 0
         self.replica = self._keeper.replica_of(action.snapshot)
         self._snapshot_bytes = len(action.snapshot.data)
 
     def change_role(self, action: ReportRole) -> None:
-        """Begins to lead, or makes way."""
+        """Starts a leader takeover, or steps down."""
         if action.role is RaftRole.LEADER:
             self._note(f"leads in term {action.term}")
-            self._succession = Succession(self, action.term)
+            self._takeover = Succession(self, action.term)
             return
         self._step_down()
         if action.leader:
             self._note(f"coordinator {number_of(action.leader)} leads in term {action.term}")
-            self._send_on()
+            self._redirect()
 
     def _step_down(self) -> None:
-        """Leaves the cluster to another coordinator, if this one has led."""
-        waiting, self._waiting, self._succession = self._waiting, [], None
+        """Fails pending proposals, and stops the server if there is one."""
+        waiting, self._waiting, self._takeover = self._waiting, [], None
         for one in waiting:
             one.told(0)
         self._files.soon(self._copies.forget)
         if self.server is not None:
             self._note("does not lead any more: leaves all jobs to another coordinator")
-            self._end_server()
+            self._stop_server()
 
     def fail(self, error: Exception) -> None:
-        """Ends: what this coordinator says could be forgotten."""
-        self._options.note(f"the coordinator ends: {type(error).__name__}: {error}")
-        self._is_over = True
-        self._door.close()
-        self.links.close()  # so that the others notice at once
+        """Leaves the group after a fatal error, and steps down."""
+        super().fail(error)
         self._step_down()
 
     def _compact(self) -> None:
@@ -203,13 +166,13 @@ class RaftCoordinator:
             self._snapshot_bytes = len(data)
             self.runner.compact(self._applied, data)
 
-    # ---- the server of the one that leads ---------------------------------------------------------------------
+    # ---- the leader's server ---------------------------------------------------------------------------------
 
-    def _begin(self) -> None:
-        """Begins to run the cluster, on a thread of its own: it has to write first."""
+    def _start_server(self) -> None:
+        """Starts the server on a separate thread, because it waits for its first entries to commit."""
         replica = self.replica
         assert replica is not None
-        self.replica = self._succession = None
+        self.replica = self._takeover = None
         secret = replica.secret or os.urandom(32)
         term = self.runner.node.term
         home = RaftHome(self, RaftLog(self, term, replica, secret, uncertainty()), secret)
@@ -219,30 +182,30 @@ class RaftCoordinator:
                 server = ClusterServer(self._options, home)
             except Exception as error:  # also if it has been deposed
                 self._note(f"cannot run the cluster: {error}")
-                self.loop.soon(lambda: self._begin_again(term))
+                self.loop.soon(lambda: self._retry_start(term))
             else:
                 self.loop.soon(lambda: self._open(server, home, term))
 
         self._busy = threading.Thread(target=run, name="mrcore-begin", daemon=True)
         self._busy.start()
 
-    def _begin_again(self, term: int) -> None:
-        """Tries once more after a while, if nobody else leads: the system may have had no room."""
+    def _retry_start(self, term: int) -> None:
+        """Retries after a delay if this is still the leader: the system may have been out of resources."""
         self._rebuild()
         if self.leads(term):
-            self._succession = Succession(self, term, AGAIN_S)
+            self._takeover = Succession(self, term, RETRY_S)
 
     def _open(self, server: ClusterServer, home: RaftHome, term: int) -> None:
-        self.server, self._home, self._busy = server, home, None
+        self.server, self._backend, self._busy = server, home, None
         if not self.leads(term):
-            self._end_server()
+            self._stop_server()
             return
-        for known in self._lobby.leave():
+        for known in self._pending.leave():
             home.pass_on(known)
 
-    def _end_server(self) -> None:
+    def _stop_server(self) -> None:
         """Closes the server on a thread of its own, because it has threads that may wait for this one."""
-        server, self.server, self._home = self.server, None, None
+        server, self.server, self._backend = self.server, None, None
         assert server is not None
 
         def run() -> None:
@@ -253,7 +216,7 @@ class RaftCoordinator:
         self._busy.start()
 
     def _rebuild(self) -> None:
-        """Makes the replica from the log, because the server's may have more than is final."""
+        """Rebuilds the replica from the log, because the server's state may include uncommitted entries."""
         self._busy, log = None, self.runner.node.log
         self.replica = self._keeper.replica_of(log.snapshot)
         self.replica.apply(log.entries(log.snapshot.index + 1, self._applied + 1))
@@ -269,7 +232,7 @@ class RaftCoordinator:
         if not index or index <= self._applied:
             told(index)
         else:
-            self._waiting.append(_Waiting(index, told))
+            self._waiting.append(_Proposal(index, told))
 
     def compact(self, term: int, index: int, data: bytes) -> None:
         """Replaces the entries up to one by a snapshot."""
@@ -282,7 +245,7 @@ class RaftCoordinator:
         self.runner.read(lambda index: told(index if self.leads(term) else 0))
 
     def describe(self) -> SeenLog:
-        """Returns what there is to say of all coordinators."""
+        """Returns the status of all replicas."""
         node, leader = self.runner.node, number_of(self.runner.node.leader)
         behind = {number_of(name): count for name, count in node.behind().items()}
         places = self._group.addresses.items()
@@ -302,24 +265,24 @@ class RaftCoordinator:
     def _admit(self, known: Known) -> None:
         if known.peer.role is Role.PEER:
             self.links.admit(known)
-        elif self._home is not None:
-            self._home.pass_on(known)
+        elif self._backend is not None:
+            self._backend.pass_on(known)
         else:
             self.loop.watch(known.connection.fd, 0)
-            self._lobby.enter(known)
-            self._send_on()
+            self._pending.enter(known)
+            self._redirect()
 
-    def _send_on(self) -> None:
-        """Tells those who wait who leads, if that is another one."""
+    def _redirect(self) -> None:
+        """Redirects pending connections to the leader, if that is another coordinator."""
         leader = self.runner.node.leader
         is_here = self.links.is_here(leader)  # not if there is none, if it is this one, or if it has died just now
-        self._lobby.send_on(str(self._group.addresses[number_of(leader)]) if is_here else "")
+        self._pending.send_on(str(self._group.addresses[number_of(leader)]) if is_here else "")
 
     def _met(self, name: str) -> None:
         self._files.soon(lambda: self._copies.met(name))
 
-    def _found(self) -> None:
-        """Begins to vote when the group is founded, or this coordinator has joined it."""
+    def _bootstrap(self) -> None:
+        """Starts voting once the group is bootstrapped, or this coordinator has joined it."""
         if not self.runner.has_begun:
             why_not = self.links.known.found(self._group.names)
             if not why_not:
@@ -336,7 +299,7 @@ class RaftCoordinator:
             case OfferBlobs() | HaveBlobs() | AskPiece() | BlobPiece():
                 self._files.soon(lambda: self._copies.take(number_of(name), message))
             case Introduce():
-                self._found()
+                self._bootstrap()
             case _:
                 self.runner.receive(name, message)
 
@@ -344,17 +307,17 @@ class RaftCoordinator:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until somebody needs a look."""
-        if self._succession is not None or not self._lobby.is_empty:
-            return LOOK_S
+        """Seconds until the next call of :meth:`work`."""
+        if self._takeover is not None or not self._pending.is_empty:
+            return POLL_S
         return None if self.server is None else CHANGE_S
 
     def work(self, now_ns: int) -> None:
-        """Goes on with a succession, or with those who wait for one elsewhere."""
-        if not self._lobby.is_empty:
-            self._send_on()
-        if self._home is not None:
-            self._home.count_voters()
+        """Advances a leader takeover and membership changes, and redirects pending connections."""
+        if not self._pending.is_empty:
+            self._redirect()
+        if self._backend is not None:
+            self._backend.count_voters()
         if self.server is not None and not self.server.is_alive:
             self.fail(MrcoreError("it could not run the cluster any more"))
             return
@@ -362,39 +325,21 @@ class RaftCoordinator:
             self._next_change_ns = now_ns + int(CHANGE_S * 1e9)
             self.runner.change(self.links.here)
             self._files.soon(self._copies.repeat)
-        if self._succession is not None and self._busy is None and self._succession.is_over(self._applied):
-            self._begin()
+        if self._takeover is not None and self._busy is None and self._takeover.is_over(self._applied):
+            self._start_server()
 
-    def leave(self, error: BaseException | None) -> None:
-        """Notes the error that ended the thread, if there was one."""
-        self._is_over = True
-        if error is not None:
-            self._options.note(f"the coordinator ends: {type(error).__name__}: {error}")
+    def _close_connections(self) -> None:
+        self.links.close()
 
-    def close(self) -> None:
-        """Ends this coordinator in order. The others go on."""
-        done = threading.Event()
+    def _stop(self) -> None:
+        super()._stop()
+        self._takeover = None
+        for known in self._pending.leave():
+            known.connection.abort()
 
-        def stop() -> None:
-            self._is_over, self._succession = True, None
-            self._door.close()
-            for known in self._lobby.leave():
-                known.connection.abort()
-            self.links.close()
-            done.set()
-
-        self.loop.soon(stop)
-        done.wait(CLOSE_S)
+    def _close_log(self) -> None:
         if (busy := self._busy) is not None:
             busy.join(CLOSE_S)
         if (server := self.server) is not None:
             server.close()
         self.runner.close()
-        for loop in (self.loop, self._files):
-            loop.close()
-        self._copies.close()
-        self._leave_folder()
-
-    def _leave_folder(self) -> None:
-        self._end_stamps()
-        os.close(self._lock)

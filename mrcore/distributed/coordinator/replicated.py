@@ -1,0 +1,115 @@
+"""Start-up, failure and shutdown of a coordinator with a replicated log, shared by the Raft and PBFT backends."""
+
+from __future__ import annotations
+
+import abc
+import os
+import threading
+from typing import Generic, TypeVar
+
+from mrcore.distributed.coordinator.home import BLOB_BYTES_MAX, Door
+from mrcore.distributed.coordinator.state_folder import claim_state, own_folder
+from mrcore.distributed.limited_log import LimitedLog
+from mrcore.net.event_loop import EventLoop
+from mrcore.net.process_clock import process_clock
+from mrcore.storage.blobs import BlobStore
+from mrcore.storage.clock_file import ClockFile
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.distributed.coordinator.blob_copies import BlobCopies
+    from mrcore.distributed.coordinator.server import ServerOptions
+    from mrcore.net.greeting import Known
+
+D = TypeVar("D")
+CLOSE_S = 10.0
+
+
+class ReplicatedCoordinator(abc.ABC, Generic[D]):
+    """Owns the state directory, the threads and the listener. After the constructor, all work runs on ``loop``.
+
+    Args:
+        log_kind: the name of the log's folder in the state directory.
+        open_disk: opens the log, once the state directory is locked.
+        assemble: creates the protocol's components from the opened log, while the event loop is paused.
+
+    Attributes:
+        addresses: where it listens.
+
+    Raises:
+        UsageError: the state directory belongs to another coordinator, or has lost its log.
+        MrcoreError: the log cannot be opened, or an address cannot be bound.
+    """
+
+    _copies: BlobCopies
+
+    def __init__(
+        self, options: ServerOptions, log_kind: bytes, open_disk: Callable[[], D], assemble: Callable[[D], None]
+    ) -> None:
+        self._options, self._note, self._is_over, folder = options, LimitedLog(options.note), False, options.folder
+        self._lock, self._clock = claim_state(folder, log_kind), process_clock()
+        self._clock_file = ClockFile(os.path.join(folder, b"clock"))
+        self._clock.keep(self._clock_file, options.note)
+        self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
+        try:
+            disk = open_disk()
+        except BaseException:
+            self._release_folder()
+            raise
+        self.loop, self._files = EventLoop(), EventLoop()  # a large blob can block its thread for seconds
+        with self.loop.holding():  # peers may connect before all components exist
+            assemble(disk)
+            self._listener = Door(folder, options.addresses, options.tokens, self.loop, self._admit, options.note)
+            self.addresses = self._listener.addresses
+
+    @abc.abstractmethod
+    def _admit(self, known: Known) -> None:
+        """Takes an authenticated incoming connection."""
+
+    @abc.abstractmethod
+    def _close_connections(self) -> None:
+        """Closes the connections on the event loop thread, so that peers notice at once."""
+
+    @abc.abstractmethod
+    def _close_log(self) -> None:
+        """Finishes pending writes and closes the log, on the thread that calls :meth:`close`."""
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether this coordinator takes part in the group."""
+        return self.loop.is_alive and self._files.is_alive and not self._is_over
+
+    def fail(self, error: Exception) -> None:
+        """Leaves the group after a fatal error: a replica that cannot persist its votes must not send any."""
+        self.leave(error)
+        self._listener.close()
+        self._close_connections()
+
+    def leave(self, error: BaseException | None) -> None:
+        """Marks the coordinator as stopped, and logs the error that stopped it or its event loop."""
+        if error is not None:
+            self._options.note(f"the coordinator ends: {type(error).__name__}: {error}")
+        self._is_over = True
+
+    def close(self) -> None:
+        """Shuts this coordinator down gracefully. The rest of the group continues."""
+        stopped = threading.Event()
+        self.loop.soon(self._stop)
+        self.loop.soon(stopped.set)
+        stopped.wait(CLOSE_S)
+        self._close_log()
+        for loop in (self.loop, self._files):
+            loop.close()
+        self._copies.close()
+        self._release_folder()
+
+    def _stop(self) -> None:
+        self._is_over = True
+        self._listener.close()
+        self._close_connections()
+
+    def _release_folder(self) -> None:
+        self._clock.release(self._clock_file)
+        os.close(self._lock)
