@@ -17,9 +17,20 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from mrcore.engine.spec import TaskResult, TaskSpec
+    from mrcore.executors.job_events import JobEvent
 
 
 NOBODY = Watcher()
+
+
+class WatcherRelay(Watcher):
+    """Forwards a job's events to ``to``, the watcher of the current step."""
+
+    to: Watcher = NOBODY
+
+    def say(self, event: JobEvent) -> None:
+        """Forwards an event."""
+        self.to.say(event)
 
 
 class Merge(NamedTuple):

@@ -16,7 +16,7 @@ import signal
 import threading
 import time
 import weakref
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from mrcore.engine.interruption import ASKING
 from mrcore.errors import MrcoreError
@@ -25,7 +25,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-_CLOSE_S = 2.0
+T = TypeVar("T")
+
+STOPPED = "the event loop thread has stopped. Run the job again."
+_CLOSE_S, _POLL_S = 2.0, 0.25
 
 
 class LoopClient(Protocol):
@@ -78,6 +81,26 @@ class EventLoop:
         """Has the thread run ``call`` as soon as it can."""
         self._calls.append(call)
         os.eventfd_write(self._wake, 1)
+
+    def call(self, work: Callable[[], T]) -> T:
+        """Runs ``work`` on the thread, and returns its result or raises its error; MrcoreError if the thread stops."""
+        done, results, errors = threading.Event(), list[T](), list[BaseException]()
+
+        def run() -> None:
+            try:
+                results.append(work())
+            except BaseException as error:  # it belongs to the caller, not to the other clients of the thread
+                errors.append(error)
+            finally:
+                done.set()
+
+        self.soon(run)
+        while not done.wait(_POLL_S):
+            if not self.is_alive:
+                raise MrcoreError(STOPPED)
+        if errors:
+            raise errors[0]
+        return results[0]
 
     @contextlib.contextmanager
     def holding(self) -> Iterator[None]:

@@ -11,9 +11,9 @@ import contextlib
 import functools
 import os
 import queue
-import threading
 import time
-from typing import TypeVar
+
+from msgspec.structs import replace
 
 from mrcore.distributed.builds import own_build
 from mrcore.distributed.driver.arriving_outputs import find_earlier
@@ -25,43 +25,32 @@ from mrcore.distributed.driver.second_half import SecondHalf
 from mrcore.distributed.driver.submissions import Payload, Submission
 from mrcore.distributed.driver.task_packer import TaskPacker
 from mrcore.errors import JobCancelledError, JobDetached, MrcoreError
-from mrcore.executors.base import NOBODY, Step
+from mrcore.executors.base import NOBODY, Step, WatcherRelay
 from mrcore.executors.job_events import Noted, StageBegan, Watcher
+from mrcore.executors.local.executor import job_options
 from mrcore.executors.local.pool import worker_pool
 from mrcore.executors.local.step_tasks import StepTasks
 from mrcore.executors.local.worker_slot import RecordKeeper
 from mrcore.ids import AttemptId, parse_attempt
+from mrcore.net.event_loop import STOPPED
 from mrcore.scheduler.spec import JobOptions, StageSpec
 from mrcore.wire.driver_messages import JobOpened, Keeping
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.base import Merge
-    from mrcore.executors.job_events import JobEvent
     from mrcore.executors.local.executor import JobFiles
     from mrcore.plan.options import RetryPolicy
 
-T = TypeVar("T")
-
-_MS = 1_000_000
-_LOOK_S = 0.25
+_POLL_S = 0.25
 PROOF_S = 10.0
 
 
-class _Relay(Watcher):
-    """Passes events on to the watcher of the step at work."""
-
-    to: Watcher = NOBODY
-
-    def say(self, event: JobEvent) -> None:
-        self.to.say(event)
-
-
 class ClusterExecutor:
-    """See :class:`mrcore.executors.base.Executor`.
+    """Submits the steps of a job to a coordinator; implements :class:`mrcore.executors.base.Executor`.
 
     Args:
         cluster: where the coordinator is.
@@ -85,7 +74,7 @@ class ClusterExecutor:
         self.slots, self.proofs = 0, list[object]()
         self.workers, self._record = 1, record or RecordKeeper()
         self._cluster, self._place, self._retries = cluster, place, retries
-        self._watcher = _Relay()
+        self._watcher = WatcherRelay()
         self._loop = worker_pool().loop
         self._runs = JobRuns(place)
         if cluster.verify_tasks:  # with less memory, a task writes other files
@@ -95,7 +84,7 @@ class ClusterExecutor:
             attachments=place.attachments,
         )  # fmt: skip
         self._opened: queue.SimpleQueue[JobOpened | MrcoreError] = queue.SimpleQueue()
-        self._steps, self._next_look = 0, 0.0
+        self._steps, self._next_poll = 0, 0.0
         self._left: dict[str, int] = {}  # by step, how many of its outputs were not removed
         self._reads: dict[str, list[str]] = {}  # by step whose outputs stay with workers, the steps that it reads
         self._removed: dict[str, None] = {}  # steps that such a step would need to make an output again
@@ -127,31 +116,11 @@ class ClusterExecutor:
             self._leave(Keeping.DETACHED if kind is JobDetached else Keeping.WAITING)
 
     def _leave(self, keeping: Keeping) -> None:
-        self._call(lambda: self._job.leave(keeping))
+        self._loop.call(lambda: self._job.leave(keeping))
         self._job.left.wait(LEAVE_S)
-        self._call(self._job.close)
+        self._loop.call(self._job.close)
         if keeping is not Keeping.DETACHED:  # else workers still look for the mark of the folder
             self._packer.clear()
-
-    def _call(self, work: Callable[[], T]) -> T:
-        """Runs ``work`` on the thread of the event loop, and waits for its result."""
-        done, found, wrong = threading.Event(), list[T](), list[BaseException]()
-
-        def run() -> None:
-            try:
-                found.append(work())
-            except BaseException as error:
-                wrong.append(error)
-            finally:
-                done.set()
-
-        self._loop.soon(run)
-        while not done.wait(_LOOK_S):
-            if not self._loop.is_alive:
-                raise MrcoreError("the thread that speaks with the cluster has ended: run the job again")
-        if wrong:
-            raise wrong[0]
-        return found[0]
 
     # ---- steps ----------------------------------------------------------------------------------
 
@@ -232,9 +201,9 @@ class ClusterExecutor:
         is_checked = self._cluster.verify_tasks > 0 or self._cluster.proves
         if self._cluster.verify_tasks:
             check_targets(step.tasks)
-        stays = step.stays or is_checked  # nobody may put into the driver's folder what he likes
+        stays = step.stays or is_checked  # unverified outputs must not reach the driver's folder
         stage, payload, files = self._packer.pack(step.tasks, runs, run_count, stays=stays)
-        self._call(lambda: self._job.offer(files))
+        self._loop.call(lambda: self._job.offer(files))
         return self._submit(name, step, Submission((stage,), self._options(stays=step.stays), payload), watcher)
 
     def _take_over(self, name: str, label: str, tasks: int, watcher: Watcher, *, stays: bool) -> StepTasks | None:
@@ -250,7 +219,7 @@ class ClusterExecutor:
         self._left[name] = submission.stages[0].tasks
         if step.stays:
             self._reads[name] = [read for read, _ in submission.stages[0].reads_steps]
-        self._call(lambda: self._job.submit(tasks, submission, stays=step.stays))
+        self._loop.call(lambda: self._job.submit(tasks, submission, stays=step.stays))
         return tasks
 
     def _results(
@@ -259,7 +228,7 @@ class ClusterExecutor:
         """Yields the results of half a step. ``then`` is the other half if the cluster is to know it, too."""
         for _ in range(0 if tasks is None else self._left[tasks.name]):
             assert tasks is not None
-            result = self._hear(tasks, watcher, then)[1]
+            result = self._receive(tasks, watcher, then)[1]
             if not tasks.step.stays:
                 self._packer.here.add(os.path.basename(result.output).decode())
             yield half, result
@@ -269,16 +238,16 @@ class ClusterExecutor:
     def _prove(self, step: str) -> None:
         """Gets signatures for a step whose outputs are here: it may be the last one of the job."""
         proofs: queue.SimpleQueue[object] = queue.SimpleQueue()
-        self._call(lambda: self._job.prove(step, proofs.put))
+        self._loop.call(lambda: self._job.prove(step, proofs.put))
         if (proof := proofs.get(timeout=PROOF_S)) is not None:
             self.proofs.append(proof)
 
-    def _hear(self, tasks: StepTasks, watcher: Watcher, then: StepTasks | None = None) -> tuple[int, TaskResult]:
+    def _receive(self, tasks: StepTasks, watcher: Watcher, then: StepTasks | None = None) -> tuple[int, TaskResult]:
         """Waits for the next result of a step. Raises the step's error, or JobDetached."""
         while True:
             self._check(watcher)
             try:
-                kind, what = tasks.inbox.get(timeout=_LOOK_S)
+                kind, what = tasks.inbox.get(timeout=_POLL_S)
             except queue.Empty:
                 continue
             if kind == "failed":
@@ -288,32 +257,29 @@ class ClusterExecutor:
             if kind == "accepted":
                 if self._detaches and not what:
                     if then is not None:
-                        self._hear(then, watcher)
+                        self._receive(then, watcher)
                     raise JobDetached(self._runs.job)
                 continue
             output, size, check = what
             is_here = find_earlier(self._place, output, size, check)
-            self._call(lambda output=output, is_here=is_here: self._job.settle(output, is_here=is_here))  # type: ignore[misc]
+            self._loop.call(functools.partial(self._job.settle, output, is_here=is_here))
 
     def _check(self, watcher: Watcher) -> None:
         """Raises an error if the job cannot or shall not go on. It may be called for each result."""
         watcher.check()
-        if time.monotonic() < self._next_look:
+        if time.monotonic() < self._next_poll:
             return
-        self._next_look = time.monotonic() + _LOOK_S
+        self._next_poll = time.monotonic() + _POLL_S
         self._record.tick()
         if self._record.cancel_wanted():
             raise JobCancelledError("cancelled: by mrcore jobs cancel")
         if not self._loop.is_alive:
-            raise MrcoreError("the thread that speaks with the cluster has ended: run the job again")
+            raise MrcoreError(STOPPED)
 
     def _options(self, *, stays: bool) -> JobOptions:
         """Returns how the cluster treats a step. If its outputs do not stay there, they need no copies."""
-        retries = self._retries
-        return JobOptions(
-            attempts_max=retries.attempts_max, backoff_ns=200 * _MS, backoff_ns_max=10_000 * _MS,
-            skip_bad_max=retries.skip_bad, speculate=retries.speculate, timeout_ns=int(retries.timeout_s * 1e9),
-            hold=True, build=own_build(), replicas=self._cluster.replicas if stays else 1,
+        return replace(
+            job_options(self._retries), build=own_build(), replicas=self._cluster.replicas if stays else 1,
             verify_tasks=self._cluster.verify_tasks, proves=self._cluster.proves,
         )  # fmt: skip
 
@@ -329,7 +295,7 @@ class ClusterExecutor:
                 attempt = parse_attempt(os.path.basename(path).decode() + ".0")
                 self._job.want(attempt.job, attempt.task, lambda: arrived.put(None))
 
-        self._call(ask)
+        self._loop.call(ask)
         for path in wanted:
             self._await(arrived, os.path.basename(path).decode().partition(".")[0])
             self._packer.here.add(os.path.basename(path).decode())
@@ -341,7 +307,7 @@ class ClusterExecutor:
             if (error := self._job.error_of(step)) is not None:
                 raise error
             with contextlib.suppress(queue.Empty):
-                return arrived.get(timeout=_LOOK_S)
+                return arrived.get(timeout=_POLL_S)
 
     def remove(self, outputs: Iterable[bytes]) -> None:
         """See :meth:`mrcore.executors.base.Executor.remove`. Workers forget a step when all its outputs are removed."""
@@ -361,7 +327,7 @@ class ClusterExecutor:
             self._removed[step] = None
             return
         self._removed.pop(step, None)
-        self._call(lambda: self._job.end(step))
+        self._loop.call(lambda: self._job.end(step))
         for read in self._reads.pop(step, ()):
             if read in self._removed:
                 self._end(read)

@@ -15,8 +15,10 @@ import threading
 import time
 from typing import Any, NamedTuple, TypeVar
 
+from msgspec.structs import replace
+
 from mrcore.errors import CorruptionError, InputError, MrcoreError, WorkerLostError
-from mrcore.executors.base import NOBODY
+from mrcore.executors.base import NOBODY, WatcherRelay
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.executors.coordinator.settings import Settings
 from mrcore.executors.job_events import StageBegan, Watcher
@@ -27,6 +29,7 @@ from mrcore.executors.local.step_tasks import StepTasks
 from mrcore.executors.local.worker_slot import RecordKeeper, WorkerSettings
 from mrcore.executors.worker_process import check_not_worker, environment
 from mrcore.ids import JOURNAL, LossReason
+from mrcore.net.event_loop import STOPPED
 from mrcore.net.process_clock import process_clock
 from mrcore.net.unix_socket import listen
 from mrcore.scheduler.config import SchedulerConfig
@@ -43,7 +46,6 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.base import Step
-    from mrcore.executors.job_events import JobEvent
     from mrcore.ids import AttemptId
     from mrcore.plan.options import RetryPolicy
     from mrcore.storage.attachments import Attachments
@@ -65,8 +67,8 @@ REPAIRS_MAX = 3
 """How often a step is tried again because an output of an earlier step could not be read and was made again."""
 
 _STOP_S = 5.0
-_LOOK_S = 0.25
-"""Seconds after which a thread that waits for the event loop checks that the loop runs and nobody stops the job."""
+_POLL_S = 0.25
+"""Interval at which a waiting thread checks that the event loop is alive and that the job is not cancelled."""
 
 
 class JobFiles(NamedTuple):
@@ -92,17 +94,16 @@ class JobFiles(NamedTuple):
     attachments: Attachments | None = None
 
 
-class _Relay(Watcher):
-    """Passes events on to the watcher of the step at work."""
-
-    to: Watcher = NOBODY
-
-    def say(self, event: JobEvent) -> None:
-        self.to.say(event)
+def job_options(retries: RetryPolicy) -> JobOptions:
+    """Returns the scheduler's options for a step under a retry policy, on this machine or on a cluster."""
+    return JobOptions(
+        attempts_max=retries.attempts_max, backoff_ns=200 * _MS, backoff_ns_max=10_000 * _MS,
+        skip_bad_max=retries.skip_bad, speculate=retries.speculate, timeout_ns=int(retries.timeout_s * 1e9), hold=True,
+    )  # fmt: skip
 
 
 class LocalExecutor:
-    """See :class:`mrcore.executors.base.Executor`.
+    """Runs the steps of a job in local worker processes; implements :class:`mrcore.executors.base.Executor`.
 
     Args:
         workers: most processes at a time.
@@ -128,7 +129,7 @@ class LocalExecutor:
         self._stack = contextlib.ExitStack()
         self._steps: list[Step] = []  # steps that are done
         self._skipped: dict[int, int] = {}  # number of skipped records, by step
-        self._watcher = _Relay()
+        self._watcher = WatcherRelay()
         self._job: LocalJob | None = None
         self._socket_folder = b""
         self._listener: Any = None
@@ -202,10 +203,10 @@ class LocalExecutor:
             self._end(tasks)
             if self._lost(outputs):
                 found = True
-                self._make_again(number, watcher)
+                self._recompute(number, watcher)
         return found
 
-    def _make_again(self, number: int, watcher: Watcher) -> None:
+    def _recompute(self, number: int, watcher: Watcher) -> None:
         """Runs the lost tasks of a step again, under the same name. Their own inputs may be lost, too."""
         step = self._steps[number]._replace(is_read=True)
         for repair in range(REPAIRS_MAX + 1):
@@ -237,7 +238,7 @@ class LocalExecutor:
             left = len(tasks.results)
         try:
             while left:
-                kind, what = self._hear(tasks, watcher)
+                kind, what = self._receive(tasks, watcher)
                 if kind == "failed":
                     raise what
                 left -= 1
@@ -287,30 +288,8 @@ class LocalExecutor:
         return self._job
 
     def _call(self, work: Callable[[LocalJob], T]) -> T:
-        """Runs ``work`` on the thread of the event loop, and waits for its result.
-
-        Raises:
-            MrcoreError: ``work`` has raised it, or the thread has ended.
-        """
-        job, done = self._open(), threading.Event()
-        found: list[T] = []
-        wrong: list[Exception] = []
-
-        def run() -> None:
-            try:
-                found.append(work(job))
-            except Exception as error:  # it belongs to this job, not to others on the thread
-                wrong.append(error)
-            finally:
-                done.set()
-
-        self._pool.loop.soon(run)
-        while not done.wait(_LOOK_S):
-            if not self._pool.loop.is_alive:
-                raise MrcoreError("the thread that minds worker processes has ended: run the job again")
-        if wrong:
-            raise wrong[0]
-        return found[0]
+        job = self._open()
+        return self._pool.loop.call(lambda: work(job))
 
     def _processes(self, step: Step) -> int:
         most = max(len(step.tasks), step.merge.tasks if step.merge is not None else 0)
@@ -326,15 +305,10 @@ class LocalExecutor:
 
     def _options(self, tasks: StepTasks) -> JobOptions:
         retries = self._retries
-        return JobOptions(
-            attempts_max=retries.attempts_max,
-            backoff_ns=200 * _MS,
-            backoff_ns_max=10_000 * _MS,
-            skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())),
+        return replace(
+            job_options(retries), skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())),
             speculate=retries.speculate and not tasks.is_stream,  # a second attempt would have nothing to read
-            timeout_ns=int(retries.timeout_s * 1e9),
-            hold=True,
-        )
+        )  # fmt: skip
 
     def _lost(self, outputs: Sequence[tuple[AttemptId, bytes, int, int]]) -> list[tuple[AttemptId, LossReason]]:
         """Returns the outputs that are missing or damaged. Reads all of them."""
@@ -370,7 +344,7 @@ class LocalExecutor:
 
         self._pool.loop.soon(stop)
         until = time.monotonic() + _STOP_S
-        while not done.wait(_LOOK_S) and self._pool.loop.is_alive:  # a slow disk may take long, if nothing failed
+        while not done.wait(_POLL_S) and self._pool.loop.is_alive:  # a slow disk may take long, if nothing failed
             if kill and time.monotonic() > until:
                 self._job = None
                 raise WorkerLostError("worker processes do not end: the system does not end them: see ps")
@@ -378,7 +352,7 @@ class LocalExecutor:
         if wrong:
             raise wrong[0]
 
-    def _hear(self, tasks: StepTasks, watcher: Watcher) -> tuple[str, Any]:
+    def _receive(self, tasks: StepTasks, watcher: Watcher) -> tuple[str, Any]:
         """Waits for the next message from the tasks' inbox, and returns it.
 
         Raises:
@@ -388,10 +362,10 @@ class LocalExecutor:
             watcher.check()
             is_alive = self._pool.loop.is_alive
             try:
-                return tasks.inbox.get(timeout=_LOOK_S)
+                return tasks.inbox.get(timeout=_POLL_S)
             except queue.Empty:
                 if not is_alive:
-                    raise MrcoreError("the thread that minds worker processes has ended: run the job again") from None
+                    raise MrcoreError(STOPPED) from None
 
 
 def _bytes_of(spec: TaskSpec) -> int:

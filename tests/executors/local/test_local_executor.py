@@ -391,10 +391,10 @@ def test_a_journal_that_cannot_be_closed_harms_no_other_job(work, tmp_path, monk
 
 
 def test_a_step_that_no_thread_runs_any_more_is_told_so(work, monkeypatch):
-    monkeypatch.setattr(local_executor, "_LOOK_S", 0.05)
+    monkeypatch.setattr(local_executor, "_POLL_S", 0.05)
     pool = WorkerPool(EventLoop())
     monkeypatch.setattr(local_executor, "worker_pool", lambda: pool)
     with executor_of(work, 1) as executor:
         pool.loop.close()
-        with pytest.raises(MrcoreError, match="thread that minds worker processes has ended"):
+        with pytest.raises(MrcoreError, match="event loop thread has stopped"):
             list(executor.run(work.count_step(1)))
