@@ -15,7 +15,7 @@ import msgspec
 from mrcore.config import show_size
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
-from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping
+from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping, Lookup
 from mrcore.engine.udf.program import BatchFunction
 from mrcore.formats.row_form import Arrow, Csv, JsonLines, Parquet
 from mrcore.plan import functions
@@ -61,8 +61,10 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.physical.map_joins import map_join_of
 from mrcore.plan.physical.native_rows import LEFT_ROWS, conditions_on
+from mrcore.plan.physical.operators import show_join
 from mrcore.plan.physical.stages import (
     Call,
+    Chain,
     Different,
     Elements,
     Fold,
@@ -327,7 +329,7 @@ def show_stages(graph: StageGraph) -> str:
             lines.append(f"  reduce   {told['reduce']}")
         lines[-1] += f" ▸ {told['emit']}"
         if (join := map_join_of(stage)) is not None:
-            lines.append(f"  or       no reduce, if what was shuffled there takes {show_size(join.most)} at most")
+            lines.append(f"  or       broadcast hash join, if the build side takes at most {show_size(join.most)}")
         if opaque := _opaque_type(graph, index):
             lines.append(f"  resume   after any edit of your files, it runs again: a {opaque} cannot be compared")
     return "\n".join(lines)
@@ -378,8 +380,10 @@ def _show_source(source: Source, fold: Fold | None) -> str:
     words = [_show_read(read)]
     if where := conditions_on(source):
         words.append(f"only what may have {' and '.join(map(show, where))}")
-    words += [f"with rows of stage {side.stage}" for side in source.sides]
-    words += [_show_call(call) for call in source.chain.calls]
+    steps = (*getattr(read, "steps", ()), *[call.join for call in source.chain.calls])
+    joins = [step for step in steps if isinstance(step, Lookup)]
+    words += [f"broadcast {show_join(join)} with stage {source.sides[join.side].stage}" for join in joins]
+    words += _show_calls(source.chain)
     if fold is not None and fold.early:
         words.append(f"{_show_fold(fold).partition(' >=')[0]} in each task")
     return " ▸ ".join(word for word in words if word)
@@ -395,6 +399,10 @@ def _show_read(read: Text | Rows | Objects | Output | LeftRows | Stored) -> str:
     if isinstance(read, Stored):
         return "cached"
     return f"{len(read.items):,} items" if isinstance(read, Objects) else f"stage {read.stage}"
+
+
+def _show_calls(chain: Chain) -> list[str]:
+    return [*filter(None, [str(chain.operator or ""), *map(_show_call, chain.calls)])]
 
 
 def _show_call(call: Call) -> str:
@@ -416,7 +424,8 @@ def _show_merge(stage: Stage) -> str:
     assert exchange is not None and fold is not None
     many = "" if exchange.partitions is None else f" in {exchange.partitions}"
     by = {"hash": "key hash", "range": "key range"}.get(exchange.by, f"{show_code(exchange.partitioner)}()")
-    return " ▸ ".join([f"by {by}{many}", _show_fold(fold), *filter(None, map(_show_call, stage.after.calls))])
+    folded = [] if stage.after.operator is not None else [_show_fold(fold)]
+    return " ▸ ".join([f"by {by}{many}", *folded, *_show_calls(stage.after)])
 
 
 def _show_fold(fold: Fold) -> str:

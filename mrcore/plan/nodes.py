@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from mrcore.engine.udf.program import BatchFunction
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.formats.text_options import TextOptions
+    from mrcore.plan.physical.operators import RowOperator, ShuffleKey
 
 T = TypeVar("T")
 
@@ -365,8 +366,8 @@ class Join(Node, frozen=True, eq=False):
     columns: tuple[tuple[Column, ...], tuple[Column, ...]] | None = None  # both schemas; set by state_columns()
     floats: tuple[bool, ...] = ()  # for each key column, whether ints are compared with floats
     whole: tuple[bool, bool] = (False, False)  # whether the rows of each side have no other columns
-    held: bool = False  # a broadcast hash join of the right side; see mrcore.plan.rewrite.held_sides
-    first: str = ""  # the build side of a runtime filter, if any; see mrcore.plan.rewrite.first_sides
+    held: bool = False  # a broadcast hash join of the right side; see mrcore.plan.rewrite.broadcast_joins
+    first: str = ""  # the build side of a runtime filter, if any; see mrcore.plan.rewrite.build_sides
     table_bytes: int = 0  # broadcast the build side up to this size; 0: never; see mrcore.plan.physical.map_joins
 
     @property
@@ -415,6 +416,18 @@ class InParts(Step, frozen=True, eq=False):
     """Repartitions a shared native stage for a consumer that needs ``parts`` partitions. Only lowering inserts it."""
 
     parts: int | None
+
+
+class KeyRows(Step, frozen=True, eq=False):
+    """Turns rows into the shuffle records of a physical operator. Only lowering inserts it."""
+
+    key: ShuffleKey
+
+
+class MergeRows(Step, frozen=True, eq=False):
+    """Runs a physical operator on the shuffled records of each key. Only lowering inserts it."""
+
+    operator: RowOperator
 
 
 # ---- event time

@@ -1,6 +1,7 @@
 """Joins whose right rows are held in memory give what other joins give."""
 
 import random
+import re
 
 import pytest
 
@@ -33,7 +34,7 @@ def test_groups_are_the_same(tables, how, monkeypatch):
         return joined.group_by(by, "kind").agg(n=mr.count(), s=mr.sum("amount"), m=mr.median("amount"))
 
     made = grouped()
-    assert "▸ with rows of stage 0 ▸ with rows of stage 1 ▸ group by" in made.explain()
+    assert re.search(r"(▸ broadcast hash join \(.*?\) with stage [01] ){2}▸ group by", made.explain())
     found = made.collect(mr.Inline())
     assert found
     assert grouped().collect(mr.Local(workers=2)) == found

@@ -48,7 +48,7 @@ def test_groups_are_the_same(tables, monkeypatch, case, form):
     monkeypatch.setattr(PythonTasks, "map_join_specs", lambda tasks, index: made.append(index) or specs(tasks, index))
     found = rows.collect(mr.Inline())
     assert found and made
-    assert "no reduce, if what was shuffled there takes" in rows.explain()
+    assert "broadcast hash join, if the build side takes at most" in rows.explain()
     assert rows.collect(mr.Local(workers=2)) == found
     made.clear()
     monkeypatch.setattr(held_sides, "TABLE_BYTES", 0)

@@ -36,7 +36,7 @@ _LATER = (
     "runtime.driver", "executors.local.executor", "plan.physical.lower", "runtime.sinks.places", "runtime.handle",
     "runtime.program_memory", "runtime.identity", "runtime.progress.history_writer", "runtime.stages.python_stages",
     "storage.history", "engine.udf.fingerprint", "engine.shuffle.collector", "engine.rows.grouped_merge",
-    "plan.rewrite.python_tier",
+    "plan.rewrite.python_tier", "plan.physical.operators",
     "plan.functions.row_makers", "plan.functions.sampled", "plan.explain", "engine.aggregates.column_aggregates",
 )  # fmt: skip
 """Modules that a job needs. They are loaded until the answer is there."""

@@ -20,7 +20,6 @@ from mrcore.engine.expr.expressions import INT_MAX, Expression, function_of
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.python_output import literal
 from mrcore.engine.rows.group_layout import has_series
-from mrcore.engine.shuffle.least_keys import LeastKeys
 from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.formats.arrow_types import PLAIN, TEXT, has_own_type, is_text_if_plain
 from mrcore.formats.csv_header import encode_row
@@ -52,7 +51,6 @@ _MAKERS: dict[str, Callable[[str], Any]] = {  # each takes the argument of the a
 _NUMBERS_OF_VALUES, _LISTS = ("count", "distinct", "approx_distinct"), ("top", "collect")
 ROWS_A_STATE = 8192
 SHOWN_MAX = 60  # bytes of a value in a message
-_INVERTED = bytes(range(255, -1, -1))
 
 
 class KeyOfRow:
@@ -149,52 +147,6 @@ class Packed:
     def unpack(self, packed: Any) -> dict[str, Any]:
         """Returns the row."""
         return dict(zip(self.names, packed, strict=True)) if type(packed) is tuple else packed
-
-
-class SortKey:
-    """Returns bytes that sort as a row does by its columns. Null is less than all values."""
-
-    def __init__(self, by: tuple[tuple[str, bool], ...]) -> None:
-        self.by = by
-
-    def __call__(self, row: dict[str, Any]) -> bytes:
-        # Behind each value stands a null, so that a text that begins like another one ends before it.
-        parts = [(key_of([value_of_column(row, name), None]), descends) for name, descends in self.by]
-        return b"".join([part.translate(_INVERTED) if descends else part for part, descends in parts])
-
-
-class SortedPair:
-    """Returns a pair of a row's sort key and the packed row. ``columns`` are those of rows that have no others."""
-
-    def __init__(
-        self, by: tuple[tuple[str, bool], ...], names: tuple[str, ...], columns: tuple[Column, ...] = ()
-    ) -> None:
-        self.key, self.packed, self.columns = SortKey(by), Packed(names), columns
-
-    def __call__(self, row: dict[str, Any]) -> tuple[bytes, Any]:
-        return self.key(row), self.packed.pack(row)
-
-
-class FirstPairs:
-    """Yields the pair of a row, unless the row cannot be among the first ``limit`` of the whole order."""
-
-    def __init__(self, pair: SortedPair, limit: int) -> None:
-        self.pair, self.limit, self.columns = pair, limit, pair.columns
-        self._least = LeastKeys(limit)
-
-    def __call__(self, row: dict[str, Any]) -> tuple[tuple[bytes, Any], ...]:
-        pair = self.pair(row)
-        return (pair,) if self._least.take(pair[0]) else ()
-
-
-class RowsOfKey:
-    """Yields the rows of a key, which were packed."""
-
-    def __init__(self, names: tuple[str, ...]) -> None:
-        self.packed = Packed(names)
-
-    def __call__(self, group: tuple[Any, Iterable[Any]]) -> Iterable[Any]:
-        return map(self.packed.unpack, group[1])
 
 
 class CsvLine:

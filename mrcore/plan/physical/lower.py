@@ -33,7 +33,9 @@ from mrcore.plan.nodes import (
     InParts,
     Items,
     Join,
+    KeyRows,
     Limit,
+    MergeRows,
     Node,
     Postings,
     Repartition,
@@ -54,7 +56,7 @@ from mrcore.plan.physical.bucket_steps import with_buckets
 from mrcore.plan.physical.grouped_stages import group_where_made
 from mrcore.plan.physical.orders import SHUFFLES, below_clocks, in_order, part_orders
 from mrcore.plan.physical.session_stages import find_sessions
-from mrcore.plan.physical.shared_shuffles import is_side, share_shuffles
+from mrcore.plan.physical.shared_shuffles import share_shuffles
 from mrcore.plan.physical.stages import (
     Call,
     Chain,
@@ -82,6 +84,9 @@ from mrcore.plan.rewrite.tiers import choose_tiers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.plan.physical.operators import ShuffleKey
     from mrcore.plan.physical.stages import Emit
     from mrcore.storage.attachments import Attachments
 
@@ -142,15 +147,19 @@ class OpenStage(NamedTuple):
 
     def add(self, call: Call, hooks: Hooks) -> OpenStage:
         """Returns the stage with a call appended."""
+        return self.with_chains(lambda chain: _with_call(chain, call, hooks))
+
+    def with_chains(self, change: Callable[[Chain], Chain]) -> OpenStage:
+        """Returns the stage with its last chains changed: the one after the exchange, or else that of each source."""
         if self.exchange is not None:
-            return self._replace(after=_with_call(self.after, call, hooks))
-        each = (msgspec.structs.replace(one, chain=_with_call(one.chain, call, hooks)) for one in self.sources)
+            return self._replace(after=change(self.after))
+        each = (msgspec.structs.replace(one, chain=change(one.chain)) for one in self.sources)
         return self._replace(sources=tuple(each))
 
 
 def _with_call(chain: Chain, call: Call, hooks: Hooks) -> Chain:
     """Returns the chain with a call appended."""
-    return Chain((*chain.calls, call), chain.hooks if hooks == Hooks() else hooks)
+    return Chain((*chain.calls, call), chain.hooks if hooks == Hooks() else hooks, chain.operator)
 
 
 class _Lowering:
@@ -168,7 +177,9 @@ class _Lowering:
         self._closed: dict[tuple[bytes, bool, int | None], OpenStage] = {}
         for node in nodes:
             made = self._lower(node, [self._input(one, node) for one in node.inputs])
-            is_shared = self._consumers[node.digest] > 1 and not isinstance(node, _NOT_CLOSED) and not is_side(node)
+            # Joins with a common input share its shuffle instead; see share_shuffles().
+            stays_open = isinstance(node, _NOT_CLOSED) or (isinstance(node, KeyRows) and node.key.is_of_join)
+            is_shared = self._consumers[node.digest] > 1 and not stays_open
             if is_shared and not made.native and node.digest not in self._timed:
                 made = self._close(made, ordered=node.digest in self._ordered)
             self._found[node.digest] = made
@@ -258,11 +269,13 @@ class _Lowering:
             return self._sink(node, stage, ordered=ordered)
         if isinstance(node, RowBatches):
             return self._batches(node, stage, ordered=ordered)
+        if isinstance(node, KeyRows):
+            return self._keyed(node.key, stage)
+        if isinstance(node, MergeRows):
+            return stage.with_chains(lambda chain: msgspec.structs.replace(chain, operator=node.operator))
         if isinstance(node, Apply | Batches):
             if stage.native:  # it stays native, because the function gets a stage of its own
                 stage = self._finish(stage, ordered=ordered)
-            elif (stage.exchange is not None and not ordered) or isinstance(stage.sources[0].read, Output):
-                stage = self._split_before(node.code, stage)
             kind = node.kind if isinstance(node, Apply) else "batches"
             return stage.add(Call(kind, node.code), node.hooks)
         return self._shuffle(node, stage)
@@ -274,22 +287,22 @@ class _Lowering:
             return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell)
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
 
-    def _split_before(self, code: Any, stage: OpenStage) -> OpenStage:
-        """Materializes rows before a built-in function that turns them into pairs, so that native code can do that."""
-        from mrcore.plan.functions.best_rows import GroupedPair
-        from mrcore.plan.functions.row_functions import CsvLine, FirstPairs, SortedPair
-        from mrcore.plan.joins import Side
+    def _keyed(self, key: ShuffleKey, stage: OpenStage) -> OpenStage:
+        """Lowers the map side of an operator. Rows from a shuffle are materialized, so that native code keys them."""
+        from mrcore.plan.functions.row_functions import CsvLine
 
-        is_pair = isinstance(code, Side | SortedPair | FirstPairs | GroupedPair)
-        if not is_pair or not code.columns or not can_be_left(code.columns):
-            return stage
-        line = CsvLine(tuple([column.name for column in code.columns]))
-        return self._close_as_rows(stage.add(Call("map", line), Hooks()), code.columns)
+        is_scan = stage.exchange is None and not isinstance(stage.sources[0].read, Output)
+        if stage.native:
+            stage = self._finish(stage, ordered=False)
+        elif not is_scan and key.columns and can_be_left(key.columns):
+            stage = self._close_as_rows(stage.add(Call("map", CsvLine(key.names)), Hooks()), key.columns)
+        return stage.with_chains(lambda chain: msgspec.structs.replace(chain, key=key))
 
     def _broadcast_join(self, node: Join, stage: OpenStage, side: OpenStage) -> OpenStage:
         """Lowers a broadcast hash join: each process holds the rows of ``side`` in memory."""
-        from mrcore.plan.joins import Looked, lookup_of
+        from mrcore.plan.functions.operator_functions import native_only
         from mrcore.plan.physical.native_rows import is_taken
+        from mrcore.plan.physical.operators import hash_join_of
 
         assert node.columns is not None
         side = self._materialize(side, node.columns[1])
@@ -300,7 +313,7 @@ class _Lowering:
         assert isinstance(held, LeftRows)
         made = []
         for source in stage.sources:
-            call = Call("flat_map", Looked(lookup_of(node, len(source.sides))))
+            call = Call("flat_map", native_only, hash_join_of(node).broadcast(len(source.sides), node.columns[1]))
             chain = _with_call(source.chain, call, Hooks())
             made.append(msgspec.structs.replace(source, chain=chain, sides=(*source.sides, held)))
         return stage._replace(sources=tuple(made))

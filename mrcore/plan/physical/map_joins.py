@@ -1,11 +1,10 @@
-"""Joins in map tasks, for joins whose first side turns out to have few rows.
+"""Adaptive map-side joins: a hash join becomes a broadcast hash join at run time if its build side is small.
 
-A join shuffles the side first that is guessed to be small (:mod:`mrcore.plan.rewrite.first_sides`). When that is done,
-the driver knows how large it is. If its rows fit into a table that each process can hold, the other side needs no
-shuffle: its map tasks look the rows up there, and go on with all that the reduce tasks would do. So a wrong guess costs
-nothing, and no task depends on it.
+The build side (:mod:`mrcore.plan.rewrite.build_sides`) is shuffled first, after which the driver knows its size. If its
+hash table fits in each process, the other side needs no shuffle: its map tasks probe the table and run the rest of the
+stage. A wrong estimate therefore costs nothing.
 
-The rows come in another order then, so this is only done where nobody can tell.
+This changes the order of the rows, so it is used only where the order does not affect the result.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Lookup, Select, columns_after
 from mrcore.engine.udf.program import Program, RowWriting
 from mrcore.formats.row_form import JsonLines, Pairs
-from mrcore.plan.joins import LEFT, RIGHT, SOURCES, JoinedRows
+from mrcore.plan.joins import LEFT, RIGHT, SOURCES
 from mrcore.plan.physical.native_rows import doing_of, merging_of
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
 
@@ -24,25 +23,26 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowStep
     from mrcore.formats.row_form import Column
+    from mrcore.plan.physical.operators import HashJoin
     from mrcore.plan.physical.stages import Source, Stage
 
 NUMBER_BYTES = 2 * 9  # of a value, and whether it is null, in memory that doubles as it grows
 ADDRESS_BYTES = 2 * 8  # where a text is, besides its size
 SLOT_BYTES = 2 * (10 + 9) + 40  # of a key, its slot and its link
-HOWS = {RIGHT: ("inner", "semi"), LEFT: ("inner",)}  # joins that keep nothing of the held side but what was looked up
+HOWS = {RIGHT: ("inner", "semi"), LEFT: ("inner",)}  # by build side: joins that drop its unmatched rows
 _HELD = "\0"  # before the names of held left columns, until the right ones have their new names
 
 
 class MapJoin(NamedTuple):
-    """What the map tasks of a join do if they hold the rows of its first side.
+    """The plan of a join's map tasks if its build side is broadcast.
 
     Attributes:
-        source: number of the source that they read.
-        read: the columns of its rows.
-        steps: what they do with these, up to the rows that the stage leaves.
-        held: the columns of the rows that they hold.
-        form: how these are stored.
-        most: bytes that a table of them may take.
+        source: the index of the probe side among the stage's sources.
+        read: the columns that are read from it.
+        steps: all steps from there to the stage's output.
+        held: the columns of the build side.
+        form: how the build side is stored.
+        most: the size limit of the hash table, in bytes.
     """
 
     source: int
@@ -59,30 +59,28 @@ class MapJoin(NamedTuple):
 
 
 def map_join_of(stage: Stage) -> MapJoin | None:
-    """Returns what the map tasks of a stage do if the side that was shuffled first has few rows; None: it is no join,
-    or it needs both shuffles.
-    """
-    join = stage.after.calls[0].code if stage.after.calls else None
-    if not isinstance(join, JoinedRows) or not join.first or not join.table_bytes or not isinstance(stage.emit, Lines):
+    """Returns the map-side alternative of a stage; None if it is no join, or if both inputs must be shuffled."""
+    join = stage.join
+    if join is None or not join.build or not join.table_bytes or not isinstance(stage.emit, Lines):
         return None
-    first = SOURCES.index(join.first)
+    first = SOURCES.index(join.build)
     shuffled, source = stage.sources[first].read, stage.sources[1 - first]
     if not isinstance(shuffled, Shuffled) or shuffled.source is None or not _is_plain(source):
         return None
     merging = merging_of(stage)
-    if merging is None or join.how not in HOWS[first] or join.floats or not _is_plain(shuffled.source):
+    if merging is None or join.how not in HOWS[first] or not _is_plain(shuffled.source):
         return None
     held, read = doing_of(stage, shuffled.source), doing_of(stage, source)
     assert held is not None and read is not None
     sides = columns_after(held.columns, held.steps), columns_after(read.columns, read.steps)
     left, right = [{column.name: column.type for column in side} for side in (sides if first == LEFT else sides[::-1])]
     if any(left[a] != right[b] for a, b in join.on):
-        return None  # ints meet floats
+        return None  # ints are compared with floats
     steps = (*read.steps, *_looked_up(join, first, *sides, len(source.sides)), *merging[1].steps)
     if grouped := stage.emit.grouped:
         taken = Select(tuple([(column.name, Col(column.name)) for column in grouped.columns]))
         steps = (*steps, taken, *grouped.steps)
-    return MapJoin(1 - first, read.columns, steps, sides[0], Pairs(join.first), join.table_bytes)
+    return MapJoin(1 - first, read.columns, steps, sides[0], Pairs(join.build), join.table_bytes)
 
 
 def _is_plain(source: Source) -> bool:
@@ -94,14 +92,14 @@ def _is_plain(source: Source) -> bool:
 
 
 def _looked_up(
-    join: JoinedRows, first: int, held: tuple[Column, ...], read: tuple[Column, ...], side: int
+    join: HashJoin, first: int, held: tuple[Column, ...], read: tuple[Column, ...], side: int
 ) -> tuple[RowStep, ...]:  # fmt: skip
     """Returns the steps that make the joined rows, with left columns first."""
     if first == RIGHT:
-        return (Lookup(side, held, join.on, join.how, () if join.how == "semi" else join.right),)
+        return (join.broadcast(side, held),)
     on = tuple([(right, left) for left, right in join.on])
     names = [column.name for column in held]
-    order = [(name, Col(_HELD + name)) for name in names] + [(new, Col(old)) for new, old in join.right]
+    order = [(name, Col(_HELD + name)) for name in names] + [(new, Col(old)) for new, old in join.taken]
     return Lookup(side, held, on, "inner", tuple([(_HELD + name, name) for name in names])), Select(tuple(order))
 
 

@@ -18,27 +18,16 @@ from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, take_
 from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines, file_format
-from mrcore.plan.functions.best_rows import BestOf, GroupedPair, RowsOfBest
 from mrcore.plan.functions.known_columns import KnownColumns
 from mrcore.plan.functions.other_keys import KeysAsText
-from mrcore.plan.functions.row_functions import (
-    ColumnOf,
-    Computed,
-    Condition,
-    CsvLine,
-    FirstPairs,
-    RowsOfKey,
-    SortedPair,
-    json_row,
-)
-from mrcore.plan.joins import LEFT, JoinedRows, Looked, Side
+from mrcore.plan.functions.row_functions import ColumnOf, Computed, Condition, CsvLine, json_row
 from mrcore.plan.nodes import Hooks
-from mrcore.plan.physical.stages import Call, Chain, Fold, LeftRows, Lines, Rows, Shuffled, Text
+from mrcore.plan.physical.stages import Call, Chain, LeftRows, Lines, Rows, Shuffled, Text
 from mrcore.plan.properties import can_be_left
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.physical.stages import Source, Stage
@@ -72,8 +61,8 @@ def columns_read(source: Source) -> tuple[Columns, bool]:
         if isinstance(call.code, Condition):
             used |= columns_in(call.code.expression)
             continue
-        if isinstance(call.code, Looked):
-            used |= {name: None for name, _ in call.code.lookup.on}
+        if call.join is not None:
+            used |= {name: None for name, _ in call.join.on}
             continue
         if isinstance(call.code, ColumnOf) and isinstance(read.form, JsonLines):
             used[call.code.name] = None
@@ -112,7 +101,7 @@ def steps_of(source: Source) -> tuple[Columns, tuple[RowStep, ...]] | None:
     if any(isinstance(call.code, KeysAsText | KnownColumns) for call in source.chain.calls):
         return None  # functions must get the rows with other keys
     columns, _ = columns_read(source)
-    found = _steps(Chain((*source.chain.calls, *source.chain.calls[:1]), source.chain.hooks), columns)
+    found = _steps(source.chain.calls, source.chain.hooks, columns)
     return None if found is None else (columns, found[0])
 
 
@@ -147,39 +136,16 @@ def doing_of(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
     """Returns what native code does with the rows of a source; None: only functions can."""
     chain = source.chain
     if batches := batches_of(source):
-        columns, chain = batches.made, Chain(chain.calls[1:], chain.hooks)
+        columns, chain = batches.made, msgspec.structs.replace(chain, calls=chain.calls[1:])
     elif isinstance(source.read, Rows | LeftRows):
         columns, _ = columns_read(source)
-    if not chain.calls or not (batches or isinstance(source.read, Rows | LeftRows)):
+    else:
         return None
     if stage.exchange is None:
         return _writing(chain, columns, stage.emit)
-    found = _steps(chain, columns)
-    folds = stage.fold != Fold() and not (stage.fold and isinstance(stage.fold.aggregate, BestOf))
-    if found is None or folds or stage.exchange.partitioner is not None:
+    if chain.key is None or (found := _steps(chain.calls, chain.hooks, columns)) is None:
         return None
-    steps, after = found
-    names, last, first = _indices(after), source.chain.calls[-1].code, 0
-    order = list[tuple[str, bool, bool]]()
-    if isinstance(last, FirstPairs):
-        first, last = last.limit, last.pair
-    if isinstance(last, SortedPair) and last.packed.names == tuple(names):
-        by = [(name, False, descends) for name, descends in last.key.by]
-        use = "sorted"
-    elif isinstance(last, Side) and last.packed.names == tuple(names):
-        floats = last.floats or (False,) * len(last.on)
-        by = [(name, as_float, False) for name, as_float in zip(last.on, floats, strict=True)]
-        use = "left" if last.side == LEFT else "right"
-    elif isinstance(last, GroupedPair) and last.packed.names == tuple(names):
-        by, use = [(name, False, False) for name in last.key.by], "grouped"
-        order = [(name, False, descends) for name, descends in last.order.by]
-        first = stage.fold.aggregate.limit if stage.fold and isinstance(stage.fold.aggregate, BestOf) else 0
-    else:
-        return None
-    if any(name not in names for name, _, _ in (*by, *order)):
-        return None
-    keys, within = [tuple([(names[name], *how) for name, *how in one]) for one in (by, order)]
-    return RowPairing(columns, steps, use, keys, within, first)  # type: ignore[arg-type]
+    return chain.key.native(columns, *found)
 
 
 def feeding_of(source: Source) -> RowFeeding | None:
@@ -223,7 +189,7 @@ def _replaces(call: Call, inner: Columns) -> bool:
 
 def merging_of(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
     """Returns how native code writes the rows that the shuffle of a stage gives; None: only functions can."""
-    if stage.exchange is None or not stage.after.calls:
+    if stage.after.operator is None:
         return None
     sides = list[Columns]()
     for source in stage.sources:
@@ -232,20 +198,10 @@ def merging_of(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
         if not isinstance(doing, RowPairing):
             return None
         sides.append(columns_after(doing.columns, doing.steps))
-    first, left = stage.after.calls[0].code, sides[-1]
-    if isinstance(first, RowsOfKey) and len(sides) == 1:
-        merging, columns = RowMerging(_types(left)), left
-    elif isinstance(first, RowsOfBest) and stage.fold is not None:
-        merging, columns = RowMerging(_types(left), best=stage.fold.aggregate.limit), left
-    elif isinstance(first, JoinedRows) and len(sides) == 2:
-        joined = _joined(first, sides[0], left)
-        if joined is None:
-            return None
-        merging, columns = joined
-    else:
+    merged = stage.after.operator.native(sides)
+    if merged is None or (writing := _writing(stage.after, merged[1], stage.emit)) is None:
         return None
-    writing = _writing(Chain(stage.after.calls[1:], stage.after.hooks), columns, stage.emit)
-    return None if writing is None else (merging, writing)
+    return merged[0], writing
 
 
 def leaves_merged(stage: Stage, columns: Columns) -> bool:
@@ -253,25 +209,8 @@ def leaves_merged(stage: Stage, columns: Columns) -> bool:
     if not can_be_left(columns):
         return False
     line = Call("map", CsvLine(tuple([column.name for column in columns])))
-    after = Chain((*stage.after.calls, line), stage.after.hooks)
+    after = msgspec.structs.replace(stage.after, calls=(*stage.after.calls, line))
     return merging_of(msgspec.structs.replace(stage, after=after, emit=Lines("rows", columns=columns))) is not None
-
-
-def _joined(join: JoinedRows, right: Columns, left: Columns) -> tuple[RowMerging, Columns] | None:
-    names, others = _indices(left), _indices(right)
-    keys = [(names[a], others[b]) for a, b in join.on]
-    if join.how in ("right", "outer") and any(left[a].type != right[b].type for a, b in keys):
-        return None  # a value of the right type comes where the left one is expected
-    if len(dict(keys)) < len(keys) or len({b: a for a, b in keys}) < len(keys):
-        return None
-    taken = [] if join.how in ("semi", "anti") else [(others[old], new) for new, old in join.right]
-    columns = (*left, *[Column(new, right[index].type) for index, new in taken])
-    indices = tuple([index for index, _ in taken])
-    return RowMerging(_types(left), _types(right), join.how, indices, tuple(keys)), columns
-
-
-def _types(columns: Iterable[Column]) -> tuple[str, ...]:
-    return tuple([column.type for column in columns])
 
 
 def _writing(chain: Chain, columns: Columns, emit: object) -> RowWriting | None:
@@ -279,7 +218,7 @@ def _writing(chain: Chain, columns: Columns, emit: object) -> RowWriting | None:
     if not isinstance(emit, Lines) or not chain.calls:
         return None
     last = chain.calls[-1].code
-    found = _steps(chain, columns) if isinstance(last, CsvLine) or last is json_row else None
+    found = _steps(chain.calls[:-1], chain.hooks, columns) if isinstance(last, CsvLine) or last is json_row else None
     if found is None:
         return None
     steps, after = found
@@ -289,22 +228,18 @@ def _writing(chain: Chain, columns: Columns, emit: object) -> RowWriting | None:
     return RowWriting(columns, steps, emit.format if emit.format in ("jsonl", "tabs") else "csv", leaves_keys)
 
 
-def _steps(chain: Chain, columns: Columns) -> tuple[tuple[RowStep, ...], Columns] | None:
-    """Returns the steps that all functions but the last take, and the columns after them; None: not all are ours."""
+def _steps(calls: Sequence[Call], hooks: Hooks, columns: Columns) -> tuple[tuple[RowStep, ...], Columns] | None:
+    """Returns the native steps for these calls, and the columns after them; None if a call has no native step."""
     steps, known = list[RowStep](), _by_name(columns)
-    for call in chain.calls[:-1]:
+    for call in calls:
         step = _step_of(call, known)
         if step is None:
             return None
         steps.append(step)
         take_step(known, step)
-    if chain.hooks != Hooks() or any(column.type not in PLAIN_TYPES or not column.name for column in known.values()):
+    if hooks != Hooks() or any(column.type not in PLAIN_TYPES or not column.name for column in known.values()):
         return None
     return with_last_named(columns, steps), tuple(known.values())
-
-
-def _indices(columns: Columns) -> dict[str, int]:
-    return {column.name: index for index, column in enumerate(columns)}
 
 
 def _by_name(columns: Columns) -> dict[str, Column]:
@@ -325,8 +260,8 @@ def _step_of(call: Call, known: Mapping[str, Column]) -> RowStep | None:
     elif isinstance(call.code, KeysAsText):  # native code takes only rows without other keys
         read = dict.fromkeys(call.code.names)
         made = row_spec.Select((*[(name, Col(name)) for name in read], (call.code.name, Lit(None, "string"))))
-    elif isinstance(call.code, Looked):
-        made, read = call.code.lookup, {name: None for name, _ in call.code.lookup.on}
+    elif call.join is not None:
+        made, read = call.join, {name: None for name, _ in call.join.on}
     elif isinstance(call.code, FolderRow):
         left = [name for name in known if name not in call.code.by]
         made, read = row_spec.Select(tuple([(name, Col(name)) for name in left])), dict.fromkeys(call.code.by)

@@ -31,7 +31,7 @@ def programs_of(graph: StageGraph, index: int) -> tuple[Program, ...]:
     if stage.exchange is not None and stage.fold is not None:
         fold = stage.fold
         shuffle = Shuffle(fold.aggregate, fold.combine, fold.reduce, fold.each, stage.exchange.partitioner)
-    after, hooks = tuple((call.kind, call.code) for call in stage.after.calls), stage.after.hooks
+    after, hooks = stage.after.steps, stage.after.hooks
     found = []
     for source in stage.sources:
         rows = merging = None
@@ -41,7 +41,7 @@ def programs_of(graph: StageGraph, index: int) -> tuple[Program, ...]:
 
             rows, merging = doing_of(stage, source) or feeding_of(source), merging_of(stage)
         batches = calls[0].code if calls and calls[0].kind == "batches" else None
-        steps = tuple((call.kind, call.code) for call in calls[batches is not None :])
+        steps = source.chain.steps[batches is not None :]
         found.append(Program(
             _first(graph, source) + steps, batches, shuffle, after,
             setup=around.setup or hooks.setup, teardown=around.teardown or hooks.teardown,

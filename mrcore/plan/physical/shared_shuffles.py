@@ -4,7 +4,7 @@ So a text is read once even if one end writes the counts of its words to part fi
 and a third one wants the most frequent words. And data that stays the same in every round of a loop is shuffled once.
 Otherwise ``links.union(ranks).group_by_key()`` and ``links.join(ranks)`` would shuffle the links in each round.
 
-A join that has a side to be shuffled first gets a stage of its own for it, too.
+The build side of a hash join, which is shuffled first, gets a stage of its own too.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import NamedTuple
 import msgspec
 
 from mrcore.plan.digests import Identity, digest_of
-from mrcore.plan.nodes import Apply, Counting, Postings
+from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.physical.session_stages import renumbered
 from mrcore.plan.physical.stages import (
     Exchange,
@@ -31,8 +31,6 @@ from mrcore.plan.physical.stages import (
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
-
-    from mrcore.plan.nodes import Node
 
 
 class _Shuffle(NamedTuple):
@@ -58,7 +56,7 @@ def share_shuffles(graph: StageGraph) -> StageGraph:
     for stage, shared in zip(graph.stages, chosen, strict=True):
         sources = [renumbered(source, moved) for source in stage.sources]
         if shared is None or uses[shared.digest] == 1:
-            shared = _first_side(stage)
+            shared = _build_side(stage)
         if shared is not None:
             if shared.digest not in made:
                 made[shared.digest] = len(stages)
@@ -68,13 +66,6 @@ def share_shuffles(graph: StageGraph) -> StageGraph:
         moved.append(len(stages))
         stages.append(msgspec.structs.replace(stage, sources=tuple(sources)))
     return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple(moved[end] for end in graph.ends))
-
-
-def is_side(node: Node) -> bool:
-    """Whether the node makes pairs of rows for a join. Several joins share their shuffle, not the pairs."""
-    from mrcore.plan.joins import Side
-
-    return isinstance(node, Apply) and isinstance(node.code, Side)
 
 
 def _of_python(graph: StageGraph, index: int) -> Iterator[_Shuffle]:
@@ -88,22 +79,23 @@ def _of_python(graph: StageGraph, index: int) -> Iterator[_Shuffle]:
         return
     for number in (0, len(stage.sources) - 1):
         source = stage.sources[number]
+        if source.chain.key is not None and not source.chain.key.is_of_join:
+            continue  # a sort chooses its partitions by the size of its own input
         same = Identity(source.read.items) if isinstance(source.read, Objects) else source.read  # as in a plan's nodes
         yield _shuffle(stage, number, digest_of((same, source.chain, source.sides, stage.exchange, stage.fold)))
 
 
-def _first_side(stage: Stage) -> _Shuffle | None:
-    """Returns how a join shuffles the side whose keys the other one is to know; None: there is no such side."""
-    from mrcore.plan.joins import SOURCES, JoinedRows
-
-    join = stage.after.calls[0].code if stage.after.calls else None
-    if not isinstance(join, JoinedRows) or not join.first:
+def _build_side(stage: Stage) -> _Shuffle | None:
+    """Returns the shuffle of a hash join's build side, whose keys filter the other side; None if there is none."""
+    join = stage.join
+    if join is None or not join.build:
         return None
+    from mrcore.plan.joins import SOURCES
     from mrcore.plan.physical.native_rows import doing_of
 
-    number = SOURCES.index(join.first)
+    number = SOURCES.index(join.build)
     if len(stage.sources) != len(SOURCES) or doing_of(stage, stage.sources[1 - number]) is None:
-        return None  # functions do not look for partners
+        return None  # only native code applies the runtime filter
     return _shuffle(stage, number, digest_of((stage, number)))
 
 

@@ -35,7 +35,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection
     from typing import TypeAlias
 
+    from mrcore.engine.row_spec import Lookup
+    from mrcore.engine.udf.program import Step
     from mrcore.formats.inputs import Found
+    from mrcore.plan.physical.operators import HashJoin, RowOperator, ShuffleKey
 
 
 class Text(msgspec.Struct, frozen=True):
@@ -133,13 +136,28 @@ class Call(msgspec.Struct, frozen=True):
 
     kind: str
     code: Callable[..., Any]
+    join: Lookup | None = None  # the step is this broadcast hash join, and ``code`` only a placeholder
 
 
 class Chain(msgspec.Struct, frozen=True):
-    """Steps that a task runs on each element, and the hooks that it calls before and after them."""
+    """Steps that a task runs on each element, and the hooks that it calls before and after them.
+
+    Attributes:
+        operator: the sort or join that makes the rows for the first call. It is in a stage's ``after``, unless several
+            stages read the output of its shuffle.
+        key: turns the rows after the last call into the shuffle records of a sort or join.
+    """
 
     calls: tuple[Call, ...] = ()
     hooks: Hooks = Hooks()
+    operator: RowOperator | None = None
+    key: ShuffleKey | None = None
+
+    @property
+    def steps(self) -> tuple[Step, ...]:
+        """The Python implementation of the whole chain."""
+        first, last = [[] if one is None else [one.python()] for one in (self.operator, self.key)]
+        return (*first, *[(call.kind, call.code) for call in self.calls], *last)
 
 
 class Source(msgspec.Struct, frozen=True):
@@ -147,7 +165,7 @@ class Source(msgspec.Struct, frozen=True):
 
     read: Text | Rows | Objects | Output | LeftRows | Shuffled | Stored
     chain: Chain = Chain()
-    sides: tuple[LeftRows, ...] = ()  # with which the lookups among the steps join the rows
+    sides: tuple[LeftRows, ...] = ()  # the build inputs of the broadcast hash joins in the chain
 
     @property
     def is_in_order(self) -> bool:
@@ -303,6 +321,15 @@ class Stage(msgspec.Struct, frozen=True):
         """What a native stage makes of rows; None: it reads text."""
         found = self.fold and self.fold.aggregate
         return found if isinstance(found, Grouping) else None
+
+    @property
+    def join(self) -> HashJoin | None:
+        """The hash join that its reduce tasks run, if any."""
+        if self.after.operator is None:
+            return None
+        from mrcore.plan.physical.operators import HashJoin
+
+        return self.after.operator if isinstance(self.after.operator, HashJoin) else None
 
     @property
     def is_sketched(self) -> bool:

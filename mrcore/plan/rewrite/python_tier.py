@@ -12,15 +12,11 @@ from mrcore.plan import functions
 from mrcore.plan.functions import row_functions
 from mrcore.plan.nodes import (
     Apply,
-    Best,
     Counting,
     Distinct,
-    FirstOfOrder,
     Group,
     GroupBy,
-    Join,
     Node,
-    Order,
     Postings,
     Scan,
     Select,
@@ -29,7 +25,6 @@ from mrcore.plan.nodes import (
     Table,
     Tokens,
     Total,
-    Union,
     Where,
 )
 
@@ -63,39 +58,8 @@ def in_python(node: Node) -> Node:
     return node
 
 
-def join(node: Join) -> Node:
-    """Returns a join made of Python functions: a group of each key, with the right rows first."""
-    from mrcore.plan import joins
-
-    assert node.columns is not None  # Dataset.join() takes no others
-    names, floats = [tuple([column.name for column in side]) for side in node.columns], node.floats
-    left, right = [side if is_whole else () for side, is_whole in zip(node.columns, node.whole, strict=True)]
-    sides = (
-        Apply(node.right, "map", joins.side_of(joins.RIGHT, node.right_on, floats, names[1], right)),
-        Apply(node.left, "map", joins.side_of(joins.LEFT, node.left_on, floats, names[0], left)),
-    )
-    on = tuple(zip(node.left_on, node.right_on, strict=True))
-    met = tuple([name for name, is_met in zip(node.left_on, floats, strict=True) if is_met])
-    mixed = met if node.how in ("right", "outer") else ()  # other joins have the keys of left rows alone
-    joined = joins.JoinedRows(
-        node.how, names[0], joins.renamed(node, *names), on, names[1], node.first, mixed, node.table_bytes, node.suffix
-    )
-    return Apply(Group(Union(sides)), "flat_map", joined)
-
-
-def row_step(node: Where | Select | Order | Best) -> Node:
-    """Returns a step on rows made of Python functions."""
-    if isinstance(node, Best):
-        from mrcore.plan.functions.best_rows import BestOf, GroupedPair, RowsOfBest
-
-        pairs = Apply(node.input, "map", GroupedPair(node.by, node.order, node.names, node.columns))
-        return Apply(Group(pairs, BestOf(node.limit), early=True), "flat_map", RowsOfBest(node.names))
-    if isinstance(node, Order):
-        pair = row_functions.SortedPair(node.by, node.names, node.columns)
-        pairs = Apply(node.input, "map", pair)
-        if isinstance(node, FirstOfOrder):
-            pairs = Apply(node.input, "flat_map", row_functions.FirstPairs(pair, node.limit))
-        return Apply(Group(pairs), "flat_map", row_functions.RowsOfKey(node.names))
+def row_step(node: Where | Select) -> Node:
+    """Returns a filter or projection as a Python function."""
     if isinstance(node, Where):
         return Apply(node.input, "filter", row_functions.Condition(node.condition))
     return Apply(node.input, "map", row_functions.Computed(node.columns, node.keeps))

@@ -31,22 +31,24 @@ from mrcore.plan.properties import is_native
 def choose_tiers(plan: Node, *, native: bool = True) -> Node:
     """Returns the plan with Python functions in place of everything that native code does not do.
 
+    Joins and sorts become :mod:`mrcore.plan.physical.operators`, which have both implementations.
+
     Args:
         native: if False, native code only finds the words, n-grams and lines of files.
     """
 
     def change(node: Node) -> Node:
-        if isinstance(node, Join):
-            if native and node.held:
-                return node
-            from mrcore.plan.rewrite.python_tier import join
+        if isinstance(node, Join) and native and node.held:
+            return node
+        if isinstance(node, Join | Order | Best):
+            from mrcore.plan.physical.operators import plan_operator
 
-            return join(node)
+            return plan_operator(node)
         if isinstance(node, Clocked | InWindows | InSessions | LateForDays | LateForSessions):
             from mrcore.plan.rewrite.python_windows import window_step
 
             return window_step(node)
-        if isinstance(node, Where | Select | Order | Best):  # those that native code takes are in the table by now
+        if isinstance(node, Where | Select):  # those that native code takes are in the table by now
             from mrcore.plan.rewrite.python_tier import row_step
 
             return row_step(node)

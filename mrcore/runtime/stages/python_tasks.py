@@ -30,7 +30,7 @@ from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.kernels.codec import encode_values, show_kinds
 from mrcore.kernels.merge import encode_bytes_record
 from mrcore.plan.digests import digest_of
-from mrcore.plan.joins import RIGHT, SPARED, JoinedRows
+from mrcore.plan.joins import RIGHT, SPARED
 from mrcore.plan.physical.map_joins import map_join_of
 from mrcore.plan.physical.native_rows import batches_of, columns_read, conditions_on, doing_of, feeding_of
 from mrcore.plan.physical.partitions import python_partitions, shuffle_of
@@ -167,11 +167,10 @@ class PythonTasks:
     def _known(self, index: int) -> tuple[bytes, ...]:
         """Returns the run files in which the map tasks of a join look whether a row has a partner; empty: in none."""
         stage, shuffled = self._graph.stages[index], self.shuffled(index)
-        if not shuffled or not stage.after.calls or sum(part.size for part in shuffled) > KNOWN_BYTES:
+        if not shuffled or stage.join is None or sum(part.size for part in shuffled) > KNOWN_BYTES:
             return ()
-        join = stage.after.calls[0].code
         other = "left" if isinstance(stage.sources[RIGHT].read, Shuffled) else "right"
-        if not isinstance(join, JoinedRows) or other not in SPARED[join.how]:
+        if other not in SPARED[stage.join.how]:
             return ()
         return tuple([os.path.basename(part.path) for part in shuffled])
 
