@@ -6,7 +6,7 @@ import pytest
 from each import thinned
 
 import mrcore as mr
-from mrcore.plan.rewrite import held_sides
+from mrcore.plan.rewrite import broadcast_joins
 from mrcore.runtime.stages.python_tasks import PythonTasks
 
 
@@ -14,7 +14,7 @@ from mrcore.runtime.stages.python_tasks import PythonTasks
 def tables(tmp_path, monkeypatch):
     """Sales and customers: keys of two columns with nulls, in one that no other has, and several rows for some."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(held_sides, "HELD_BYTES", 0)  # so that no side is held without a shuffle
+    monkeypatch.setattr(broadcast_joins, "HELD_BYTES", 0)  # so that no side is held without a shuffle
     rng = random.Random(3)
     texts = ["", '""', '"a, b"', "é", "long " * 20]
     sales = [f"{rng.randrange(60)},{rng.choice(texts)},{rng.random():.3f},2024-01-{n % 28 + 1:02}" for n in range(9000)]
@@ -51,7 +51,7 @@ def test_groups_are_the_same(tables, monkeypatch, case, form):
     assert "broadcast hash join, if the build side takes at most" in rows.explain()
     assert rows.collect(mr.Local(workers=2)) == found
     made.clear()
-    monkeypatch.setattr(held_sides, "TABLE_BYTES", 0)
+    monkeypatch.setattr(broadcast_joins, "TABLE_BYTES", 0)
     assert CASES[case](sales, customers.where(mr.col("paid") < 60)).collect(mr.Inline()) == found
     assert not made
 
@@ -75,7 +75,7 @@ def test_a_side_with_many_rows_is_not_held(tables, monkeypatch):
     rows = sales.join(customers.where(mr.col("paid") < 60), on="id").group_by("day").agg(**ALL)
     wanted = rows.collect(mr.Inline(memory="40MiB"))
     monkeypatch.setattr(PythonTasks, "map_join_specs", lambda *_: pytest.fail("this table is too large"))
-    monkeypatch.setattr(held_sides, "TABLE_BYTES", 4000)
+    monkeypatch.setattr(broadcast_joins, "TABLE_BYTES", 4000)
     assert rows.collect(mr.Inline()) == wanted
 
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from mrcore.formats.registry import COLUMNAR
 from mrcore.plan.nodes import Write, rebuild, walk
+from mrcore.plan.rewrite.broadcast_joins import hold_small_sides
+from mrcore.plan.rewrite.build_sides import choose_build_sides
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.plan.rewrite.column_values import group_values
 from mrcore.plan.rewrite.early_conditions import place_conditions
-from mrcore.plan.rewrite.first_sides import choose_first_sides
-from mrcore.plan.rewrite.held_sides import hold_small_sides
 from mrcore.plan.rewrite.json_columns import key_json_values
 from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
 from mrcore.plan.rewrite.row_counts import count_rows
@@ -36,7 +36,7 @@ def prepare(plan: Node, memory: int | None = None, workers: int | None = None) -
     plan = keep_types(plan)
     plan = place_conditions(type_expressions(key_json_values(group_values(forget_times(plan)))))
     plan = state_columns(leave_out_columns(count_rows(plan)))
-    return rewrite(use_caches(choose_first_sides(hold_small_sides(plan, memory, workers))))
+    return rewrite(use_caches(choose_build_sides(hold_small_sides(plan, memory, workers))))
 
 
 def keep_types(plan: Node) -> Node:

@@ -5,7 +5,7 @@ import pytest
 import mrcore as mr
 from mrcore import col
 from mrcore.dataflow.expressions import expression_of
-from mrcore.plan.rewrite.first_sides import selectivity
+from mrcore.plan.rewrite.build_sides import selectivity
 
 
 @pytest.mark.parametrize(("condition", "least", "most"), [

@@ -6,7 +6,7 @@ import re
 import pytest
 
 import mrcore as mr
-from mrcore.plan.rewrite import held_sides
+from mrcore.plan.rewrite import broadcast_joins
 
 NAME, TAX = mr.col("name"), mr.col("tax")
 
@@ -38,7 +38,7 @@ def test_groups_are_the_same(tables, how, monkeypatch):
     found = made.collect(mr.Inline())
     assert found
     assert grouped().collect(mr.Local(workers=2)) == found
-    monkeypatch.setattr(held_sides, "HELD_BYTES", 0)
+    monkeypatch.setattr(broadcast_joins, "HELD_BYTES", 0)
     assert "with rows of" not in grouped().explain()
     assert grouped().collect(mr.Inline()) == found
 
@@ -50,7 +50,7 @@ def test_part_files_have_the_same_rows(tables, monkeypatch):
     assert found.counters["records_out"] > 10_000
     with open("a/part-00000") as file:
         assert file.readline() == "country,product,amount,name,tax,paid\n"
-    monkeypatch.setattr(held_sides, "WRITTEN_BYTES", 0)
+    monkeypatch.setattr(broadcast_joins, "WRITTEN_BYTES", 0)
     wanted = made.write_csv("b")
     assert sorted(map(repr, found.read())) == sorted(map(repr, wanted.read()))
 
@@ -90,5 +90,5 @@ def test_functions_make_rows_before_and_behind(tables, kind, monkeypatch):
 
     found = grouped()
     assert found
-    monkeypatch.setattr(held_sides, "HELD_BYTES", 0)
+    monkeypatch.setattr(broadcast_joins, "HELD_BYTES", 0)
     assert grouped() == found

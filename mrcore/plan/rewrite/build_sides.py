@@ -30,7 +30,7 @@ class _Guess(NamedTuple):
     fraction: float  # of the rows of the files
 
 
-def choose_first_sides(plan: Node) -> Node:
+def choose_build_sides(plan: Node) -> Node:
     """Returns the plan in which joins say which of their sides is to be shuffled first."""
 
     def change(node: Node) -> Node:
