@@ -38,7 +38,7 @@ def test_groups_are_the_same(tables, how, monkeypatch):
     found = made.collect(mr.Inline())
     assert found
     assert grouped().collect(mr.Local(workers=2)) == found
-    monkeypatch.setattr(broadcast_joins, "HELD_BYTES", 0)
+    monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", 0)
     assert "with rows of" not in grouped().explain()
     assert grouped().collect(mr.Inline()) == found
 
@@ -90,5 +90,5 @@ def test_functions_make_rows_before_and_behind(tables, kind, monkeypatch):
 
     found = grouped()
     assert found
-    monkeypatch.setattr(broadcast_joins, "HELD_BYTES", 0)
+    monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", 0)
     assert grouped() == found

@@ -14,7 +14,7 @@ from mrcore.runtime.stages.python_tasks import PythonTasks
 def tables(tmp_path, monkeypatch):
     """Sales and customers: keys of two columns with nulls, in one that no other has, and several rows for some."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(broadcast_joins, "HELD_BYTES", 0)  # so that no side is held without a shuffle
+    monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", 0)  # so that no side is held without a shuffle
     rng = random.Random(3)
     texts = ["", '""', '"a, b"', "é", "long " * 20]
     sales = [f"{rng.randrange(60)},{rng.choice(texts)},{rng.random():.3f},2024-01-{n % 28 + 1:02}" for n in range(9000)]

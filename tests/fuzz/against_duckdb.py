@@ -87,7 +87,7 @@ class Comparison:
         """The rows, as they are collected or read from files that were written."""
         rows, fields, rng = self.query.rows, self.query.fields.values(), self.rng
         self.end = rng.choices(["collect", "csv", "parquet", "ipc"], [8, 2, 1, 1])[0]
-        with mock.patch.object(broadcast_joins, "HELD_BYTES", rng.choice([0, broadcast_joins.HELD_BYTES])):
+        with mock.patch.object(broadcast_joins, "BROADCAST_BYTES", rng.choice([0, broadcast_joins.BROADCAST_BYTES])):
             if self.end == "collect" or any(field.kind == "list" for field in fields):
                 return rows.collect(mr.Local(workers=2) if rng.random() < 0.02 else mr.Inline())
             how: dict[str, Any] = {"reducers": 1 if self.query.sorted else rng.choice([None, None, 3])}

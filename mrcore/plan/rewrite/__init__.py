@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from mrcore.formats.registry import COLUMNAR
 from mrcore.plan.nodes import Write, rebuild, walk
-from mrcore.plan.rewrite.broadcast_joins import hold_small_sides
+from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
 from mrcore.plan.rewrite.build_sides import choose_build_sides
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.plan.rewrite.column_values import group_values
@@ -36,7 +36,7 @@ def prepare(plan: Node, memory: int | None = None, workers: int | None = None) -
     plan = keep_types(plan)
     plan = place_conditions(type_expressions(key_json_values(group_values(forget_times(plan)))))
     plan = state_columns(leave_out_columns(count_rows(plan)))
-    return rewrite(use_caches(choose_build_sides(hold_small_sides(plan, memory, workers))))
+    return rewrite(use_caches(choose_build_sides(choose_broadcast_joins(plan, memory, workers))))
 
 
 def keep_types(plan: Node) -> Node:

@@ -1,8 +1,7 @@
-"""Finds joins whose right rows are few: each process holds these in memory, so no shuffle is needed.
+"""Chooses a broadcast hash join when the right input fits in each worker's memory, which avoids the shuffle.
 
-Such a join gives its rows in the order of the left ones, while another one gives them in the order of their keys. So it
-is only chosen where nobody can tell: in front of groups whose aggregates do not depend on the order of rows, and of
-part files, whose rows have no order.
+A broadcast join keeps the order of the left rows, whereas a shuffled join sorts rows by key. So it is chosen only where
+the order cannot affect the result: before order-insensitive aggregates, and before part files, which are unordered.
 """
 
 from __future__ import annotations
@@ -23,31 +22,30 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-HELD_BYTES = 16 << 20  # most bytes of text whose rows are held for groups
-WRITTEN_BYTES = 1 << 20  # the same for part files, whose rows must not be others if the job has less memory
-MEMORY_SHARE = 64  # the text for groups may be a 64th of the job's memory
-TABLE_BYTES = 32 << 20  # most bytes of a table of rows, where its size is known before it is made
-TABLE_SHARE = 4  # it may take a quarter of what a task has besides its reader
+BROADCAST_BYTES = 16 << 20  # the largest right input, as text, that is broadcast before an aggregation
+WRITTEN_BYTES = 1 << 20  # the same before part files; fixed, because their contents must not depend on --memory
+MEMORY_SHARE = 64  # before an aggregation, the input may be at most a 64th of the job's memory
+TABLE_BYTES = 32 << 20  # the largest hash table of a map-side join, whose size is known at run time
+TABLE_SHARE = 4  # that table may take a quarter of a task's memory, not counting the reader
 
 
-def hold_small_sides(plan: Node, memory: int | None = None, workers: int | None = None) -> Node:
-    """Returns the plan with those joins marked whose right rows are to be held.
+def choose_broadcast_joins(plan: Node, memory: int | None = None, workers: int | None = None) -> Node:
+    """Marks the joins that broadcast their right input, and gives the others their limit for a map-side join.
 
     Args:
-        memory: bytes that the user allows the job; None: the user did not say.
-        workers: the same of processes.
+        memory, workers: the user's limits in bytes and processes; None if not given.
     """
     nodes = walk(plan)
     if not any(isinstance(node, Join) for node in nodes):
         return plan
-    most = HELD_BYTES if memory is None else min(HELD_BYTES, memory // MEMORY_SHARE)
+    most = BROADCAST_BYTES if memory is None else min(BROADCAST_BYTES, memory // MEMORY_SHARE)
     tasks, budget = resources.cores() if workers is None else workers, memory or resources.available_memory() // 2
     table = min(TABLE_BYTES, max(0, budget // max(1, tasks) - parquet.MEMORY) // TABLE_SHARE)
     limits, in_tables = _limits(nodes, most, WRITTEN_BYTES), _limits(nodes, table, 0)
     made: dict[bytes, Node] = {}
     for node in nodes:
         new = node.reading(tuple([made[one.digest] for one in node.inputs]))
-        if isinstance(new, Join) and _can_be_held(new, limits[node.digest]):
+        if isinstance(new, Join) and _can_broadcast(new, limits[node.digest]):
             new = msgspec.structs.replace(new, held=True)
         elif isinstance(new, Join):
             new = msgspec.structs.replace(new, table_bytes=in_tables[node.digest])
@@ -56,13 +54,13 @@ def hold_small_sides(plan: Node, memory: int | None = None, workers: int | None 
 
 
 def _limits(nodes: Sequence[Node], most: int, written: int) -> dict[bytes, int]:
-    """Returns for each node how large the held side of a join may be in its place.
+    """Returns for each node the largest input that a join in its place may broadcast.
 
-    It is 0 where the order of rows matters, and where functions get the rows: they hold no others.
+    It is 0 where the order of rows matters, and where Python functions get the rows: they have no hash table.
 
     Args:
-        most: the limit in front of groups.
-        written: the limit in front of part files.
+        most: the limit before an aggregation.
+        written: the limit before part files.
     """
     found: dict[bytes, int] = {nodes[-1].digest: 0}
     readers = Counter(below.digest for node in nodes for below in node.inputs)
@@ -83,7 +81,7 @@ def _is_native(node: Where | Select) -> bool:
     return all(map(is_native, [node.condition] if isinstance(node, Where) else [one for _, one in node.columns]))
 
 
-def _can_be_held(node: Join, most: int) -> bool:
+def _can_broadcast(node: Join, most: int) -> bool:
     if not most or node.how not in HOWS or any(node.floats) or node.columns is None:
         return False
     size = _bytes_most(node.right)
@@ -97,7 +95,7 @@ def _can_be_held(node: Join, most: int) -> bool:
 
 @cached_in_nodes()
 def _bytes_most(node: Node) -> int | None:
-    """Returns about how many bytes of text the rows of a node have at most; None: nobody knows."""
+    """Returns an estimated upper bound for the size of a node's rows as text; None if it is unknown."""
     if isinstance(node, Table):
         return node.size
     if isinstance(node, Join) and node.how in ("semi", "anti"):

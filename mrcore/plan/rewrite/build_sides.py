@@ -1,9 +1,9 @@
-"""Chooses the side of a join that is shuffled first, if that is worth it.
+"""Chooses the build side of a shuffled hash join, whose keys serve as a runtime filter for the other side.
 
-Its keys are known then, so the tasks of the other side leave out the rows that have no partner before they sort and
-write them. That pays if the first side has few rows after its conditions. Nobody has counted them yet, so the fractions
-are the guesses of Selinger et al., "Access Path Selection in a Relational Database Management System", SIGMOD 1979,
-table 1. A wrong guess costs time, and changes nothing in the result.
+The build side is shuffled first. Map tasks of the other side then drop unmatched rows before sorting and writing them,
+which pays off if the build side's predicates are selective. There are no statistics, so the selectivities are the
+defaults of Selinger et al., "Access Path Selection in a Relational Database Management System", SIGMOD 1979, table 1. A
+wrong estimate costs time, but never changes the result.
 """
 
 from __future__ import annotations
@@ -20,52 +20,54 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
 
-MOST = 0.5  # of the rows of the first side's files, how many may be left
+MOST = 0.5  # the highest selectivity of a build side
 EQUAL, LESS, UNKNOWN = 0.1, 1 / 3, 0.5
 ROW_BYTES = 100
 
 
-class _Guess(NamedTuple):
+class _Estimate(NamedTuple):
+    """The estimated cardinality of a node."""
+
     size: float  # bytes of text of the rows
     fraction: float  # of the rows of the files
 
 
 def choose_build_sides(plan: Node) -> Node:
-    """Returns the plan in which joins say which of their sides is to be shuffled first."""
+    """Returns the plan with a build side for each join that benefits from a runtime filter."""
 
     def change(node: Node) -> Node:
         if not isinstance(node, Join) or node.held:
             return node
         spared = SPARED[node.how]
         sides = [("left", node.left)] * ("right" in spared) + [("right", node.right)] * ("left" in spared)
-        guesses = [(guess.size, side) for side, below in sides if (guess := _guess(below)).fraction <= MOST]
-        return msgspec.structs.replace(node, first=min(guesses)[1]) if guesses else node
+        sizes = [(estimate.size, side) for side, below in sides if (estimate := _estimate(below)).fraction <= MOST]
+        return msgspec.structs.replace(node, first=min(sizes)[1]) if sizes else node
 
     return rebuild(plan, change)
 
 
 @cached_in_nodes()
-def _guess(node: Node) -> _Guess:
+def _estimate(node: Node) -> _Estimate:
     if isinstance(node, Table):
-        return _Guess(node.size or 0, 1)
+        return _Estimate(node.size or 0, 1)
     if isinstance(node, Join):
-        left, right = _guess(node.left), _guess(node.right)
+        left, right = _estimate(node.left), _estimate(node.right)
         if node.how in ("semi", "anti"):
-            return _Guess(left.size * right.fraction, left.fraction * right.fraction)
-        return _Guess(max(left.size * right.fraction, right.size * left.fraction), left.fraction * right.fraction)
+            return _Estimate(left.size * right.fraction, left.fraction * right.fraction)
+        return _Estimate(max(left.size * right.fraction, right.size * left.fraction), left.fraction * right.fraction)
     if isinstance(node, Where):
-        size, fraction = _guess(node.input)
+        size, fraction = _estimate(node.input)
         part = selectivity(node.condition)
-        return _Guess(size * part, fraction * part)
+        return _Estimate(size * part, fraction * part)
     if isinstance(node, Limit):
-        return _Guess(node.limit * ROW_BYTES, 0)
+        return _Estimate(node.limit * ROW_BYTES, 0)
     if isinstance(node, Select | GroupBy | Order):
-        return _guess(node.input)
-    return _Guess(0, 1)
+        return _estimate(node.input)
+    return _Estimate(0, 1)
 
 
 def selectivity(condition: Expression) -> float:
-    """Returns a guess of the fraction of rows for which a condition is true."""
+    """Returns an estimate of the fraction of rows for which a condition is true."""
     return fold(condition, _of_leaf, _of_call)
 
 
