@@ -5,7 +5,7 @@
 >>> counts.top(20).collect()                          # [(b"the", 12345), ...]
 >>> counts.write_tsv("out/", executor=mr.Local(workers=4))
 
-Python loads the names below when they are first used, so that importing mrcore costs almost nothing.
+Public names are imported lazily on first use, so importing mrcore costs almost nothing.
 """
 
 from __future__ import annotations

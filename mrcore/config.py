@@ -34,9 +34,9 @@ def parse_size(text: str) -> int:
     try:
         size = float(number) * _UNITS[unit]
     except (ValueError, KeyError):
-        raise UsageError(f"not a size: {text!r}: write a number and a unit, such as 64MiB") from None
+        raise UsageError(f"invalid size: {text!r}: write a number and a unit, such as 64MiB") from None
     if not 0 <= size < float(1 << 63):
-        raise UsageError(f"size out of range: {text!r}: write one from 0 to 8388607TiB")
+        raise UsageError(f"size out of range: {text!r}: use 0 to 8388607TiB")
     return int(size)
 
 

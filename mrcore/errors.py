@@ -1,7 +1,7 @@
-"""The errors of mrcore. Their classes say whose fault it is, and their texts say what to do.
+"""The errors of mrcore. The class gives the cause, and the message says what to do.
 
 Every error that mrcore raises on purpose is an :class:`MrcoreError`. Its text is one line, ``what: where: what to do``.
-Its ``exit_code`` is the exit status that the command ``mrcore`` has for it.
+Its ``exit_code`` is the exit status of the ``mrcore`` command when it fails with that error.
 """
 
 from __future__ import annotations
@@ -23,26 +23,26 @@ class MrcoreError(Exception):
 
 
 class UsageError(MrcoreError, ValueError):
-    """An option or argument that makes no sense."""
+    """An option or argument is invalid."""
 
     exit_code = 2
 
 
 class InputError(MrcoreError):
-    """Input that is missing, unreadable, or changed while it was read."""
+    """An input is missing or unreadable, or changed while it was read."""
 
     exit_code = 3
 
 
 class BadRecordError(InputError):
-    """A record that does not follow its format."""
+    """An input record is malformed."""
 
     record: tuple[bytes, int] | None = None
     """The record's name, as :mod:`mrcore.engine.udf.record_page` describes it, if a task can skip the record."""
 
 
 class OutputExistsError(MrcoreError):
-    """Output that exists already, or a place that cannot be written."""
+    """The output already exists, or its location is not writable."""
 
     exit_code = 4
 
@@ -58,25 +58,25 @@ class DiskFullError(BudgetError):
 
 
 class UserCodeError(MrcoreError):
-    """A user's function failed, or returned something that mrcore cannot take."""
+    """A user-defined function (UDF) raised an exception or returned an unsupported value."""
 
     user_traceback = ""
     """The function's own traceback as text, if it raised."""
 
     record: tuple[bytes, int] | None = None
-    """The name of the record at work, as :mod:`mrcore.engine.udf.record_page` describes it, if a task can skip it."""
+    """The name of the failing record, as :mod:`mrcore.engine.udf.record_page` describes it, if a task can skip it."""
 
 
 class SerializationError(MrcoreError):
-    """An object or function of the user cannot be pickled, or its pickle does not load."""
+    """A user's object or function cannot be pickled or unpickled."""
 
 
 class CorruptionError(MrcoreError):
-    """Bytes that mrcore wrote did not read back as written."""
+    """Data that mrcore wrote is corrupt: it did not read back as written."""
 
 
 class WorkerLostError(MrcoreError):
-    """A worker process died and the job could not go on without it."""
+    """A worker process died and the job could not continue without it."""
 
 
 class JobCancelledError(MrcoreError):
@@ -86,10 +86,10 @@ class JobCancelledError(MrcoreError):
 
 
 class JobDetached(KeyboardInterrupt):
-    """The cluster goes on with a step of the job, and this process does not wait for it. It is no error.
+    """This process has detached, and the current step of the job keeps running on the cluster. Not an error.
 
     Attributes:
-        job: its name on the cluster.
+        job: the job's name on the cluster.
     """
 
     def __init__(self, job: str = "") -> None:
@@ -102,7 +102,7 @@ class ProtocolError(MrcoreError):
 
 
 class AuthenticationError(MrcoreError):
-    """A peer could not prove who it is."""
+    """A peer failed authentication."""
 
     exit_code = 7
 

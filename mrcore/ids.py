@@ -62,7 +62,7 @@ class AttemptId(NamedTuple):
         job, stage, task, attempt = self  # this is checked four times for each task
         is_number = 0 <= stage <= NUMBER_MAX and 0 <= task <= NUMBER_MAX and 0 <= attempt <= NUMBER_MAX
         if not is_number or not is_step_name(job):
-            raise ValueError(f"{self!s:.200} names no attempt")
+            raise ValueError(f"{self!s:.200} is not an attempt ID")
 
 
 def task_name(job: str, stage: int, task: int) -> str:
@@ -78,7 +78,7 @@ def parse_attempt(text: str) -> AttemptId:
     """
     found = _compiled(_ATTEMPT).fullmatch(text)
     if found is None:
-        raise ValueError(f"{text!r:.200} names no attempt")
+        raise ValueError(f"{text!r:.200} is not an attempt ID")
     attempt = AttemptId(found[1], int(found[2]), int(found[3]), int(found[4]))
     attempt.check()
     return attempt

@@ -43,13 +43,13 @@ def parse_skip_bad(value: object) -> SkipLimit:
     """
     if isinstance(value, int) and not isinstance(value, bool):
         if not 0 <= value <= SKIPS_MAX:
-            raise UsageError(f"records to skip out of range: {value}: write 0 to {SKIPS_MAX}, or a rate such as '1%'")
+            raise UsageError(f"skip limit out of range: {value}: use 0 to {SKIPS_MAX}, or a rate such as '1%'")
         return SkipLimit(rows=value)
     if not isinstance(value, str) or not re.fullmatch(r"[0-9]*\.?[0-9]+ ?%", value):
-        raise UsageError(f"records to skip: a whole number, not {value!r}: write one, or a rate such as '1%'")
+        raise UsageError(f"invalid skip limit: {value!r}: use an integer, or a rate such as '1%'")
     per_million = float(value[:-1]) * 10_000
     if per_million and not 1 <= per_million <= _MILLION:
-        raise UsageError(f"rate of records to skip out of range: {value}: write 0.0001% to 100%")
+        raise UsageError(f"skip rate out of range: {value}: use 0.0001% to 100%")
     return SkipLimit(per_million=round(per_million))
 
 

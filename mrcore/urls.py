@@ -25,8 +25,8 @@ def refuse_url(path: str | bytes | os.PathLike[str], what: str = "path") -> None
         return
     scheme, rest = found.groups()
     if scheme.lower() == "file":
-        remedy = f"write the path alone: /{shown(rest.partition('/')[2])}"
+        remedy = f"use the plain path: /{shown(rest.partition('/')[2])}"
     else:
-        remedy = "mrcore reads and writes local files: name a local path, and copy the data with another tool"
+        remedy = "mrcore reads and writes local files: use a local path, and copy the data with another tool"
     url = f"{scheme}://{re.sub(_PASSWORD, '...@', rest)}"
     raise UsageError(f"{what} is a URL: {shown(url)}: {remedy}; for a local folder named {scheme}: put ./ before it")

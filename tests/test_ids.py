@@ -35,7 +35,7 @@ def test_what_names_no_attempt_is_refused():
         "", "job", "job.1.2", "job.1.2.3.4", "job.01.2.3", "job.1.2.-3", "job.1.2.3\n", "job.1.2.\u0663", ".1.2.3",
         "job.1.2.2147483648", "j" * 91 + ".1.2.3", "a/b.1.2.3",
     ):  # fmt: skip
-        with pytest.raises(ValueError, match="names no attempt"):
+        with pytest.raises(ValueError, match="is not an attempt ID"):
             parse_attempt(text)
 
 

@@ -1,24 +1,24 @@
-"""What a job counts: mrcore's counters and those of users' functions, summed over all stages of the job.
+"""The counters of a job, both built-in and user-defined, summed over all stages of the job.
 
 ===================  ==================================================================================
 ``bytes_in``         bytes read from the inputs
 ``records_in``       records that Python functions read from the inputs, or rows that native code read
 ``tokens``           keys that native map tasks found in text
-``map_pairs``        pairs that Python map tasks gave to a shuffle
-``combined_records`` how many of these map tasks combined with others before they wrote them
+``map_pairs``        pairs that Python map tasks emitted to a shuffle
+``combined_records`` pairs that the combiner merged with others before they were written
 ``map_records``      records that native map tasks wrote
 ``map_bytes``        bytes that map tasks wrote
-``spills``           times that the memory of a map task was full
+``spills``           times that a map task spilled to disk because its memory was full
 ``fetched_bytes``    bytes that reduce tasks read
-``merged_bytes``     bytes that reduce tasks wrote and read again, in passes before the last
+``merged_bytes``     bytes that reduce tasks wrote and read again, in intermediate merge passes
 ``merge_passes``     most passes that a record went through
-``records_skipped``  records and groups that were skipped because tasks failed on them, and faulty rows
+``records_skipped``  records and groups that were skipped because tasks failed on them, and malformed rows
 ===================  ==================================================================================
 
-``map_tasks``, ``reduce_tasks``, ``records_out`` and ``bytes_out`` are what their names say.
+``map_tasks``, ``reduce_tasks``, ``records_out`` and ``bytes_out`` count tasks and output.
 ``rows_late`` are rows that came too late for all of their windows, ``rows_untimed`` those without an event time,
-and ``rows_repeated`` events that came again.
-``row_groups_skipped`` are row groups of Parquet that were not read, because no row in them could fulfil a condition.
+and ``rows_repeated`` duplicate events.
+``row_groups_skipped`` are Parquet row groups that predicate pushdown skipped.
 Each kind of :mod:`findings <mrcore.findings>` adds to the counter that it names.
 """
 

@@ -133,7 +133,7 @@ def _run_ends(
             _run_checked(driver)
         except IncompleteLineError as error:
             if may_rerun and _can_rerun(steps, sinks):
-                raise Rerun("an input grew whose last line was not complete: the job runs again without it") from error
+                raise Rerun("an input with an incomplete last line grew: the job reruns without that line") from error
             raise InputError(str(error)) from None
         counters = [steps.counters.counted(one.records, one.bytes) for one in steps.deliveries.values()]
         findings = steps.counters.findings.take()

@@ -54,7 +54,7 @@ def find_finished(sinks: SinkGroup, identity: Callable[[], Identity]) -> list[Fi
         known = main if sink is sinks.main else None if sink is None else _find(sink, identity)
         if known is None and sink is not None and sink.is_resumable:
             raise cannot_resume(
-                sinks.main.path or b"", "it is complete, and another result of the job is not there",
+                sinks.main.path or b"", "it is complete, but another output of the job is missing",
                 sinks.main.spelling.overwrite,
             )  # fmt: skip
         found.append(known)
@@ -62,7 +62,7 @@ def find_finished(sinks: SinkGroup, identity: Callable[[], Identity]) -> list[Fi
     if outdated is None:
         return found
     why = "because the upgrade may change the result"
-    note(f"{shown(outdated.path)}: the output was made with {outdated.outdated}: it is made again, {why}")
+    note(f"{shown(outdated.path)}: the output was written with {outdated.outdated}: it is recomputed, {why}")
     for sink in sinks.sinks:
         if isinstance(sink, DirectorySink):
             sink.replace_finished()
@@ -77,9 +77,7 @@ def _find(sink: Sink, identity: Callable[[], Identity]) -> Finished | None:
 
     known = read_identity(os.path.join(sink.path, OUTPUT_IDENTITY), own=False)
     if known is None:
-        raise cannot_resume(
-            sink.path, "it is complete, and does not say what it was made from", sink.spelling.overwrite
-        )
+        raise cannot_resume(sink.path, "it is complete, but has no record of its inputs", sink.spelling.overwrite)
     known, now = _undivided(known), _undivided(identity())
     older = upgraded_from(known, now)
     if older:  # the output may be replaced, so all must be the same but the code, and files that are skipped now
@@ -104,5 +102,5 @@ def _undivided(identity: Identity) -> Identity:
 def cannot_resume(path: bytes, changed: str, overwrite: str) -> OutputExistsError:
     """Returns the error for a directory that holds the output or the work of another job."""
     return OutputExistsError(
-        f"cannot resume: {shown(path)}: {changed}: undo that, or begin anew with {overwrite}"
+        f"cannot resume: {shown(path)}: {changed}: undo the change, or start over with {overwrite}"
     )

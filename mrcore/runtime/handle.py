@@ -42,21 +42,21 @@ EVENTS_KEPT = 10_000
 
 
 class JobHandle(Generic[R]):
-    """A job that runs beside the program; made by ``mr.submit()`` and ``Dataset.submit()``.
+    """A job that runs in the background; returned by ``mr.submit()`` and ``Dataset.submit()``.
 
     The program does not exit before the job has ended, unless an interrupt (Ctrl-C) ends the program: that interrupts
-    all of its jobs. If a job fails after the end of the program, its error is printed. To end a job early, call
+    all of its jobs. If a job fails after the end of the program, its error is printed. To stop a job early, call
     :meth:`cancel`.
 
     Args:
-        work: runs the job, and raises what ends it.
+        work: runs the job, and raises its error if it fails.
 
     Attributes:
         id: the job's name in the history (``mrcore jobs``); empty while it has none.
         status: ``running``, ``succeeded``, ``failed``, ``cancelled`` or ``interrupted``.
-        progress: how far the job is: see :class:`mrcore.runtime.progress.meter.Progress`.
+        progress: the job's progress: see :class:`mrcore.runtime.progress.meter.Progress`.
         outputs: paths of its output files, once it has succeeded.
-        counters: what it counted, once it has succeeded.
+        counters: its counters, once it has succeeded.
         history: its events so far, except those of consumed bytes; the first 10,000 and the last.
     """
 
@@ -73,12 +73,12 @@ class JobHandle(Generic[R]):
 
     @property
     def id(self) -> str:
-        """The job's name in the history, known once worker processes are at work."""
+        """The job's name in the history, known once worker processes have started."""
         return self.control.job_id
 
     @property
     def progress(self) -> Progress:
-        """How far the job is now."""
+        """The job's current progress."""
         return self.control.meter.now()
 
     @property
@@ -88,7 +88,7 @@ class JobHandle(Generic[R]):
 
     @property
     def counters(self) -> Mapping[str, int]:
-        """What the job counted; empty until it has succeeded."""
+        """The job's counters; empty until it has succeeded."""
         return {} if self._result is None else self._result.counters
 
     def start(self) -> JobHandle[R]:
@@ -98,24 +98,24 @@ class JobHandle(Generic[R]):
         return self
 
     def wait(self, timeout: float | None = None) -> R:
-        """Waits for the end of the job and returns its result; of a job with several ends, one for each.
+        """Waits for the job to finish and returns its result, or one result per sink if it has several.
 
         An interrupt (Ctrl-C) interrupts the job, too: its processes end, and if it writes to a directory, a later run
         can resume it with ``resume=True``.
 
         Args:
-            timeout: seconds after which to give up waiting; the job goes on.
+            timeout: maximum seconds to wait; the job keeps running after a timeout.
 
         Raises:
-            TimeoutError: the job still runs.
-            JobCancelledError: somebody has cancelled the job.
+            TimeoutError: the job is still running.
+            JobCancelledError: the job was cancelled.
             MrcoreError: the job failed.
         """
         if self._thread is None and not self._done.is_set():
             return self._run()
         try:
             if not self._done.wait(timeout):
-                raise TimeoutError(f"job {self.id} still runs after {timeout} seconds")
+                raise TimeoutError(f"job {self.id} is still running after {timeout} seconds")
         except KeyboardInterrupt:
             self._interrupt()
             if self._error is None:
@@ -130,7 +130,7 @@ class JobHandle(Generic[R]):
         self._done.wait(STOP_S)
 
     def cancel(self) -> None:
-        """Ends the job soon and removes its output. Does nothing if the job has ended.
+        """Cancels the job without waiting, and removes its output. Does nothing if the job has ended.
 
         A function that runs in this process (``mr.Inline()``) is not interrupted: the job ends after its task.
         """

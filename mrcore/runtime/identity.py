@@ -230,7 +230,7 @@ def _is_plain(path: bytes) -> bool:
 
 def upgrade_note(old: Identity, new: Identity, kept: Collection[int]) -> str:
     """Returns what the user is told about a job that is resumed after an upgrade."""
-    begun, why = f"the job was begun with {upgraded_from(old, new)}", "because the upgrade may change the result"
+    begun, why = f"the job was started with {upgraded_from(old, new)}", "because the upgrade may change the result"
     if len(kept) == len(new.stages):
         return f"{begun}: its finished tasks are reused"
     if kept:
@@ -256,7 +256,7 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
             continue
         if name == "files":
             changed = {*(before or {}).items()} ^ {*(now or {}).items()}
-            return f"the data file {min(changed)[0]} is new, gone or changed"
+            return f"the data file {min(changed)[0]} was added, removed or changed"
         if name == "reducers" and isinstance(before, list) and isinstance(now, list) and len(before) != len(now):
             return f"the job has {len(now)} results, had {len(before)}"
         what = {"verb": "the job", "name": "the job", "n": "-n"}.get(
@@ -284,7 +284,7 @@ def _value(name: str, value: Any) -> str:
 def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) -> str | None:
     for state in (*new, *old):
         if state.size == STREAM:
-            return f"input cannot be read again: {shown(state.path)}: it is a stream"
+            return f"input cannot be read again: {shown(state.path)}: it is a pipe"
     if old == new:
         return None
     before, now = {state.path for state in old}, {state.path for state in new}
@@ -293,20 +293,20 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
             if was != found:
                 return f"input changed: {shown(found.path)}: {_change(was, found)}"
         elif found.path not in before:
-            return f"input is new: {shown(found.path)}"
+            return f"input was added: {shown(found.path)}"
         elif was.path not in now:
-            return f"input is gone: {shown(was.path)}"
+            return f"input was removed: {shown(was.path)}"
         else:
-            return f"inputs are in another order: {shown(found.path)} is where {shown(was.path)} was"
+            return f"input order changed: {shown(found.path)} is where {shown(was.path)} was"
     if len(new) > len(old):
-        return f"input is new: {shown(new[len(old)].path)}"
-    return f"input is gone: {shown(old[len(new)].path)}"
+        return f"input was added: {shown(new[len(old)].path)}"
+    return f"input was removed: {shown(old[len(new)].path)}"
 
 
 def _change(old: InputState, new: InputState) -> str:
     if old.size != new.size:
         return f"its size is {new.size}, was {old.size}"
-    return "it was written to" if old.mtime_ns != new.mtime_ns else "another file is in its place"
+    return "it was modified" if old.mtime_ns != new.mtime_ns else "it was replaced by another file"
 
 
 def _plain(value: object) -> Any:
@@ -352,7 +352,7 @@ def read_identity(path: bytes, *, own: bool = True) -> Identity | None:
     except (msgspec.DecodeError, UnicodeDecodeError):
         version = _version_in(data)
     if version in (None, __version__):
-        raise CorruptionError(f"corrupt file: {shown(path)}, byte {HEAD_SIZE}: what is sealed in it is no identity")
+        raise CorruptionError(f"corrupt file: {shown(path)}, byte {HEAD_SIZE}: it does not hold a job fingerprint")
     return Identity(str(version), "", {}, (), ())
 
 

@@ -147,7 +147,7 @@ class JobScope:
         self.tmp, in_memory = choose_tmp(asked, small=small, option=option)
         if not in_memory or (limit is not None and limit <= MEMORY_BYTES_MAX):
             return limit, RAISE
-        return MEMORY_BYTES_MAX, f"{shown(default_tmp())} cannot be written: name another place with {option}"
+        return MEMORY_BYTES_MAX, f"{shown(default_tmp())} is not writable: choose another location with {option}"
 
     def _left_on_cluster(self, output: bytes | None) -> str:
         """Returns the name of a job that an earlier run has left to a cluster; empty if there is none."""
@@ -223,7 +223,7 @@ class JobScope:
     def _cluster_executor(self, cluster: ClusterPlace | EnginePlace, *, streams: bool) -> Executor:
         """Returns an executor whose workers are on other machines."""
         if streams:
-            raise UsageError("a stream on a cluster: workers elsewhere cannot read it: save it as a file first")
+            raise UsageError("cluster workers cannot read a pipe: save the input to a file first")
         if isinstance(cluster, EnginePlace):
             return self._foreign_executor(cluster)
         from mrcore.distributed.driver.cluster_place import cluster_at

@@ -27,20 +27,20 @@ if TYPE_CHECKING:
 
 
 class JobResult(NamedTuple):
-    """What a job did and where its output is.
+    """The result of a job: its output paths, counters and timings.
 
     Attributes:
         outputs: paths of the files that were written.
-        counters: what the job counted; see :mod:`mrcore.runtime.counters`.
+        counters: the job's counters; see :mod:`mrcore.runtime.counters`.
         seconds: the time of each phase, and the ``total``.
         used: ``memory_peak``, the most bytes that a task held; ``tmp_peak``, the most bytes of intermediate files.
         plan: how the job was run: workers, memory, splits.
         id: the job's name in the history (``mrcore jobs``); empty if it has none.
         was_complete: whether an earlier run had completed the output, so that nothing was run.
-        elements: the output of a job without a place for it.
+        elements: the output of a job that returns it in memory.
         number: the result of a job that computes one number.
-        skipped: the rows and records that ``skip_bad`` left out, each as a dict of ``file``, ``row`` or ``line``,
-            ``byte``, ``column``, ``reason`` and ``text``; of very many, the first ones.
+        skipped: the rows and records that ``skip_bad`` skipped, each as a dict of ``file``, ``row`` or ``line``,
+            ``byte``, ``column``, ``reason`` and ``text``; only the first ones if there are very many.
     """
 
     outputs: tuple[str, ...]
@@ -74,7 +74,7 @@ class JobResult(NamedTuple):
         return tuple(map(_types_of, self.readers))
 
     def read(self) -> Iterator[Any]:
-        """Yields the elements of the output with their types, part after part.
+        """Yields the elements of the output with their types, one part file after another.
 
         Raises:
             BadRecordError: the text is not in the dataset's encoding; native code writes it unchecked.
@@ -83,7 +83,7 @@ class JobResult(NamedTuple):
         yield from self.elements or ()
         for path, read in zip(self.outputs, self.readers, strict=True):
             if (dataset := dataset_of(os.fsencode(path))) is not None:
-                raise InputError(f"on the disks of workers: cluster:{shown(dataset)}: read it with mr.read_text(), say")
+                raise InputError(f"stored on the workers: cluster:{shown(dataset)}: use a reader like mr.read_text()")
             yield from read(path)
 
 
@@ -91,13 +91,13 @@ PipelineResult = JobResult  # the result of Python functions was a class of its 
 
 
 class JobResults(tuple[JobResult, ...]):
-    """What a job with several ends did: a result for each, in their order.
+    """The results of a job with several sinks: one per sink, in the order given.
 
     The counters of each result are those of the whole job, except its own ``records_out`` and ``bytes_out``.
 
     Attributes:
         outputs: paths of all files that were written.
-        counters: what the whole job counted.
+        counters: the counters of the whole job.
     """
 
     __slots__ = ()

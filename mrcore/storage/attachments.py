@@ -112,7 +112,7 @@ def unpack(blob: bytes, folder: bytes) -> dict[str, str]:
             header = file.read(min(length, 2 * VARIABLES_BYTES_MAX))
             env, sizes = msgspec.msgpack.decode(header, type=tuple[dict[bytes, bytes], list[tuple[bytes, int]]])
         except msgspec.DecodeError:  # whose text may quote a value
-            raise CorruptionError(f"corrupt file: {shown(blob)}: it has no variables and files of a job") from None
+            raise CorruptionError(f"corrupt file: {shown(blob)}: cannot decode the job's variables and files") from None
         variables = variables_of({os.fsdecode(name): os.fsdecode(value) for name, value in env.items()})
         names = {_checked_name(os.fsdecode(name)): size for name, size in sizes[:FILES_MAX]}
         copies = {name: _write(folder, name, _pieces(file, size, name)) for name, size in names.items()}
@@ -139,9 +139,9 @@ def variables_of(env: object) -> dict[str, str]:
     for name in env:
         if isinstance(name, str) and "=" in name:
             name = shown(name.partition("=")[0])
-            raise UsageError(f"a value behind {name}=, which others could see: export {name}, and write its name alone")
+            raise UsageError(f"{name}= has a value, which other users could see: export {name}, and pass only its name")
         if not isinstance(name, str) or not re.fullmatch(r"(?!MRCORE_)[A-Za-z_][A-Za-z0-9_]*", name):
-            raise UsageError(f"invalid name of a variable: {name!r}: write letters, digits and _, without MRCORE_")
+            raise UsageError(f"invalid variable name: {name!r}: use letters, digits and _, and no MRCORE_ prefix")
         value = env[name] if isinstance(env, Mapping) else os.environ.get(name)
         if value is None:
             raise UsageError(f"the environment variable {name} is not set: export it, or leave it out")
@@ -178,7 +178,7 @@ def data_file(name: str) -> str:
     Call it where the file is opened, such as in ``setup``, because the path differs between machines.
 
     Args:
-        name: of the file, without its folder.
+        name: the file name, without its directory.
 
     Raises:
         UsageError: no file of this name was sent.
@@ -214,7 +214,7 @@ def variables_set(variables: Mapping[str, str]) -> Iterator[None]:
 
 def _checked_name(name: str) -> str:
     if not name.isprintable() or "/" in name or not 0 < len(name.encode()) <= _NAME_BYTES_MAX:
-        raise UsageError(f"invalid name of a data file: {shown(name)}: give it up to {_NAME_BYTES_MAX} bytes of text")
+        raise UsageError(f"invalid data file name: {shown(name)}: use up to {_NAME_BYTES_MAX} bytes of text")
     return name
 
 
@@ -222,7 +222,7 @@ def _size_of(path: str) -> int:
     with reading(os.fsencode(path)):
         status = os.stat(path)
     if not stat.S_ISREG(status.st_mode):
-        raise InputError(f"a data file is no regular file: {shown(path)}: name each file of a folder, or an archive")
+        raise InputError(f"data file is not a regular file: {shown(path)}: list each file, or send an archive")
     return status.st_size
 
 

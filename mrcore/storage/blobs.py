@@ -167,7 +167,7 @@ class BlobStore:
         """
         with self._lock:
             if not is_blob_name(name) or size < 0:
-                raise CorruptionError(f"no blob has the name {name!r:.100} and {size} bytes")
+                raise CorruptionError(f"invalid blob: name {name!r:.100}, size {size} bytes")
             self._make_room(size)
             self._take(size)
             self._written += 1
@@ -206,9 +206,9 @@ class BlobStore:
     def _make_room(self, size: int) -> None:
         while self.held + self._arrived + size > self._limit:
             if not self._remove_oldest():
-                what = f"{shown(self._folder)} holds {self.held:,} of running jobs, and may hold {self._limit:,}"
-                how = "run fewer jobs at a time, or give the job less data of its own"
-                raise BudgetError(f"no room for {size:,} bytes of a job's files: {what}: {how}")
+                what = f"running jobs use {self.held:,} of {self._limit:,} bytes in {shown(self._folder)}"
+                how = "run fewer jobs at a time, or send less data with the job"
+                raise BudgetError(f"no space for {size:,} bytes of job files: {what}: {how}")
 
     def _remove_oldest(self) -> bool:
         """Removes the blob that was not used for the longest time; returns whether there was one that nobody needs."""
@@ -288,7 +288,7 @@ class BlobWriter:
             self._store.give(self.size)
 
     def _wrong(self) -> CorruptionError:
-        return CorruptionError(f"a blob that is not {self.name}, {self.size:,} bytes: send it again")
+        return CorruptionError(f"received data does not match blob {self.name}, {self.size:,} bytes: send it again")
 
     def __enter__(self) -> BlobWriter:
         return self

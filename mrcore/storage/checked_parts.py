@@ -104,7 +104,7 @@ class CheckedWriter:
         sums = self._summing.end()
         if (sums.size, sums.check) != (size, check):
             self.abandon()
-            raise CorruptionError(f"corrupt part: {shown(target)}: its {size} bytes did not arrive as they were sent")
+            raise CorruptionError(f"corrupt part: {shown(target)}: its {size} bytes were damaged in transfer")
         self._part.__exit__(None, None, None)
         path, old = self._part.path, _counted_bytes(target)
         free = old
@@ -175,7 +175,7 @@ def read_sums(path: bytes) -> PartSums | None:
     except msgspec.DecodeError as error:
         raise CorruptionError(f"corrupt checksums: {shown(path + SUMS)}: {error}") from error
     if sums.block_bytes < 1 or len(sums.sums) != -(-sums.size // sums.block_bytes) * _SUM_BYTES:
-        raise CorruptionError(f"corrupt checksums: {shown(path + SUMS)}: they are not those of {sums.size} bytes")
+        raise CorruptionError(f"corrupt checksums: {shown(path + SUMS)}: they do not match a size of {sums.size} bytes")
     return sums
 
 

@@ -69,8 +69,8 @@ class ClockFile:
             return 0
         found = re.fullmatch(_MAGIC + rb" (\d{1,20}) (\d{1,20}) (\S+)\n", content)
         if found is None:
-            how = "open it with the mrcore that wrote it, or remove it if the machine's clock is right"
-            raise CorruptionError(f"cannot read which stamps were given: {shown(self.path)}: {how}")
+            how = "open it with the mrcore that wrote it, or remove it if the system clock is correct"
+            raise CorruptionError(f"cannot read the state of the hybrid logical clock: {shown(self.path)}: {how}")
         bound = int(found[1])
         was_set_back = found[3] != self._boot or self._began_ms(now_ms) < int(found[2]) - _SLOWED_MS
         return bound if was_set_back else min(bound, now_ms + _AHEAD_MS << COUNTER_BITS)

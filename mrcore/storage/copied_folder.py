@@ -29,12 +29,12 @@ def copy_files(folder: bytes, files: Iterable[tuple[str, Iterator[bytes]]]) -> N
     new = os.path.join(os.path.dirname(folder), b".%s.%d.new" % (os.path.basename(folder)[:200], os.getpid()))
     with writing(folder):
         if os.path.lexists(folder) and (not os.path.isdir(folder) or os.listdir(folder)):
-            raise OutputExistsError(f"output exists: {shown(folder)}: name a new directory")
+            raise OutputExistsError(f"output exists: {shown(folder)}: choose a new directory")
         os.makedirs(new)
     try:
         for name, pieces in files:
             if "\0" in name or any(part in ("", ".", "..") for part in name.split("/")):
-                raise ProtocolError(f"no name of a part: {shown(name)}: check where it comes from")
+                raise ProtocolError(f"invalid part name: {shown(name)}: check where it comes from")
             path = os.path.join(new, os.fsencode(name))
             with writing(folder):
                 os.makedirs(os.path.dirname(path), exist_ok=True)

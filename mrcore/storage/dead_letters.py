@@ -86,7 +86,7 @@ class DeadLetters:
         self._syncs, self._is_synced, self._workers = syncs, True, 0
         if path is not None:  # so that a wrong path fails at the start, and not at the first bad row
             if os.path.exists(path) and not os.path.isfile(path):
-                raise OutputExistsError(f"not a regular file: {shown(path)}: name one for the rows that are skipped")
+                raise OutputExistsError(f"not a regular file: {shown(path)}: choose a regular file for skipped rows")
             with writing(path):
                 os.makedirs(os.path.dirname(path), exist_ok=True)
                 open(path, "ab").close()

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 WRITEBACK_BYTES = 8 << 20
 """Writers start to send bytes to the disk in pieces of this size, so that the sync at the end has little left to do."""
 
-ELSEWHERE = "name another place with --tmp or -o"  # what a job can do about a full disk
+ELSEWHERE = "choose another location with --tmp or -o"  # what a job can do about a full disk
 NO_SPACE = "no space left"
 """Begins the text of errors of a full disk."""
 TOO_MANY = (errno.EMFILE, errno.ENFILE)
@@ -83,7 +83,7 @@ def write_error(path: bytes, error: OSError) -> MrcoreError:
     if error.errno in TOO_MANY:
         return _too_many(path)
     if error.errno in _FULL:
-        return DiskFullError(f"{NO_SPACE}: {shown(path)}: free some, or {ELSEWHERE}")
+        return DiskFullError(f"{NO_SPACE}: {shown(path)}: free some space, or {ELSEWHERE}")
     return OutputExistsError(f"cannot write: {shown(path)}: {reason(error)}")
 
 

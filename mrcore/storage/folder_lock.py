@@ -75,7 +75,7 @@ def _wait_for_lock(folder: bytes, fd: int) -> int:
         until_s = time.monotonic() + PATIENCE_S
         while not try_lock(fd):
             if time.monotonic() > until_s:
-                raise OutputExistsError(f"another process keeps it locked: {shown(folder)}: end that, or let it go on")
+                raise OutputExistsError(f"locked by another process: {shown(folder)}: stop or resume that process")
             time.sleep(0.002)
         undo.pop_all()
     return fd

@@ -48,7 +48,7 @@ def jobs_folder() -> bytes:
     if not os.path.isabs(state):
         home = os.path.expanduser("~") if os.environ.get("HOME", "/") else ""
         if not os.path.isabs(home):
-            raise FileNotFoundError("no home: set XDG_STATE_HOME to a folder")
+            raise FileNotFoundError("no home directory: set XDG_STATE_HOME to a directory")
         state = os.path.join(home, ".local", "state")
     return os.fsencode(os.path.join(state, "mrcore", "jobs"))
 

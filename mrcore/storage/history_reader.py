@@ -282,17 +282,17 @@ def find_job(wanted: str) -> StoredJob:
         return job
     records = _records()
     if not records:
-        raise UsageError(f"no job {shown(wanted)}: no job left a record in {shown(_root())} yet")
+        raise UsageError(f"no job {shown(wanted)}: the history in {shown(_root())} is empty")
     if wanted == LAST:
         return StoredJob(*records[-1])
     found = [record for record in records if wanted and record[0].startswith(wanted)]
     found = found or [record for record in records if wanted and record[0].rpartition("-")[2].startswith(wanted)]
     if not found:
-        raise UsageError(f"no job {shown(wanted)}: 'mrcore jobs list' shows the jobs there are; 'last' is the newest")
+        raise UsageError(f"no job {shown(wanted)}: 'mrcore jobs list' shows all jobs; 'last' is the newest")
     if len(found) > 1:
         names = ", ".join(identity for identity, _ in found[-NAMED_MAX:])
         more = "" if len(found) <= NAMED_MAX else f"{len(found)} jobs, the newest of them "
-        raise UsageError(f"more than one job {shown(wanted)}: {more}{names}: write more of its ID")
+        raise UsageError(f"more than one job {shown(wanted)}: {more}{names}: give more of its ID")
     return StoredJob(*found[0])
 
 

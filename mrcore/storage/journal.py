@@ -83,7 +83,7 @@ def open_journal(disk: Disk, salt: int) -> tuple[Journal, Recovery]:
             try:
                 disk.lock()
             except BlockingIOError:
-                raise OutputExistsError(f"another process holds it: {shown(path)}: wait until it ends") from None
+                raise OutputExistsError(f"locked by another process: {shown(path)}: wait until it exits") from None
             names = disk.names()
             if NEW in names:
                 disk.unlink(NEW)
@@ -179,7 +179,7 @@ class Journal:
             old = self._generation
             position = position or old.position
             if position.seed != old.head.seed:
-                raise UsageError(f"journal was compacted since: {shown(self.path)}: ask for its position again")
+                raise UsageError(f"journal was compacted in the meantime: {shown(self.path)}: get its position again")
             with self._guarded():
                 number = old.head.generation + 1
                 new = Generation.create(self._disk, number, self._salt, position.sequence, snapshot)
@@ -234,7 +234,7 @@ class Journal:
     def _guarded(self) -> Iterator[None]:
         """Ends the use of the journal if anything stops the body, even a signal: the file is in an unknown state."""
         if not self._usable:
-            raise MrcoreError(f"journal failed or was closed: {shown(self.path)}: open it again, which recovers it")
+            raise MrcoreError(f"journal failed or was closed: {shown(self.path)}: reopen it to recover it")
         try:
             yield
         except BaseException as error:
@@ -246,7 +246,7 @@ class Journal:
     def _check_size(self, size: int) -> None:
         if size > BATCH_BYTES_MAX:
             limit = f"{size} bytes, the limit is {BATCH_BYTES_MAX}"
-            raise BudgetError(f"too much for one batch: {shown(self.path)}: {limit}")
+            raise BudgetError(f"journal batch too large: {shown(self.path)}: {limit}")
 
 
 def _path(disk: Disk) -> bytes:

@@ -146,12 +146,12 @@ def decode_head(data: bytes, path: bytes) -> Head:
         raise corrupt(path, 0, "not a journal")
     version = struct.unpack_from("<H", data, 6)[0]
     if version not in _BATCHES:
-        raise corrupt(path, 6, f"version {version} is not known: open it with the mrcore that wrote it")
+        raise corrupt(path, 6, f"unknown version {version}: open it with the mrcore that wrote it")
     if len(data) < HEAD_SIZE:
-        raise corrupt(path, len(data), "the file ends inside its head")
+        raise corrupt(path, len(data), "the file ends inside its header")
     seed = _CHECK.unpack_from(data, _HEAD.size)[0]
     if xxh3_64_intdigest(data[: _HEAD.size]) != seed:
-        raise corrupt(path, 0, "its head fails its checksum")
+        raise corrupt(path, 0, "its header fails its checksum")
     _, _, generation, salt = _HEAD.unpack_from(data)
     return Head(version, generation, salt, seed)
 
@@ -209,7 +209,7 @@ class BatchReader:
         seed, at, sequence, previous = self.position
         found = decode_batch_head(self._take(at, self._head_size), self._head)
         if found is None or found.offset != at:
-            raise BadBatchError(at, "no sound batch begins here")
+            raise BadBatchError(at, "no valid batch starts here")
         start = at + self._head_size
         end = start + found.size
         if end > self._stop:
@@ -219,9 +219,9 @@ class BatchReader:
             raise BadBatchError(at, "a batch fails its checksum")
         # From here on the bytes are those that were written.
         if sequence not in (-1, found.sequence):
-            raise corrupt(self._path, at, f"a batch begins with record {found.sequence} where {sequence} follows")
+            raise corrupt(self._path, at, f"a batch starts with record {found.sequence}, expected {sequence}")
         if found.durable > at:
-            raise corrupt(self._path, at, "a batch says that it was durable before it was written")
+            raise corrupt(self._path, at, "a batch is marked durable before it was written")
         records = _decode_records(body)
         if records is None or len(records) != found.records:
             raise corrupt(self._path, start, "the records of a batch do not fill it")

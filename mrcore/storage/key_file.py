@@ -155,7 +155,7 @@ class KeyFile:
             raise CorruptionError(damage) from error
         _, version, kind = _HEAD.unpack(head)
         if version != VERSION:
-            raise CorruptionError(f"a key file of version {version}, not {VERSION}: {shown(path)}: {remedy}")
+            raise CorruptionError(f"key file has version {version}, expected {VERSION}: {shown(path)}: {remedy}")
         index, blocks, self.records, common_size, common, check = _TRAILER.unpack(trailer)
         is_whole = index + blocks * (_ENTRY_SIZE + _WORD_SIZE) + _TRAILER.size == self.size
         if not is_whole or kind != (0 if is_sum else 2) or check != xxh3_64_intdigest(head + trailer[:-8]):

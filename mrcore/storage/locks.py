@@ -73,5 +73,5 @@ def _apply(fd: int, operation: int, *, wait: bool) -> None:
     except OSError as error:
         if error.errno not in _UNSUPPORTED:
             raise
-        remedy = "mount it with locks (-o flock, or -o local_lock=all), or name a directory on another file system"
+        remedy = "mount it with locks (-o flock, or -o local_lock=all), or use a directory on another file system"
         raise NoLocksError(errno.ENOLCK, f"the file system has no file locks ({error.strerror}): {remedy}") from error

@@ -92,7 +92,7 @@ def prefix_checksum(fd: int, size: int, limit: int) -> int:
 def changed(path: bytes, state: FileState | None = None) -> InputError:
     """Returns the error for an input that has changed since the job was planned, when it had this state."""
     if state is not None and state.mtime_ns == GROWS:
-        return InputError(f"moved or emptied while it was read: {shown(path)}: run the job again, which looks for it")
+        return InputError(f"moved or truncated while it was read: {shown(path)}: run the job again to locate it")
     return InputError(f"input changed while it was read: {shown(path)}: run the job again when nothing writes to it")
 
 

@@ -27,7 +27,7 @@ def map_read_only(fd: int, size: int = 0) -> mmap.mmap:
     except OSError as error:
         if error.errno not in _UNSUPPORTED:
             raise
-        why = f"the file system cannot map files into memory ({error.strerror}): name a directory on another one"
+        why = f"the file system does not support mmap ({error.strerror}): use a directory on another one"
         raise NoMappingError(errno.ENODEV, why) from error
 
 

@@ -113,7 +113,7 @@ def check_slice(path: bytes, partition: int, proof: bytes, digest: bytes) -> Non
         partitions, leaf = reader.partitions, _digest_of(_LEAF, reader.fileno(), [(0, reader.size)])
     partners = [proof[at : at + DIGEST_BYTES] for at in range(0, len(proof), DIGEST_BYTES)]
     if partition >= partitions or _climb(leaf, partition, partitions, partners) != digest:
-        raise CorruptionError(f"a fetched slice is not what workers have agreed on: {shown(path)}")
+        raise CorruptionError(f"a fetched slice does not match the digest that workers agreed on: {shown(path)}")
 
 
 def _climb(node: bytes, place: int, count: int, partners: list[bytes]) -> bytes:

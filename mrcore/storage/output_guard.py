@@ -76,8 +76,8 @@ def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] 
         if found == kind:  # an earlier run has made it, and the caller checks that it is its own
             return
         is_running = _is_running(real, found)
-        remedy = "" if is_running else ", or remove that folder if nobody needs it"
-        raise OutputExistsError(f"{_name(found, is_running)} is there: {shown(path)}: name another place{remedy}")
+        remedy = "" if is_running else ", or remove that folder if it is not needed"
+        raise OutputExistsError(f"this is {_name(found, is_running)}: {shown(path)}: choose another location{remedy}")
     folder, name = os.path.split(real)
     while name:
         found = None if folder in exempt else _kind_of(folder)
@@ -91,7 +91,7 @@ def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] 
     for folder in _marked_below(real):
         if folder not in exempt and (found := _kind_of(folder)) is not None and _is_running(folder, found):
             what = f"{_name(found, True)} is inside: {shown(folder)} is in {shown(path)}"
-            raise OutputExistsError(f"{what}: name a place beside it")
+            raise OutputExistsError(f"{what}: choose a separate location")
 
 
 def is_job_running(folder: bytes) -> bool:
@@ -101,12 +101,12 @@ def is_job_running(folder: bytes) -> bool:
 
 def job_is_running(path: bytes, output: str, overwrite: str) -> OutputExistsError:
     """Returns the error for a place that a running job writes, given the spelling of two options."""
-    remedy = f"wait until it ends and replace its result with {overwrite}, or name another place with {output}"
-    return OutputExistsError(f"another job writes there: {shown(path)}: {remedy}")
+    remedy = f"wait until it finishes and replace its result with {overwrite}, or choose another location with {output}"
+    return OutputExistsError(f"another job is writing there: {shown(path)}: {remedy}")
 
 
 def _nested(what: str, path: bytes, folder: bytes) -> OutputExistsError:
-    return OutputExistsError(f"{what}: {shown(path)} is in {shown(folder)}: name a place outside of it")
+    return OutputExistsError(f"{what}: {shown(path)} is in {shown(folder)}: choose a location outside it")
 
 
 def _name(kind: Kind, is_running: bool) -> str:

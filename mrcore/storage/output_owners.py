@@ -115,9 +115,9 @@ class Owners:
                 yield db
                 db.execute("COMMIT")
         except (OSError, sqlite3.OperationalError) as error:
-            raise MrcoreError(f"cannot use {shown(self.path)}: {error}: tell the admin of the service") from error
+            raise MrcoreError(f"cannot use {shown(self.path)}: {error}: tell the service administrator") from error
         except sqlite3.DatabaseError as error:
-            remedy = "start 'mrcore serve' again, which replaces it"
+            remedy = "restart 'mrcore serve' to replace it"
             raise CorruptionError(f"damaged: {shown(self.path)}: {error}: {remedy}") from error
 
 
@@ -185,4 +185,4 @@ def _exists(place: bytes) -> bool:
 
 def _not_yours(place: bytes, theirs: bytes, owner: str) -> OutputExistsError:
     where = shown(place) if place == theirs else f"{shown(place)} overlaps with {shown(theirs)}"
-    return OutputExistsError(f"the output or state belongs to {owner}: {where}: name another place, or ask an admin")
+    return OutputExistsError(f"the output or state belongs to {owner}: {where}: choose another path, or ask an admin")

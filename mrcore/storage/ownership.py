@@ -36,9 +36,9 @@ def open_own_file(path: bytes, flags: int = os.O_RDONLY, *, dir_fd: int | None =
         status = os.fstat(fd)
         if stat.S_ISDIR(status.st_mode):
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR))
-        why = "" if stat.S_ISREG(status.st_mode) else "it is no regular file"
+        why = "" if stat.S_ISREG(status.st_mode) else "it is not a regular file"
         if not why and status.st_nlink > 1 and flags & os.O_ACCMODE != os.O_RDONLY:
-            why = f"it has {status.st_nlink} names"
+            why = f"it has {status.st_nlink} hard links"
         _refuse(why or why_not_own(status, os.path.dirname(path) or b".", dir_fd))
     except BaseException:
         os.close(fd)
@@ -57,7 +57,7 @@ def open_plain_file(path: str | bytes, flags: int = os.O_RDONLY) -> int:
     if stat.S_ISREG(os.fstat(fd).st_mode):
         return fd
     os.close(fd)
-    raise PermissionError(errno.EPERM, "it is no regular file")
+    raise PermissionError(errno.EPERM, "it is not a regular file")
 
 
 def open_own_folder(path: bytes, *, dir_fd: int | None = None) -> int:
@@ -114,7 +114,7 @@ def _opened(path: bytes, flags: int, dir_fd: int | None, mode: int = 0o600) -> i
 
 def _refuse(why: str) -> None:
     if why:
-        raise PermissionError(errno.EPERM, f"not ours: {why}")
+        raise PermissionError(errno.EPERM, f"untrusted file: {why}")
 
 
 def _shown_owner(folder: bytes, dir_fd: int | None) -> int:

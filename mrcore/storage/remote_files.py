@@ -134,7 +134,7 @@ def check_whole(given: bytes) -> None:
         InputError: it is one, and names nothing on this machine.
     """
     if _finders and _PARTIAL.match(given) and not os.path.lexists(given):
-        how = f"name a file on a worker by its whole path, as in {shown(given.partition(b':')[0])}:/var/log"
+        how = f"give the absolute path of a file on a worker, as in {shown(given.partition(b':')[0])}:/var/log"
         raise InputError(f"cannot read: {shown(given)}: no such file or directory: {how}")
 
 

@@ -255,7 +255,7 @@ class RunReader:
             raise self.corrupt(0, "not a run file")
         self.version = struct.unpack_from("<H", head, 6)[0]
         if self.version not in READABLE:
-            raise self.corrupt(6, f"version {self.version}, and this mrcore reads versions 2 and 3")
+            raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 and 3")
         if self.size < _HEAD.size + _TRAILER.size or len(head) < _HEAD.size:
             raise self.corrupt(self.size, "the file ends inside its trailer")
         self.head, kind = head, _HEAD.unpack(head)[2]
@@ -267,12 +267,12 @@ class RunReader:
         at = self.size - _TRAILER.size
         trailer = os.pread(self._fd, _TRAILER.size, at)
         if len(trailer) < _TRAILER.size:
-            raise self.corrupt(at, "the file became shorter")
+            raise self.corrupt(at, "the file was truncated while it was read")
         self._footer, self.segment_count, self.partitions, check, magic, version = _TRAILER.unpack(trailer)
         if magic != b"mrcend" or version != self.version:
             raise self.corrupt(at, "no trailer: the file is cut off")
         if xxh3_64_intdigest(self.head + trailer[: PLACES.size]) != check:
-            raise self.corrupt(at, "head and trailer fail their checksum")
+            raise self.corrupt(at, "header and trailer fail their checksum")
         if not _HEAD.size <= self._footer <= at or self.segment_count * SEGMENT_SIZE != at - self._footer:
             raise self.corrupt(at, "the trailer points outside the file")
 
@@ -296,7 +296,7 @@ class RunReader:
             0 < found.block_max <= found.raw_bytes <= found.size * _LZ4_RATIO_MAX
             and 0 < found.records <= found.raw_bytes // _RECORD_MIN
         ):
-            raise self.corrupt(at, "a segment promises what it cannot hold")
+            raise self.corrupt(at, "a segment declares sizes that it cannot hold")
         return found
 
     def segments(self, partition: int) -> list[Segment]:
@@ -305,7 +305,7 @@ class RunReader:
         found: list[Segment] = []
         while low < self.segment_count and (segment := self.segment(low)).partition == partition:
             if found and segment.offset < found[-1].offset + found[-1].size:
-                raise self.corrupt(self._footer + low * SEGMENT_SIZE, "a segment lies in another one")
+                raise self.corrupt(self._footer + low * SEGMENT_SIZE, "a segment overlaps another one")
             found.append(segment)
             low += 1
         return found
@@ -315,11 +315,11 @@ class RunReader:
         found = [self.segment(index) for index in range(self.segment_count)]
         for index in range(1, len(found)):
             if found[index].partition < found[index - 1].partition:
-                raise self.corrupt(self._footer + index * SEGMENT_SIZE, "the segments are not in their order")
+                raise self.corrupt(self._footer + index * SEGMENT_SIZE, "the segments are out of order")
         end = _HEAD.size
         for segment in sorted(found, key=lambda segment: segment.offset):
             if segment.offset != end:
-                raise self.corrupt(end, "a gap between two segments, or one lies in another")
+                raise self.corrupt(end, "a gap or an overlap between two segments")
             end += segment.size
         if end != self._footer:
             raise self.corrupt(end, "bytes that belong to no segment")
@@ -346,7 +346,7 @@ class RunReader:
             yield block
             del block
         if left or largest != segment.block_max:
-            raise self.corrupt(end, "the segment's sizes are not those of its blocks")
+            raise self.corrupt(end, "the segment's sizes do not match its blocks")
 
     def block_sizes(self, segment: Segment) -> Iterator[tuple[int, int, int]]:
         """Yields offset, raw bytes and stored bytes of the blocks of a segment, without a look at what is stored."""
@@ -376,7 +376,7 @@ class RunReader:
         compressed = stored_size < raw_size
         most = min(stored_size * _LZ4_RATIO_MAX, LZ4_RAW_MAX) if compressed else raw_size
         if not 0 < raw_size <= min(block_max, most):
-            raise self.corrupt(at, "a block promises more than it can hold")
+            raise self.corrupt(at, "a block declares more than it can hold")
         return raw_size, stored_size
 
     def _unpack(self, head: bytes, stored: memoryview, raw_size: int, at: int) -> bytes | memoryview:
@@ -391,5 +391,5 @@ class RunReader:
         except lz4.block.LZ4BlockError as error:
             raise self.corrupt(at, f"a block does not decompress ({error})") from error
         if len(block) != raw_size:
-            raise self.corrupt(at, "a block decompresses to another size")
+            raise self.corrupt(at, "a block decompresses to the wrong size")
         return block

@@ -80,7 +80,7 @@ def read_sealed(path: bytes, *, own: bool = True) -> bytes | None:
             length = _read_head(path, head)
             size = os.fstat(file.fileno()).st_size - HEAD_SIZE
             if size != length:  # checked before memory is allocated for what may be a damaged length
-                what = f"it has {size} bytes behind its head, not {length}"
+                what = f"it has {size} bytes after its header, expected {length}"
                 raise _corrupt(path, HEAD_SIZE + min(size, length), what)
             data = file.read(length + 1)
     if len(data) != length or _CHECK.unpack_from(head, _NUMBERS.size)[0] != _check_of(head[: _NUMBERS.size], data):
@@ -92,12 +92,12 @@ def _read_head(path: bytes, head: bytes) -> int:
     """Returns the number of bytes that follow the head."""
     for at, (byte, wanted) in enumerate(zip(head, _MAGIC, strict=False)):
         if byte != wanted:
-            raise _corrupt(path, at, "it is no sealed file")
+            raise _corrupt(path, at, "unrecognized file header")
     if len(head) < HEAD_SIZE:
-        raise _corrupt(path, len(head), f"it ends inside its head of {HEAD_SIZE} bytes")
+        raise _corrupt(path, len(head), f"it ends inside its header of {HEAD_SIZE} bytes")
     _, version, length = _NUMBERS.unpack_from(head)
     if version != VERSION:
-        raise _corrupt(path, len(_MAGIC), f"version {version}, and this mrcore reads version {VERSION}")
+        raise _corrupt(path, len(_MAGIC), f"version {version}, but this release reads version {VERSION}")
     return int(length)
 
 

@@ -25,7 +25,7 @@ def read_secret(path: bytes) -> bytes:
         status = os.fstat(file.fileno())
         others = stat.S_IRWXO | (stat.S_IRWXG if status.st_uid == os.geteuid() else 0)
         if status.st_mode & others:
-            raise InputError(f"others may read a secret: {shown(path)}: run 'chmod 600' on it")
+            raise InputError(f"secret file is accessible to other users: {shown(path)}: run 'chmod 600' on it")
         return file.read(SIZE_MAX)
 
 
@@ -50,7 +50,7 @@ def write_secret(path: bytes, data: bytes, *, replace: bool = False) -> None:
         DiskFullError: no space is left.
     """
     if not replace and os.path.lexists(path):
-        raise OutputExistsError(f"file exists: {shown(path)}: name another one, or replace it (--replace)")
+        raise OutputExistsError(f"file exists: {shown(path)}: choose another name, or replace it (--replace)")
     folder = os.path.dirname(path) or b"."
     new = path + b".%d.new" % os.getpid()
     with writing(path):

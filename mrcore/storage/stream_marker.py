@@ -39,7 +39,7 @@ class StreamMarker:
                 raise _exists(folder) from None
             undo.callback(self.close)
             if not try_lock(self._fd):
-                raise OutputExistsError(f"another stream writes there: {shown(folder)}: name another directory")
+                raise OutputExistsError(f"another stream is writing there: {shown(folder)}: choose another directory")
             self.names, found = _other_names(folder), os.pread(self._fd, _ID_BYTES_MAX, 0)
             if found != stream.encode():
                 if found or self.names:
@@ -77,7 +77,7 @@ def _other_names(folder: bytes) -> list[bytes]:
 
 def _exists(folder: bytes) -> OutputExistsError:
     if is_job_running(folder):
-        return OutputExistsError(f"a job writes there: {shown(folder)}: name another directory")
+        return OutputExistsError(f"a job is writing there: {shown(folder)}: choose another directory")
     return OutputExistsError(
-        f"output exists: {shown(folder)}: name another directory, or the state of the stream that wrote it"
+        f"output exists: {shown(folder)}: choose another directory, or use the state of the stream that wrote it"
     )

@@ -116,4 +116,4 @@ def take(path: bytes) -> Stream:
 def read_before(path: bytes) -> InputError:
     """Returns the error for a stream that is wanted again."""
     name = "standard input" if path == STDIN else shown(path)
-    return InputError(f"a stream can be read once: {name}: give it as a file")
+    return InputError(f"a pipe can be read only once: {name}: save it to a file first")

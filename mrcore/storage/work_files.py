@@ -68,7 +68,7 @@ def check_work(fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None
         if kind_of_file(name) is FileKind.JOURNAL and stat.S_ISDIR(status.st_mode):
             _check_journal(fd, name, where, remedies, alone=alone)
         elif not _is_known(name):
-            raise foreign(where, "no job of mrcore's made it", f"move it away, or {remedies.elsewhere}")
+            raise foreign(where, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
         else:
             _check_file(status, fd, where, remedies, alone=alone)
 
@@ -83,7 +83,7 @@ def _check_journal(fd: int, name: bytes, path: bytes, remedies: Remedies, *, alo
         for each in _names(folder):
             where = os.path.join(path, each)
             if not re.fullmatch(_JOURNAL_FILES, each):
-                raise foreign(where, "no job of mrcore's made it", f"move it away, or {remedies.elsewhere}")
+                raise foreign(where, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
             status = os.stat(each, dir_fd=folder, follow_symlinks=False)
             _check_file(status, folder, where, remedies, alone=alone)
     finally:
@@ -94,9 +94,9 @@ def _check_file(status: os.stat_result, fd: int, path: bytes, remedies: Remedies
     kinds = (stat.S_IFREG, stat.S_IFSOCK) if os.path.basename(path) == SOCKET else (stat.S_IFREG,)
     why = why_not_own(status, b".", fd)
     if stat.S_IFMT(status.st_mode) not in kinds:
-        why = "it is a link" if stat.S_ISLNK(status.st_mode) else "it is no regular file"
+        why = "it is a link" if stat.S_ISLNK(status.st_mode) else "it is not a regular file"
     elif status.st_nlink > 1 and alone:
-        why = f"it has {status.st_nlink} names"
+        why = f"it has {status.st_nlink} hard links"
     if why:
         raise foreign(path, why, f"move it away, or {remedies.elsewhere}")
     if alone and stat.S_ISREG(status.st_mode) and status.st_mode & stat.S_IWOTH:  # the folder's mode stops the group
@@ -110,15 +110,15 @@ def _check_alone(status: os.stat_result, fd: int, path: bytes, remedies: Remedie
 
 def foreign(path: bytes, why: str, remedy: str) -> OutputExistsError:
     """Returns the error for a file or folder that is not ours."""
-    return OutputExistsError(f"not mrcore's own: {shown(path)}: {why}: {remedy}")
+    return OutputExistsError(f"not managed by mrcore: {shown(path)}: {why}: {remedy}")
 
 
 def open_to_others(path: bytes, anew: str) -> OutputExistsError:
     """Returns the error for a file or folder that others could have changed."""
     folder = path[: path.index(b"/_work")] if b"/_work" in path else path
     return OutputExistsError(
-        f"others may write it: {shown(path)}: if you trust what is in it, chmod -R go-w {shown(folder)} and go on; "
-        f"else {anew}"
+        f"writable by other users: {shown(path)}: if you trust its contents, chmod -R go-w {shown(folder)} and retry; "
+        f"otherwise {anew}"
     )
 
 

@@ -50,7 +50,7 @@ def default_tmp() -> bytes:
             why = "not a directory"
         except OSError as error:
             why = reason(error)
-        raise OutputExistsError(f"TMPDIR is no directory: {shown(named)}: {why}: set TMPDIR to one that is there")
+        raise OutputExistsError(f"TMPDIR is not a directory: {shown(named)}: {why}: set TMPDIR to an existing one")
     return os.fsencode(named or "/tmp")
 
 
@@ -69,7 +69,7 @@ def choose_tmp(asked: bytes | None, *, small: bool, option: str) -> tuple[bytes,
         return tmp, False
     if asked is None and small and os.access(MEMORY, os.W_OK | os.X_OK):
         return MEMORY, True
-    how = f"name another place for intermediate files with {option}"
+    how = f"choose another location for intermediate files with {option}"
     raise OutputExistsError(f"cannot write: {shown(tmp)}: {_why_not_writable(tmp)}: {how}")
 
 

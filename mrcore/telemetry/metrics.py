@@ -91,7 +91,7 @@ class Histogram(Metric):
 
 def exposition(metrics: Iterable[Metric]) -> bytes:
     """Returns the text of metrics, behind that of ``mrcore_build_info``."""
-    build = Metric("mrcore_build_info", "Always 1; the labels say what runs.", "version", "python")
+    build = Metric("mrcore_build_info", "Always 1; the labels identify the build.", "version", "python")
     build.set(1, __version__, platform.python_version())
     return metrics_text([build, *metrics]).encode()
 

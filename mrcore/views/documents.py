@@ -25,7 +25,7 @@ BYTES_MAX = 64 << 20
 FRESH_S = 0.001
 """For how long a reader trusts what it has seen of the documents. To look takes longer than to find a key."""
 REBUILD = "write the view again, with write_view() or 'mrcore view rebuild'"
-RESTART = "start its stream again, which mends what a power failure took; else begin a stream with a new state"
+RESTART = "restart its stream to repair damage from a power failure; otherwise start a stream with a new state"
 
 T = TypeVar("T")
 Count = Annotated[int, msgspec.Meta(ge=0)]
@@ -162,15 +162,15 @@ def decode_document(data: bytes, kind: type[T], path: bytes) -> T:
     remedy = "remove the file, and " + REBUILD if kind is Current else RESTART
     stamp = _STAMP.match(data)
     if stamp is None or stamp[1].decode() != xxh3_64_hexdigest(data[_STAMP_SIZE:]):
-        raise CorruptionError(f"corrupt file of a view: {shown(path)}: it fails its checksum: {remedy}")
+        raise CorruptionError(f"corrupt view file: {shown(path)}: it fails its checksum: {remedy}")
     try:
         content = json.loads(data)
         if (version := content.get("version")) != VERSION:
-            what = f"a view of version {shown(str(version)[:20])}, and this mrcore reads version {VERSION}"
+            what = f"the view has version {shown(str(version)[:20])}, but this release reads version {VERSION}"
             raise CorruptionError(f"{what}: {shown(path)}: use the release that wrote it")
         return msgspec.convert(content, kind)
     except (ValueError, RecursionError, msgspec.MsgspecError) as error:
-        raise CorruptionError(f"corrupt file of a view: {shown(path)}: {shown(str(error))}: {remedy}") from error
+        raise CorruptionError(f"corrupt view file: {shown(path)}: {shown(str(error))}: {remedy}") from error
 
 
 def write_document(path: bytes, document: Current | Live | StreamNotes, *, sync: bool = True) -> None:

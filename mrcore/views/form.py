@@ -48,11 +48,11 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
     def __post_init__(self) -> None:
         types = dict(self.columns)
         if len(types) < len(self.columns) or len(types) > COLUMNS_MAX or not {*types.values()} <= {*TYPES}:
-            raise ValueError("such columns do not exist")
+            raise ValueError("invalid columns")
         if not {*self.key} <= types.keys() or not 0 <= self.least < 1 << 63:
-            raise ValueError("such keys do not exist")
+            raise ValueError("invalid keys")
         if self.kind == "groups" and not (self._has_states() and all(map(self._is_result, self.results))):
-            raise ValueError("such aggregates do not exist")
+            raise ValueError("invalid aggregates")
 
     @property
     def is_added(self) -> bool:

@@ -50,7 +50,7 @@ CUTS_MAX = 16
 """How many cuts a batch job can choose from. Each costs the readers some more files."""
 UNCLAIMED_US = 24 * 3600 * 1_000_000
 """If no batch job has begun to write a view so long after a cut, the cut was taken for something else."""
-_ANEW = "begin a stream with a new state"
+_ANEW = "start a stream with a new state"
 
 
 class Generations:
@@ -80,7 +80,7 @@ class Generations:
         """What ``STREAM`` says now."""
         notes = self._notes.read()
         if notes is None or notes.id != self.live.stream:
-            raise CorruptionError(f"the live part of a view is gone: {shown(self.folder)}: {_ANEW}")
+            raise CorruptionError(f"the live part of a view is missing: {shown(self.folder)}: {_ANEW}")
         return notes
 
     @property
@@ -192,7 +192,7 @@ class Generations:
             paths = [os.path.join(self.folder, part.name.encode()) for part in reversed(parts)]
             files = [KeyFile(path, is_sum=form.kind == "counts", remedy=_ANEW) for path in paths]
         except FileNotFoundError as error:
-            raise CorruptionError(f"a file of a view is gone: {shown(error.filename)}: {_ANEW}") from error
+            raise CorruptionError(f"a view file is missing: {shown(error.filename)}: {_ANEW}") from error
         return self._write(parts[0].first, parts[-1].last, merge(form, [file.scan() for file in files]))
 
     def _write(self, first: int, last: int, records: Iterable[Buffer]) -> Part:

@@ -57,7 +57,7 @@ class WordKeys:
         try:
             return str.encode(key)
         except (TypeError, UnicodeEncodeError):
-            raise UsageError(f"not a word: {key!r}: write bytes or str") from None
+            raise UsageError(f"invalid word: {key!r}: use bytes or str") from None
 
     bound = prefix = whole
 
@@ -97,7 +97,7 @@ class PairKeys:
                 with contextlib.suppress(OverflowError, ValueError):
                     values[at] = kind(value)
                 if type(values[at]) is not kind or values[at] != value:
-                    raise UsageError(f"not a key: {key!r}: write a value of type {kind.__name__} for {value!r}")
+                    raise UsageError(f"invalid key: {key!r}: use a value of type {kind.__name__} for {value!r}")
         return values
 
     def _values(self, key: Any) -> list[Any]:
@@ -116,7 +116,7 @@ class RowKeys:
     def whole(self, key: Any) -> bytes:
         values = self._values(key)
         if len(values) < len(self._names):
-            raise UsageError(f"a part of a key: {key!r}: give {', '.join(self._names)}, or ask for a prefix")
+            raise UsageError(f"incomplete key: {key!r}: give {', '.join(self._names)}, or query by prefix")
         return _encoded(values, key)
 
     def bound(self, key: Any) -> bytes:
@@ -132,7 +132,7 @@ class RowKeys:
         values = list(key) if type(key) is tuple else [key]
         if len(values) > len(self._names):
             names = ", ".join(self._names) or "none"
-            raise UsageError(f"a key of {len(values)} values: {key!r}: its columns are {names}")
+            raise UsageError(f"key has {len(values)} values: {key!r}: the key columns are {names}")
         for at, value in enumerate(values):
             if value is not None and (type(value) is not self._classes[at] or type(value) is Decimal):
                 values[at] = self._converted(at, value)
@@ -152,14 +152,14 @@ class RowKeys:
             pass
         if kind == "json":
             return value
-        raise UsageError(f"not a key: {value!r}: write a value of type {kind} for {self._names[at]}")
+        raise UsageError(f"invalid key: {value!r}: use a value of type {kind} for {self._names[at]}")
 
 
 def _encoded(values: list[Any], key: Any) -> bytes:
     try:
         return encode_key(values)
     except (TypeError, OverflowError, UnicodeEncodeError) as error:
-        raise UsageError(f"not a key: {key!r}: {error}") from error
+        raise UsageError(f"invalid key: {key!r}: {error}") from error
 
 
 def _ended(values: list[Any], key: Any) -> bytes:

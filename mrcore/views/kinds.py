@@ -78,8 +78,8 @@ def ranking_column(form: Form, by: str | None) -> str:
     if by is None and len(others) == 1:
         return others[0]
     if by is None or by not in names:
-        what = "top of rows with several values" if by is None else f"top by {by!r}{did_you_mean(by, names)}"
-        raise UsageError(f"{what}: say with by= which of {', '.join(others or names)} decides")
+        what = "top of rows with several value columns" if by is None else f"top by {by!r}{did_you_mean(by, names)}"
+        raise UsageError(f"{what}: set by= to one of {', '.join(others or names)}")
     return by
 
 
@@ -156,7 +156,7 @@ class _Groups:
                     found += take(columns)
             except OverflowError as error:
                 name = names[error.args[0]] if isinstance(error.args[0], int) else error.args[0]
-                raise MrcoreError(f"a value of a view is out of range: {name}: read its column as floats") from error
+                raise MrcoreError(f"view value out of range: {name}: read its column as floats") from error
             self._readers[names] = reader
         return found
 
@@ -192,7 +192,7 @@ class _Newest:
     def _values(self, data: bytes) -> list[Any]:
         values = unpack(data)
         if type(values) is not list or len(values) != len(self._names):
-            raise CorruptionError("a row of a view has other columns than the view: write the view again")
+            raise CorruptionError("a row does not have the columns of its view: write the view again")
         return values
 
 

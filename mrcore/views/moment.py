@@ -174,7 +174,7 @@ class Moment:
             elif (best := self._tops.get(by, [])) == [] or len(best) < count:
                 best = self._tops[by] = self._top_by_ranking(by, count) or self._best(self._files, by, count)
         except TypeError as error:
-            raise UsageError(f"top of values that have no order: {error}: ask for keys or a prefix") from error
+            raise UsageError(f"top needs values that can be ordered: {error}: query by key or prefix") from error
         return [self.element_of(key) for key, _ in best[:count]]
 
     def _top_by_ranking(self, by: str, count: int) -> Scored | None:
@@ -231,7 +231,7 @@ def checked(name: str, count: int, most: int) -> int:
         UsageError: it is none, or too large.
     """
     if type(count) is not int or not 1 <= count <= most:
-        raise UsageError(f"{name}={count!r}: write a number from 1 to {most:,}")
+        raise UsageError(f"{name}={count!r}: use a number from 1 to {most:,}")
     return count
 
 

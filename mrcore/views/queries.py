@@ -142,7 +142,7 @@ def answer(moment: Moment, question: ViewQuestion) -> ViewRows:
         UsageError: the question makes no sense for this view.
     """
     if question.by is not None and question.top is None:
-        raise UsageError(f"by={shown(question.by)} without top: say how many rows are wanted, or leave it out")
+        raise UsageError(f"by={shown(question.by)} requires top: set top to a row count, or remove by")
     start, is_whole = _beginning(moment, question)
     stop = behind(start)
     if question.key and question.prefix is None:  # no column begins with FF, but a text may go on with 00 FF
@@ -150,7 +150,7 @@ def answer(moment: Moment, question: ViewQuestion) -> ViewRows:
     last = None
     if question.top is not None:
         if question.after:
-            raise UsageError("after with top, which has one page: ask for a larger top")
+            raise UsageError("after cannot be used with top, which returns one page: use a larger top")
         elements = moment.top_between(checked("top", question.top, TOP_MAX), question.by, start, stop)
     elif is_whole and not question.after:
         elements = [one for one in [moment.element_of(start)] if one is not MISSING]
@@ -202,9 +202,9 @@ def _beginning(moment: Moment, question: ViewQuestion) -> tuple[bytes, bool]:
     types = _types_of_key(moment, len(texts))
     if len(texts) > len(types):
         names = ", ".join(form.key) if form.columns else f"{len(types)} in this view"
-        raise UsageError(f"{len(texts)} values of a key: its columns are {names or 'none'}: give no more than these")
+        raise UsageError(f"key has {len(texts)} values: the key columns are {names or 'none'}: give no more than these")
     if question.prefix is not None and (kind := types[len(texts) - 1]) not in ("string", "binary"):
-        raise UsageError(f"a prefix of values of type {kind}: only text has one: give the value as key")
+        raise UsageError(f"prefix needs a text column, got type {kind}: give the value as key")
     values = tuple([value_of_text(kind, text) for kind, text in zip(types, texts, strict=False)])
     key = values[0] if form.kind == "counts" else values
     if question.prefix is not None:
@@ -232,4 +232,4 @@ def _behind_cursor(after: str) -> bytes:
             raise ValueError(after)
         return bytes.fromhex(after[1:]) + b"\0" if after else b""
     except ValueError:
-        raise UsageError(f"after={shown(after[:100])}: give what an answer had as next") from None
+        raise UsageError(f"after={shown(after[:100])}: pass the next value of the previous response") from None

@@ -120,7 +120,7 @@ class ServedView:
                 if before == (current, live):
                     raise CorruptionError(str(gone)) from None
                 before = current, live
-        raise InputError(f"the view changes faster than it can be opened: {shown(self.folder)}: ask again")
+        raise InputError(f"the view changes faster than it can be opened: {shown(self.folder)}: try again")
 
     def _moment_of(self, current: Current, live: Live | None) -> Moment:
         opened: dict[bytes, KeyFile] = {}
@@ -130,9 +130,9 @@ class ServedView:
             try:
                 file = self._open.get(path) or KeyFile(path, is_sum=current.form.kind == "counts", remedy=remedy)
             except FileNotFoundError:
-                raise _Gone(f"a file of a view is gone: {shown(path)}: {remedy}") from None
+                raise _Gone(f"a view file is missing: {shown(path)}: {remedy}") from None
             if (file.records, file.size) != (part.records, part.size):
-                raise CorruptionError(f"another file than the view names: {shown(path)}: {remedy}")
+                raise CorruptionError(f"file does not match the view's manifest: {shown(path)}: {remedy}")
             opened[path] = self._open[path] = file  # at once, so that the next look has less to do
             return file
 
@@ -151,8 +151,8 @@ class ServedView:
         is_whole = live is not None and live.stream == current.stream.id and live.since <= cut <= live.epoch
         if live is None or not is_whole or any(part.first <= cut < part.last for part in live.parts):
             raise _Gone(
-                f"the live part of a view is gone: {shown(os.path.dirname(self._live.path))}: put the state of its "
-                "stream back, or write the view again for a new stream, with overwrite=True"
+                f"the live part of a view is missing: {shown(os.path.dirname(self._live.path))}: restore the state of "
+                "its stream, or write the view again for a new stream, with overwrite=True"
             )
         return [part for part in live.parts if part.first > cut]
 

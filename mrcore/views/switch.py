@@ -95,7 +95,7 @@ class NewVersion:
             os.makedirs(self._folder, exist_ok=True)
         lock = lock_folder(self._folder)
         if lock is None:
-            raise OutputExistsError(f"another job writes this view: {shown(self._folder)}: wait for it, or end it")
+            raise OutputExistsError(f"another job is writing this view: {shown(self._folder)}: wait for it, or stop it")
         with contextlib.ExitStack() as opened:
             opened.callback(os.close, lock)
             claim_output(self._folder)
@@ -147,19 +147,19 @@ class NewVersion:
         notes = self._stream and notes_of(self._stream.folder, self._stream.notes.id)
         if self._stream is not None and notes is not None:
             if notes.rank and before is not None and is_replaced(notes, before):
-                raise UsageError(f"a later stream has replaced that of the cut: {where}: take a cut of that one")
+                raise UsageError(f"the cut's stream was replaced by a newer one: {where}: take a cut of that stream")
             is_own = before is not None and before.stream is not None and before.stream.id == notes.id
             served = before.cut.epoch if is_own and before is not None and before.cut is not None else 0
             if self._stream.cut.epoch not in notes.cuts or self._stream.cut.epoch < served:
-                raise UsageError(f"the cut is too old, because later ones have followed: {where}: take a new cut")
+                raise UsageError(f"the cut is superseded by later ones: {where}: take a new cut")
             if is_own or notes.rank:
                 return before
         if before is not None and not self._overwrite:
             if before.stream is not None:
                 what = f"the view has {'a' if notes is None else 'another'} stream, whose rows it would lose: {where}"
-                raise OutputExistsError(f"{what}: read upto() a cut of that stream, or write overwrite=True")
+                raise OutputExistsError(f"{what}: read upto() a cut of that stream, or pass overwrite=True")
             if before.name != self._name:
-                raise OutputExistsError(f"the view {before.name!r} is there: {where}: write overwrite=True")
+                raise OutputExistsError(f"the view {before.name!r} already exists: {where}: pass overwrite=True")
         return before
 
     def _claim(self) -> None:
@@ -188,7 +188,7 @@ def notes_of(folder: bytes, stream: str) -> StreamNotes:
     """
     notes = read_document(os.path.join(folder, STREAM), StreamNotes)
     if notes is None or notes.id != stream:
-        raise UsageError(f"the stream of the cut is gone: {shown(folder)}: take a cut of a stream that runs")
+        raise UsageError(f"the cut's stream no longer exists: {shown(folder)}: take a cut of a running stream")
     return notes
 
 

@@ -73,8 +73,8 @@ def _extension(code: int, data: memoryview) -> Any:
     text = bytes(data).decode()
     if code == _OTHER:
         raise SerializationError(
-            f"a value of type {shown(text)} in a view: its readers run no code of yours: make numbers, texts, tuples, "
-            "lists or dicts"
+            f"a view cannot store type {shown(text)}, because its readers run no user code: use numbers, strings, "
+            "tuples, lists or dicts"
         )
     return _MAKERS[code](text)
 
@@ -91,7 +91,7 @@ def value_of_text(kind: str, text: bytes) -> Any:
         return text.decode() if kind in ("string", "json") else read_value(kind, text)
     except (ValueError, OverflowError) as error:
         like = {"timestamp": "2026-01-31T12:30:00", "date": "2026-01-31", "bool": "true", "string": "UTF-8"}
-        raise UsageError(f"no {kind}: {shown(text[:100])}: write it like {like.get(kind, '12')}") from error
+        raise UsageError(f"invalid {kind}: {shown(text[:100])}: write it like {like.get(kind, '12')}") from error
 
 
 def as_json(value: Any) -> Any:

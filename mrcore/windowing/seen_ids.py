@@ -66,6 +66,6 @@ class SeenIds:
         self._times = {found: time for found, time in self._times.items() if time + self._within > watermark}
         if len(self._times) > IDS_MAX:
             raise BudgetError(
-                f"{len(self._times):,} different ids within {show_duration(self._within)}: they do not fit the memory: "
-                "distinct() with a shorter time needs fewer, if with_time() has a disorder, such as disorder='5s'"
+                f"{len(self._times):,} distinct ids within {show_duration(self._within)} do not fit in memory: use a "
+                "shorter time in distinct(), and give with_time() an out-of-orderness bound, such as disorder='5s'"
             )

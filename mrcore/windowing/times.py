@@ -51,9 +51,9 @@ def parse_duration(duration: str | Timedelta, name: str, *, least: int = 0) -> i
     """
     found = _microseconds(duration)
     if found is None:
-        raise UsageError(f'{name}={duration!r} is no duration: write it with its unit, such as "250ms" or "1h30m"')
+        raise UsageError(f'{name}={duration!r} is not a duration: write it with its unit, such as "250ms" or "1h30m"')
     if not least <= found <= DURATION_MAX:
-        limit = "more than nothing" if least == 1 else "0 or more"
+        limit = "more than 0" if least == 1 else "0 or more"
         raise UsageError(f"{name}={duration!r}: it must be {limit}, and less than 36,000 years")
     return found
 

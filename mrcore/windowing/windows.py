@@ -23,17 +23,17 @@ class Window(NamedTuple):
 
 @dataclass(frozen=True, slots=True, init=False, repr=False)
 class Tumbling:
-    """Windows of one size, one behind the other: each event is in exactly one.
+    """Tumbling windows: fixed-size, non-overlapping windows. Each event is in exactly one.
 
     Args:
-        size: such as ``"10s"``.
-        offset: where the first window behind 1970-01-01T00:00 begins. Windows of ``"7d"`` begin on Thursdays, and with
+        size: the window length, such as ``"10s"``.
+        offset: the start of the first window after 1970-01-01T00:00. Windows of ``"7d"`` start on Thursdays, and with
             ``offset="4d"`` on Mondays.
-        zone: a name such as ``"Europe/Berlin"``. Windows are then calendar days there, or several, and have 23 or 25
+        zone: a time zone such as ``"Europe/Berlin"``. Windows then span calendar days there, which have 23 or 25
             hours where clocks change.
 
     Raises:
-        UsageError: an argument is no duration, or a window with a zone is no number of whole days.
+        UsageError: an argument is not a duration, or a zone is given and the size is not a whole number of days.
     """
 
     size: int
@@ -43,7 +43,7 @@ class Tumbling:
     def __init__(self, size: str | Timedelta, offset: str | Timedelta = "0s", zone: str | None = None) -> None:
         _set(self, size=parse_duration(size, "size", least=1), offset=parse_duration(offset, "offset"), zone=zone)
         if zone is not None and self.size % DAY:
-            raise UsageError(f"Tumbling({show_duration(self.size)!r}, zone={zone!r}): with a zone, write whole days")
+            raise UsageError(f"Tumbling({show_duration(self.size)!r}, zone={zone!r}): a zone requires whole days")
 
     def __repr__(self) -> str:
         more = f", offset={show_duration(self.offset)!r}" if self.offset else ""
@@ -53,15 +53,15 @@ class Tumbling:
 
 @dataclass(frozen=True, slots=True, init=False, repr=False)
 class Sliding:
-    """Windows of one size that begin every so often, and overlap: each event is in several.
+    """Sliding (hopping) windows: fixed-size windows that start at a regular interval and overlap.
 
     Args:
-        size: such as ``"60s"``.
-        every: from the start of a window to that of the next one.
-        offset: where a window begins, counted from 1970-01-01T00:00.
+        size: the window length, such as ``"60s"``.
+        every: the slide, which is the interval between the starts of consecutive windows.
+        offset: the start of one window, relative to 1970-01-01T00:00.
 
     Raises:
-        UsageError: an argument is no duration, or ``every`` is more than the size: some events would be in no window.
+        UsageError: an argument is not a duration, or ``every`` exceeds the size, which would drop events.
     """
 
     size: int
@@ -74,7 +74,7 @@ class Sliding:
             offset=parse_duration(offset, "offset"),
         )  # fmt: skip
         if self.every > self.size:
-            raise UsageError(f"{self}: events between two windows would be in none: write every= of at most the size")
+            raise UsageError(f"{self}: events between windows would be dropped: set every= to at most the size")
 
     def __repr__(self) -> str:
         more = f", offset={show_duration(self.offset)!r}" if self.offset else ""
@@ -83,13 +83,12 @@ class Sliding:
 
 @dataclass(frozen=True, slots=True, init=False, repr=False)
 class Sessions:
-    """Windows that grow: the events of a key, until no other one comes for ``gap``.
+    """Session windows: the events of a key, until none arrives for ``gap``.
 
-    An event exactly ``gap`` behind the last one still belongs to its session. A session ends ``gap`` behind its last
-    event.
+    An event exactly ``gap`` after the last one still joins its session. A session ends ``gap`` after its last event.
 
     Raises:
-        UsageError: the gap is no duration.
+        UsageError: the gap is not a duration.
     """
 
     gap: int

@@ -51,7 +51,7 @@ def test_standard_input_ends(shell):
 
 @pytest.mark.parametrize(("options", "said"), [
     (["--top", "3", "--follow"], "--top with --follow"), (["--every", "1s"], "without --follow"),
-    (["--follow", "--every", "5"], "no duration"), (["--follow", "-o", "out"], "--state"),
+    (["--follow", "--every", "5"], "not a duration"), (["--follow", "-o", "out"], "--state"),
     (["--follow", "--state", "s", "-"], "standard input"),
 ])  # fmt: skip
 def test_options_that_do_not_fit_are_refused(shell, options, said):

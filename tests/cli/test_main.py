@@ -109,7 +109,7 @@ def test_doctor_says_what_is_wrong(shell):
     shell.env["TMPDIR"] = "/nowhere"
     done = shell.run("doctor")
     assert done.status == 1
-    assert b"FAIL  temporary files: OutputExistsError: TMPDIR is no directory: /nowhere: no such file" in done.out
+    assert b"FAIL  temporary files: OutputExistsError: TMPDIR is not a directory: /nowhere: no such file" in done.out
 
 
 def test_doctor_does_not_wait_for_a_cluster_that_it_cannot_reach(shell):

@@ -159,9 +159,9 @@ def test_inspect_shows_epochs_and_replay_makes_their_rows_again(folder, stream):
     ("run job.py:placed in.csv -o out --state new", 2, "placed says itself where its rows go: leave -o away"),
     ("run job.py:number in.csv -o out --state new", 2, "number returned int: return a dataset"),
     ("run job.py in.csv -o out --state new", 2, "which job: job.py has clicks, placed, ending, number, failing"),
-    ("run job.py:clicks in.csv -o out --state state", 4, "the stream runs already: "),
-    ("run job.py:clicks in.csv -o out --state .", 4, "in.csv is there: name a new folder"),
-    ("show nothing", 2, "no stream has its state there: nothing"),
+    ("run job.py:clicks in.csv -o out --state state", 4, "the stream is already running: "),
+    ("run job.py:clicks in.csv -o out --state .", 4, "it contains in.csv: choose a new one"),
+    ("show nothing", 2, "no stream state found: nothing"),
 ])  # fmt: skip
 def test_what_cannot_be_is_one_line_with_a_remedy(folder, stream, words, status, text):
     folder.write("job.py", JOB + MORE)
@@ -170,7 +170,7 @@ def test_what_cannot_be_is_one_line_with_a_remedy(folder, stream, words, status,
 
 def test_the_state_of_another_program_is_refused(folder):
     said(folder.run(*RUN, "--drain"))
-    assert folder.run(*RUN, "--", "5s").failed(2, "state of another stream", "name another state and another output")
+    assert folder.run(*RUN, "--", "5s").failed(2, "state belongs to a different stream", "use a new state and output")
 
 
 def test_show_says_why_one_has_failed(folder):

@@ -38,7 +38,7 @@ def test_a_view_of_a_job_is_listed_shown_and_asked(shell):
 
 @pytest.mark.parametrize(("words_of", "status", "said"), [
     (("get", "nothing", "a"), 3, "no view: nothing"), (("rebuild", "v", "--every", "5"), 2, "with its unit"),
-    (("rebuild", "v", "--state", "state"), 1, "nobody runs the stream"),
+    (("rebuild", "v", "--state", "state"), 1, "not running"),
 ])  # fmt: skip
 def test_what_is_not_there(shell, words_of, status, said):
     assert shell.run("view", *words_of).failed(status, said)

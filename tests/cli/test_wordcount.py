@@ -106,7 +106,7 @@ class TestInput:
             shell.write(name, name.encode())
         assert shell.run("wordcount", "d").out == b"d/a.txt\t1\nd/c.log\t1\nd/e/b.txt\t1\n"
         assert shell.run("wordcount", "d/**/*.txt").out == b"d/a.txt\t1\nd/e/b.txt\t1\n"
-        assert shell.run("wordcount", "d", "-o", "d/out").failed(4, "output lies in the input: d/out is in d")
+        assert shell.run("wordcount", "d", "-o", "d/out").failed(4, "output is inside the input: d/out is in d")
         assert shell.run("wordcount", "d", "-o", "out").status == 0
         os.rename(shell.folder / "out", shell.folder / "d" / "out")
         assert shell.run("wordcount", "d").out == b"1\t3\nd/a.txt\t2\nd/c.log\t2\nd/e/b.txt\t2\n"

@@ -98,9 +98,9 @@ def test_resuming_finished_output_does_nothing_unless_the_upgrade_may_change_it(
     assert shell.run(*words, "-o", "aggregate", "--resume", "--by", "day").failed(4, "--by is ", "--overwrite")
     shutil.copy(shell.folder / "sales.csv", shell.folder / "other.csv")
     other = [word.replace("sales", "other") for word in words]
-    assert shell.run(*other, "-o", "aggregate", "--resume").failed(4, "input is new: other.csv")
+    assert shell.run(*other, "-o", "aggregate", "--resume").failed(4, "input was added: other.csv")
     done = shell.run(*words, "-o", "aggregate", "--resume")
-    assert done.status == 0 and b"aggregate: the output was made with mrcore 0.9.0: it is made again" in done.err
+    assert done.status == 0 and b"aggregate: the output was written with mrcore 0.9.0: it is recomputed" in done.err
     assert files_of(shell.folder / "aggregate") == rows
     assert shell.run(*words, "-o", "aggregate", "--resume")[:3] == (0, b"", b"")
 
@@ -155,7 +155,7 @@ def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name
     done = resume(shell, name)
     assert done.status == 0, done
     (told,) = re.findall(".*begun.*", done.err.decode())
-    assert f"{name}: the job was begun with mrcore {release}: " in told
+    assert f"{name}: the job was started with mrcore {release}: " in told
     if HAS_SAME_BYTECODE or not COMMANDS[name][0].startswith("run"):
         said, tasks = RESUMED.get((release, name), (NONE, None))
         (events,) = folder.glob("state/mrcore/jobs/*/events.jsonl")

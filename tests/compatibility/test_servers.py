@@ -61,7 +61,7 @@ def test_a_cluster_has_its_datasets_and_finishes_the_jobs_that_were_left_to_it(r
         listed = wait_for(lambda: cluster.run("cluster ls", check=False).stdout)
         assert re.findall(r"^(?:cluster:)?(texts|counts|removed)\b", listed, re.MULTILINE) == ["counts", "texts"]
         for name, words in DETACHED.items():
-            assert f"begun with mrcore {release}" in cluster.run(f"{words} -o {name} --resume").stderr
+            assert f"started with mrcore {release}" in cluster.run(f"{words} -o {name} --resume").stderr
             assert lines_in(folder / name) == lines_in(folder / "counts") == COUNTED
         cluster.run("cluster get counts fetched")
         assert lines_in(folder / "fetched") == COUNTED

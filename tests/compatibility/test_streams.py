@@ -36,7 +36,10 @@ def test_a_killed_stream_goes_on_from_its_snapshot_and_its_epochs(release, name,
 
 @pytest.mark.parametrize("release", sorted({release for release, _ in cases_in("streams")}))
 def test_the_state_of_a_release_is_still_refused_to_another_program(release, tmp_path):
-    with same_everywhere(unpack(release, "streams", tmp_path, "tumbling")), pytest.raises(mr.UsageError, match="steps"):
+    with (
+        same_everywhere(unpack(release, "streams", tmp_path, "tumbling")),
+        pytest.raises(mr.UsageError, match="transformations"),
+    ):
         start(CASES["tumbling-days"], 2)
 
 

@@ -163,7 +163,7 @@ def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
     (lambda rows: rows.with_time("ts"), "use one of s, ms, us, ns"),
     (lambda rows: rows.with_time("user", unit="days"), "string column 'user': remove the unit"),
     (lambda rows: rows.with_time("tz", unit="s"), "no column 'tz'"),
-    (lambda rows: rows.with_time("ts", unit="s", disorder=5), "disorder=5 is no duration"),
+    (lambda rows: rows.with_time("ts", unit="s", disorder=5), "disorder=5 is not a duration"),
     (lambda rows: rows.with_time("ts", unit="s").window("10s"), "needs mr.Tumbling"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1d", zone="Mars")), "unknown time zone"),
     (lambda rows: rows.with_time("ts", unit="s").map(len).window(mr.Tumbling("1s")), "may stand between"),

@@ -169,7 +169,7 @@ def test_a_job_that_fails_leaves_the_outputs_that_it_was_to_replace(tmp_path, wo
     ends = [words.map(taking).distinct().write_text(tmp_path / "new", run=False)]
     ends += [words.distinct().write_text(path, single=path.suffix != "", overwrite=True, run=False) for path in old]
     for several in (ends, ends[::-1]):
-        with pytest.raises(mr.OutputExistsError, match="part-00000: no manifest"):
+        with pytest.raises(mr.OutputExistsError, match="part-00000: no mrcore manifest"):
             mr.run(several, executor=executor)
         assert before == {path: [files(path), sorted(os.listdir(tmp_path / "old"))] for path in old}
         (tmp_path / "new" / "part-00000").unlink()
@@ -222,7 +222,7 @@ def test_a_job_that_died_between_two_places_is_gone_on_with(tmp_path, words):
         assert not {"_work", ".mrcore"} & {*os.listdir(other), *os.listdir(tmp_path / "main")}
         (other / "_SUCCESS").unlink()
         again = subprocess.run(run, cwd=tmp_path, capture_output=True)
-        assert b"cannot resume: main: it is complete, and another result of the job is not there" in again.stderr
+        assert b"cannot resume: main: it is complete, but another output of the job is missing" in again.stderr
     finally:
         for path in other.glob("*"):
             path.unlink()
@@ -273,8 +273,8 @@ def test_a_resumed_job_makes_the_end_that_was_edited_again(tmp_path, words):
     (lambda words: [], "not a job"),
     (lambda words: words, r"not a job: .* call its own run\(\)"),
     (lambda words: words.size(run=False), "one end without a list"),
-    (lambda words: [words.write_text("", overwrite=True, run=False)], "output without a name"),
-    (lambda words: [words.write_text("a", run=False), words.write_text("a", run=False)], "two outputs in one place"),
+    (lambda words: [words.write_text("", overwrite=True, run=False)], "empty output path"),
+    (lambda words: [words.write_text("a", run=False), words.write_text("a", run=False)], "two outputs overlap"),
     (lambda words: [words.write_text("a", run=False), words.write_text("a/b", single=True, run=False)], "two outputs"),
     (lambda words: [words.size(HERE, run=False)], "pass them to mr.run"),
 ])  # fmt: skip

@@ -83,7 +83,7 @@ def test_an_error_is_raised_where_the_job_is_waited_for(tmp_path):
 def test_a_cancelled_job_leaves_nothing(source, tmp_path, executor):
     source.write_bytes(b"a\n" * 5000)
     handle = mr.submit(Slow, source, tmp_path / "out", executor=executor, split=2)
-    with pytest.raises(TimeoutError, match="still runs after"):
+    with pytest.raises(TimeoutError, match="is still running after"):
         handle.wait(0.3)
     handle.cancel()
     with pytest.raises(mr.JobCancelledError, match="cancelled: by its program"):

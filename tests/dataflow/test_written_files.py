@@ -197,7 +197,7 @@ def test_what_was_a_directory_stays_one(name, capsys):
 
 @pytest.mark.parametrize("name", ["out.zip", "out.csv.br", "out.tar.gz", "out.snappy"])
 def test_a_compression_that_cannot_be_written_is_refused_and_the_advice_works(name):
-    with pytest.raises(UsageError, match=r"cannot write \..* files: .*plain bytes with compression='none'"):
+    with pytest.raises(UsageError, match=r"cannot write \..* files: .*uncompressed with compression='none'"):
         rows().write_csv(name, single=True, **HERE)
     assert os.listdir() == ["in.csv"]
     rows().write_csv(name, single=True, compression="none", **HERE)

@@ -82,7 +82,7 @@ def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
         rows.write_csv(tmp_path / "out", executor=mr.Local(workers=1))
     with pytest.raises(InputError, match=f"no worker is on host elsewhere: there are {host}"):
         mr.read_csv(f"elsewhere:{disk}/rows.csv")
-    with pytest.raises(InputError, match=f"by its whole path, as in {host}:/"):
+    with pytest.raises(InputError, match=f"absolute path of a file on a worker, as in {host}:/"):
         find_inputs([f"{host}:rows.csv"])
     with pytest.raises(UsageError, match="Parquet on the disk of a worker"):
         mr.read_parquet(f"{host}:{disk}/rows.parquet")

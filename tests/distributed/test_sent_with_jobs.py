@@ -86,14 +86,14 @@ def test_a_changed_data_file_is_another_job(tmp_path, rates):
 
     assert [run().was_complete, run().was_complete] == [False, True]
     rates.write_text(RATES.upper())
-    with pytest.raises(mr.OutputExistsError, match=r"the data file rates\.csv is new, gone or changed"):
+    with pytest.raises(mr.OutputExistsError, match=r"the data file rates\.csv was added, removed or changed"):
         run()
 
 
 @pytest.mark.parametrize(("sent", "said"), [
     ({"env": [f"API_KEY={SECRET}"]}, "export API_KEY"), ({"env": ["NEVER_SET"]}, "NEVER_SET is not set"),
-    ({"env": {"API_KEY": SECRET.encode()}}, "must be a str"), ({"env": {"MRCORE_TOKEN": SECRET}}, "invalid name"),
-    ({"files": ["."]}, "no regular file"), ({"files": [__file__]}, "more than 100 data files, or"),
+    ({"env": {"API_KEY": SECRET.encode()}}, "must be a str"), ({"env": {"MRCORE_TOKEN": SECRET}}, "invalid variable"),
+    ({"files": ["."]}, "not a regular file"), ({"files": [__file__]}, "more than 100 data files, or"),
 ])  # fmt: skip
 def test_what_cannot_be_sent_is_refused_without_its_value(monkeypatch, sent, said):
     monkeypatch.setattr(attachments, "FILES_BYTES_MAX", 100)

@@ -147,7 +147,7 @@ def test_stopped_by_a_signal(job, number):
     assert err.endswith(b": out: go on with --resume\n") and err.count(b"\n") == 1
     committed = job.committed()
     job.let_go()
-    assert job.run().failed(4, "an unfinished job's output: out", "--resume", "--overwrite")
+    assert job.run().failed(4, "output of an unfinished job: out", "--resume", "--overwrite")
     job.resume()
     resumed_well(job, expected, committed)
     assert job.marks() == EACH_ONCE
@@ -176,7 +176,7 @@ def test_two_coordinators_of_one_output(job):
     with job.start() as process:
         wait_for(lambda: job.has_committed(*MAPS[:-1]))
         for more in ("--resume", "--overwrite"):
-            assert job.run(more).failed(4, "another job writes there: out")
+            assert job.run(more).failed(4, "another job is writing there: out")
         assert process.poll() is None
         committed = job.committed()
         os.killpg(process.pid, signal.SIGKILL)

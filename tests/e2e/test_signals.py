@@ -206,10 +206,10 @@ def test_a_folder_that_a_killed_job_left_is_refused_and_can_be_replaced(shell, f
     shell.write("x", b"a")
     with shell.start("wordcount", *fifos, "-j", "2", "-o", "out") as process:
         wait_for(lambda: fifos.opened())
-        assert shell.run("wordcount", "x", "-o", "out", "--overwrite").failed(4, "another job writes there: out")
+        assert shell.run("wordcount", "x", "-o", "out", "--overwrite").failed(4, "another job is writing there: out")
         process.kill()
     assert shell.gone()
-    assert shell.run("wordcount", "x", "-o", "out").failed(4, "an unfinished job's output: out", "--overwrite")
+    assert shell.run("wordcount", "x", "-o", "out").failed(4, "output of an unfinished job: out", "--overwrite")
     assert shell.run("wordcount", "x", "-o", "out", "--overwrite").status == 0
     assert sorted(os.listdir(shell.folder / "out")) == ["_SUCCESS", "_identity", "_manifest.json", "part-00000"]
 

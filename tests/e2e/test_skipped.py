@@ -130,5 +130,5 @@ def test_of_very_many_rows_the_first_are_listed(shell):
 def test_the_list_replaces_no_input(shell):
     shell.write("x.csv", b"k,v\n1,2\n")
     done = shell.run(*WHAT, "--skipped", "x.csv", "x.csv")
-    assert done.failed(4, "input file is output file: x.csv: name another place with --skipped")
+    assert done.failed(4, "input file is output file: x.csv: choose another location with --skipped")
     assert shell.run(*WHAT, "--skipped", "none/x", "x.csv").failed(4, "cannot write: none/x")

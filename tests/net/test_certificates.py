@@ -56,7 +56,7 @@ def test_given_files_have_to_belong_together_and_to_be_a_secret(tmp_path):
     with pytest.raises(InputError, match=r"cannot use certificate and key: .*chain\.pem and .*belong together"):
         given_certificate(os.fsencode(chain), second_key)
     os.chmod(first_key, 0o644)
-    with pytest.raises(InputError, match="others may read a secret"):
+    with pytest.raises(InputError, match="secret file is accessible to other users"):
         own_certificate(os.fsencode(tmp_path / "a"))
     (tmp_path / "key").write_text(key)
     (tmp_path / "key").chmod(0o600)

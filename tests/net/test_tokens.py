@@ -48,7 +48,7 @@ def test_the_first_place_that_is_set_counts(home, monkeypatch):
 
 def test_a_secret_that_others_may_read_is_refused_with_the_remedy(home):
     for mode in (0o640, 0o604, 0o644):
-        with pytest.raises(InputError, match=r"others may read a secret: .*chmod 600"):
+        with pytest.raises(InputError, match=r"secret file is accessible to other users: .*chmod 600"):
             TokenSource(write(home / "token", OLD, mode=mode))
 
 

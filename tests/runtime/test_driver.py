@@ -135,7 +135,7 @@ def test_an_interrupt_leaves_what_a_resumed_run_goes_on_with(source, whole, tmp,
     notes = interrupted(job, options, DirectorySink(out), when)
     assert notes == [f": {tmp_path}/out: go on with --resume"]
     assert os.listdir(out) == [b"_work"]
-    with pytest.raises(OutputExistsError, match=r"an unfinished job's output: .*/out: go on with it with --resume"):
+    with pytest.raises(OutputExistsError, match=r"output of an unfinished job: .*/out: continue it with --resume"):
         run_verb(job, options, DirectorySink(out), parts=2)
     assert os.listdir(out) == [b"_work"]
     result = run_verb(job, options, DirectorySink(out, resume=True), parts=2)

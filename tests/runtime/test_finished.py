@@ -54,13 +54,13 @@ def test_how_the_input_was_split_shows_in_no_byte_of_it(source, out):
 def test_whatever_changed_is_named(source, out):
     run(out, source)
     before = times(out)
-    with refused("cannot resume: .*out: --reducers is 3, was 2: undo that, or begin anew with --overwrite"):
+    with refused("cannot resume: .*out: --reducers is 3, was 2: undo the change, or start over with --overwrite"):
         run(out, source, reducers=3)
     with refused("--lower is given, was not given"):
         run(out, source, keys=KeyExtraction(lower=True))
     with refused("the job is 'index', was 'wordcount'"):
         run(out, source, job=index)
-    with refused("input is new"):
+    with refused("input was added"):
         run(out, source, __file__)
     with open(source, "ab") as file:
         file.write(b"more")
@@ -74,13 +74,13 @@ def test_a_result_that_is_damaged_is_not_done(source, out):
     part = os.path.join(out, b"part-00000")
     with open(part, "ab") as file:
         file.write(b"more")
-    with refused("output was changed: .*part-00000: it is no file of .* bytes any more: begin anew with --overwrite"):
+    with refused("output was changed: .*part-00000: it is no longer a file of .* bytes: start over with --overwrite"):
         run(out, source)
     os.rename(part, part + b".aside")
-    with refused("part-00000: it is gone"):
+    with refused("part-00000: it is missing"):
         run(out, source)
     os.mkfifo(part)
-    with refused("part-00000: it is no file of"):
+    with refused("part-00000: it is no longer a file of"):
         run(out, source)
 
 
@@ -98,14 +98,14 @@ def test_without_a_sound_identity_it_is_not_known_what_it_was_made_from(source, 
         os.symlink(identity + b".aside", identity)
     with pytest.raises((OutputExistsError, CorruptionError, mr.InputError)) as error:
         run(out, source)
-    assert how != "gone" or "does not say what it was made from" in str(error.value)
+    assert how != "gone" or "has no record of its inputs" in str(error.value)
 
 
 def test_what_another_program_made_is_none_of_ours(source, out):
     os.mkdir(out)
     open(os.path.join(out, b"_SUCCESS"), "wb").close()
     open(os.path.join(out, b"part-00000"), "wb").close()
-    with refused("not mrcore's own: .*_manifest.json: it is no manifest of mrcore's: name another directory"):
+    with refused("not managed by mrcore: .*_manifest.json: it is not an mrcore manifest: choose another directory"):
         run(out, source)
 
 
@@ -143,7 +143,7 @@ def test_users_functions(source, tmp_path, executor):
     first, again = go(1), go(1)
     assert list(first.read()) == list(again.read()) == [(1, 1), (5, 1)]
     assert again.outputs == first.outputs
-    with refused("the code of the job changed: undo that, or begin anew with overwrite=True"):
+    with refused("the code of the job changed: undo the change, or start over with overwrite=True"):
         go(2)
 
 

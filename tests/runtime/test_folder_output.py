@@ -46,11 +46,11 @@ def test_what_is_in_the_way_is_named_and_the_old_output_stays(what):
     if what == "file":
         os.mkdir("out/k=3")
         Path("out/k=3/part-00000.csv").write_text("theirs")
-        message = "not mrcore's own: out/k=3/part-00000.csv: no manifest of mrcore's lists it"
+        message = "not managed by mrcore: out/k=3/part-00000.csv: no mrcore manifest lists it"
     else:
         os.mkdir("elsewhere")
         os.symlink("../elsewhere", "out/k=3")
-        message = "not mrcore's own: out/k=3: it is no folder"
+        message = "not managed by mrcore: out/k=3: it is not a directory"
     with pytest.raises(mr.OutputExistsError, match=message):
         write(overwrite=True)
     assert {name: text for name, text in tree().items() if "k=3" not in name} == before

@@ -81,7 +81,9 @@ BOTH = pytest.mark.parametrize("how", [{"resume": True}, {"overwrite": True}], i
 def test_a_work_folder_with_something_of_another_program(interrupted, how, name):
     os.makedirs(os.path.dirname(f"out/_work/{name}"), exist_ok=True)
     Path(f"out/_work/{name}").touch()
-    refused(f"not mrcore's own: out/_work/{name.partition('/')[0]}.*: no job of mrcore's made it: move it away", **how)
+    refused(
+        f"not managed by mrcore: out/_work/{name.partition('/')[0]}.*: no mrcore job created it: move it away", **how
+    )
     if name != "thesis":
         return
     os.unlink(f"out/_work/{name}")
@@ -93,7 +95,7 @@ def test_a_work_folder_with_something_of_another_program(interrupted, how, name)
 def test_a_work_folder_that_is_a_link(interrupted, how):
     os.rename("out/_work", "precious")
     os.symlink("../precious", "out/_work")
-    refused("not mrcore's own: out/_work: not ours: it is a link: move it away", **how)
+    refused("not managed by mrcore: out/_work: untrusted file: it is a link: move it away", **how)
 
 
 @BOTH
@@ -113,20 +115,23 @@ def test_a_name_of_ours_in_the_work_folder(interrupted, how, what, name):
     else:
         open(place, "x").close()
         os.chown(place, NOBODY, NOBODY)
-    refused(f"not mrcore's own: {place}", **how)
+    refused(f"not managed by mrcore: {place}", **how)
 
 
 @needs_root
 @BOTH
 def test_a_work_folder_of_another_user(interrupted, how):
     os.chown("out/_work", NOBODY, NOBODY)
-    refused("not mrcore's own: out/_work: not ours: it belongs to user 65534: move it away, or name another", **how)
+    refused(
+        "not managed by mrcore: out/_work: untrusted file: it belongs to user 65534: move it away, or choose another",
+        **how,
+    )
 
 
 @pytest.mark.parametrize("place", ["out", "out/_work", "out/_work/identity"])
 def test_one_that_others_may_write_is_not_gone_on_with_until_it_is_closed(interrupted, place):
     os.chmod(place, 0o777)
-    said = "others may write it: .*: if you trust what is in it, chmod -R go-w out and go on; else begin anew"
+    said = "writable by other users: .*: if you trust its contents, chmod -R go-w out and retry; otherwise start over"
     refused(said, resume=True)
     os.system("chmod -R go-w out")
     if place != "out/_work":
@@ -158,7 +163,7 @@ def test_overwriting_what_no_manifest_lists(name):
     os.mkdir("out")
     for each in {name, "_SUCCESS"}:
         Path(f"out/{each}").touch()
-    refused(f"not mrcore's own: out/{name}: no manifest of mrcore's lists it: move it away, or", overwrite=True)
+    refused(f"not managed by mrcore: out/{name}: no mrcore manifest lists it: move it away, or", overwrite=True)
 
 
 @pytest.mark.parametrize("name", ["_SUCCESS", "_manifest.json", "_identity", "part-00000"])
@@ -167,7 +172,7 @@ def test_overwriting_a_link_in_place_of_a_file(name):
     os.rename(f"out/{name}", "aside")
     os.symlink("../aside", f"out/{name}")
     blamed = "(_identity|part-00000)" if name == "_manifest.json" else name  # which it does not list then
-    refused(f"not mrcore's own: out/{blamed}: no manifest", overwrite=True)
+    refused(f"not managed by mrcore: out/{blamed}: no mrcore manifest", overwrite=True)
 
 
 def test_a_crash_while_the_old_output_is_replaced_leaves_what_can_be_replaced():
@@ -212,7 +217,9 @@ def test_a_hidden_name_that_is_taken(here, what):
         Path(".f.mrcore").touch()
         os.chown(".f.mrcore", NOBODY, NOBODY)
     before = tree(".")
-    with pytest.raises(OutputExistsError, match=r"not mrcore's own: .f.mrcore: .*: move it away, or name another file"):
+    with pytest.raises(
+        OutputExistsError, match=r"not managed by mrcore: .f.mrcore: .*: move it away, or choose another file"
+    ):
         run(FileSink(b"f"))
     assert tree(".") == before and (here / "victim").read_bytes() == b"important"
 
@@ -224,7 +231,7 @@ def test_a_hidden_file_that_is_replaced_while_the_job_runs(here):
             os.symlink("victim", ".f.mrcore")
 
     (here / "victim").write_bytes(b"important")
-    with pytest.raises(OutputExistsError, match=r"not mrcore's own: .f.mrcore: it was replaced"):
+    with pytest.raises(OutputExistsError, match=r"not managed by mrcore: .f.mrcore: it was replaced"):
         run(FileSink(b"f"), when_done(swap))
     assert os.path.islink(".f.mrcore") and not os.path.lexists("f")
     assert (here / "victim").read_bytes() == b"important"
@@ -263,5 +270,5 @@ def test_devices_and_descriptors(here):
 def test_what_cannot_take_a_result_is_said():
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind("socket")
-        with pytest.raises(OutputExistsError, match=r"output is a socket: socket: name a file"):
+        with pytest.raises(OutputExistsError, match=r"output is a socket: socket: choose a file"):
             single_sink(b"socket", overwrite=True)

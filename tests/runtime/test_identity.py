@@ -91,7 +91,9 @@ def test_nothing_there_is_none(path):
 def test_a_sealed_file_of_something_else_is_damage_and_one_of_another_version_says_which(path):
     for content in (b"", b"\xc1", msgspec.msgpack.encode({"version": mrcore.__version__}), msgspec.msgpack.encode([1])):
         write_sealed(path, content)
-        with pytest.raises(CorruptionError, match=r"corrupt file: .*identity, byte 24: what is sealed in it"):
+        with pytest.raises(
+            CorruptionError, match=r"corrupt file: .*identity, byte 24: it does not hold a job fingerprint"
+        ):
             read_identity(path)
     write_sealed(path, msgspec.msgpack.encode({"version": "0.0.9", "inputs": "who knows"}))
     assert upgraded_from(read_identity(path), NOTHING) == "mrcore 0.0.9"
@@ -134,7 +136,7 @@ def test_what_was_done_to_an_input_is_said(files):
     status = os.stat(files[1])
 
     os.utime(files[1], ns=(0, status.st_mtime_ns - 1))
-    assert difference(old, identity(job, files)) == f"input changed: {name}: it was written to"
+    assert difference(old, identity(job, files)) == f"input changed: {name}: it was modified"
     with open(files[1], "ab") as file:
         file.write(b"xy")
     assert difference(old, identity(job, files)) == f"input changed: {name}: its size is 12, was 10"
@@ -142,23 +144,23 @@ def test_what_was_done_to_an_input_is_said(files):
         file.write(b"b" * 10)
     os.rename(files[1] + b"2", files[1])
     os.utime(files[1], ns=(0, status.st_mtime_ns))
-    assert difference(old, identity(job, files)) == f"input changed: {name}: another file is in its place"
+    assert difference(old, identity(job, files)) == f"input changed: {name}: it was replaced by another file"
 
 
 @each(("old", "new", "said"), [
-    ((A, B), (A, B, C), "input is new: dir/c.txt"),
-    ((B, C), (A, B, C), "input is new: dir/a.txt"),
-    ((), (A,), "input is new: dir/a.txt"),
-    ((A, B, C), (A, B), "input is gone: dir/c.txt"),
-    ((A, B, C), (A, C), "input is gone: dir/b.txt"),
-    ((A,), (), "input is gone: dir/a.txt"),
-    ((A, B), (A, C), "input is new: dir/c.txt"),
-    ((A, B), (B, A), "inputs are in another order: dir/b.txt is where dir/a.txt was"),
-    ((A, B), (A, A, B), "inputs are in another order: dir/a.txt is where dir/b.txt was"),
-    ((A,), (A, A), "input is new: dir/a.txt"),
-    ((A, PIPE), (A, PIPE), "input cannot be read again: -: it is a stream"),
-    ((InputState(b"-", 5, 1, 1),), (PIPE,), "input cannot be read again: -: it is a stream"),
-    ((InputState(b"a\nb\xff", 5, 1, 1),), (), "input is gone: a\\nb\\xff"),
+    ((A, B), (A, B, C), "input was added: dir/c.txt"),
+    ((B, C), (A, B, C), "input was added: dir/a.txt"),
+    ((), (A,), "input was added: dir/a.txt"),
+    ((A, B, C), (A, B), "input was removed: dir/c.txt"),
+    ((A, B, C), (A, C), "input was removed: dir/b.txt"),
+    ((A,), (), "input was removed: dir/a.txt"),
+    ((A, B), (A, C), "input was added: dir/c.txt"),
+    ((A, B), (B, A), "input order changed: dir/b.txt is where dir/a.txt was"),
+    ((A, B), (A, A, B), "input order changed: dir/a.txt is where dir/b.txt was"),
+    ((A,), (A, A), "input was added: dir/a.txt"),
+    ((A, PIPE), (A, PIPE), "input cannot be read again: -: it is a pipe"),
+    ((InputState(b"-", 5, 1, 1),), (PIPE,), "input cannot be read again: -: it is a pipe"),
+    ((InputState(b"a\nb\xff", 5, 1, 1),), (), "input was removed: a\\nb\\xff"),
     ((A, B), (A, B), None),
     ((), (), None),
 ])  # fmt: skip
@@ -263,7 +265,7 @@ def test_what_is_first_is_said():
     while changes:
         said.append(difference(old, msgspec.structs.replace(old, **changes)))
         del changes[next(iter(changes))]
-    assert said == ["the job is 'index', was 'wordcount'", "input is gone: dir/a.txt"]
+    assert said == ["the job is 'index', was 'wordcount'", "input was removed: dir/a.txt"]
 
 
 @pytest.fixture
@@ -290,7 +292,7 @@ def test_after_an_upgrade_nothing_is_reused_of_input_that_is_not_plain_text(cont
     ({"job": {"verb": "run", "reducers": 1, "skip_bad": 0}}, None, set()),
     ({"job": {"verb": "wordcount", "reducers": 2}}, "--reducers is 1, was 2", set()),
     ({"inputs": (InputState(b"dir/README", 1, 1, 1), A)}, None, set()),
-    ({"inputs": (msgspec.structs.replace(A, mtime_ns=1),)}, "input changed: dir/a.txt: it was written to", set()),
+    ({"inputs": (msgspec.structs.replace(A, mtime_ns=1),)}, "input changed: dir/a.txt: it was modified", set()),
 ])  # fmt: skip
 def test_after_an_upgrade_changes_of_the_user_are_refused_and_those_of_the_release_run_again(
     change, refusal, kept, in_folder_of_a

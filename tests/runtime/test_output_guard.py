@@ -56,7 +56,7 @@ def test_nothing_is_written_at_in_or_above_a_running_stream(stream, tmp_path):
 
 def test_a_copy_of_the_state_does_not_write_into_the_output_of_the_running_stream(stream, tmp_path):
     shutil.copytree(tmp_path / "states/st", tmp_path / "copy", ignore=shutil.ignore_patterns("socket"))
-    with pytest.raises(OutputExistsError, match="another stream writes there"):
+    with pytest.raises(OutputExistsError, match="another stream is writing there"):
         start(tmp_path, state="copy").wait()
 
 
@@ -82,7 +82,7 @@ def test_a_killed_stream_does_not_count_as_running(stream, tmp_path):
     (tmp_path / "link/_staged").mkdir()  # as a kill leaves it
     job(tmp_path, "link/sub")
     job(tmp_path, "top")
-    with pytest.raises(OutputExistsError, match=r"output of a stream is there.*remove that folder"):
+    with pytest.raises(OutputExistsError, match=r"this is the output of a stream.*remove that folder"):
         job(tmp_path, "link")
     assert published(tmp_path) == ["1"]
 
@@ -119,7 +119,7 @@ def test_the_error_for_the_output_of_a_running_job_says_so(tmp_path, out):
 
     def write_again(line):
         for overwrite in (False, True):
-            with pytest.raises(OutputExistsError, match=r"another job writes there: .* with overwrite=True"):
+            with pytest.raises(OutputExistsError, match=r"another job is writing there: .* with overwrite=True"):
                 mr.read_text(tmp_path / "in").write_text(tmp_path / out, overwrite=overwrite, executor=mr.Inline())
         return "refused"
 

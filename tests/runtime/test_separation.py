@@ -49,7 +49,7 @@ def refused(sink, *paths, said, job=counts):
 @pytest.mark.parametrize("out", [b"c/f", b"./c/../c/f", b"link", b"hard", b"folder/f"])
 @pytest.mark.parametrize("given", ["c", "c/f", "folder/f", "hard", "link", "c/*"])
 def test_one_file(out, given):
-    said = "input file is output file: .*: name another place with -o|output lies in the input: .* is in c"
+    said = "input file is output file: .*: choose another location with -o|output is inside the input: .* is in c"
     refused(FileSink(out, overwrite=True), given, said=said)
 
 
@@ -60,22 +60,28 @@ def test_an_index_and_a_job_of_several_inputs():
 @pytest.mark.parametrize("out", [b"c/counts", b"c/deep/counts", b"folder/counts", b"c/", b"c/deep", b"./c/./x/y"])
 def test_a_directory_inside_of_the_input(out):
     for how in ({}, {"overwrite": True}, {"resume": True}):
-        refused(DirectorySink(out, **how), "folder/", "hard", said="output lies in the input: .* is in folder/: name a")
+        refused(
+            DirectorySink(out, **how), "folder/", "hard", said="output is inside the input: .* is in folder/: choose a"
+        )
 
 
 def test_a_single_file_inside_of_the_input():
-    refused(FileSink(b"c/deep/new"), "c", said="output lies in the input: c/deep/new is in c: name a place outside")
+    refused(
+        FileSink(b"c/deep/new"), "c", said="output is inside the input: c/deep/new is in c: choose a location outside"
+    )
 
 
 @pytest.mark.parametrize("given", ["c/f", "link", "c/deep", "c/deep/*", "hard"])
 def test_input_inside_of_the_directory(given):
-    said = "input lies in the output: .* is in c: name|input file is output file: .* is c/f: name"
+    said = "input is inside the output: .* is in c: choose|input file is output file: .* is c/f: choose"
     refused(DirectorySink(b"c", overwrite=True), given, said=said)
 
 
 def test_what_a_job_made_is_not_read_by_its_next_run():
     run_verb(counts(("c/f", "c/deep")), Options(0), DirectorySink(b"c/counts"))
-    refused(DirectorySink(b"c/counts", overwrite=True), "c/*", said="input lies in the output|output lies in the input")
+    refused(
+        DirectorySink(b"c/counts", overwrite=True), "c/*", said="input is inside the output|output is inside the input"
+    )
 
 
 def test_what_only_looks_like_it_is_no_reason():
@@ -90,7 +96,7 @@ def test_what_only_looks_like_it_is_no_reason():
 def test_a_descriptor_that_leads_into_the_input(given):
     fd = os.open("c/f", os.O_WRONLY | os.O_APPEND)
     try:
-        refused(DescriptorSink(fd), given, said="input file is output file: .* is standard output: name another")
+        refused(DescriptorSink(fd), given, said="input file is output file: .* is standard output: choose another")
     finally:
         os.close(fd)
 
@@ -110,7 +116,7 @@ def test_what_the_shell_redirects(here, command):
 
 
 def test_python_names_its_own_words():
-    with pytest.raises(OutputExistsError, match=r"is in c: name a place outside"):
+    with pytest.raises(OutputExistsError, match=r"is in c: choose a location outside"):
         mr.read_text("c").map(lambda line: (line, 1)).write_tsv("c/out", executor=mr.Inline())
     with pytest.raises(OutputExistsError, match=r"input file is output file: c/f is hard: .*output="):
         mr.read_text("c/f").words().count().write_tsv("hard", single=True, overwrite=True)

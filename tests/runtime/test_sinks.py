@@ -87,7 +87,7 @@ class TestDirectory:
     def test_one_with_anything_in_it_is_refused_and_kept(self, out, tmp, name):
         os.mkdir(out)
         open(os.path.join(out, name), "wb").close()
-        with pytest.raises(OutputExistsError, match=r"output exists: .*out: name another directory.*--overwrite"):
+        with pytest.raises(OutputExistsError, match=r"output exists: .*out: choose another directory.*--overwrite"):
             DirectorySink(out).open(tmp)
         assert tree(out) == {name: b""}
 
@@ -162,7 +162,7 @@ class TestDirectory:
     def test_a_job_that_still_runs_there_is_not_disturbed(self, out, tmp):
         first = DirectorySink(out)
         with fill(first, tmp):
-            with pytest.raises(OutputExistsError, match=r"another job writes there: .*out: wait"):
+            with pytest.raises(OutputExistsError, match=r"another job is writing there: .*out: wait"):
                 DirectorySink(out, overwrite=True).open(tmp)
             first.commit({})
         assert b"_SUCCESS" in tree(out)
@@ -174,7 +174,7 @@ class TestDirectory:
             DirectorySink(out, overwrite=True).open(tmp)
 
     @pytest.mark.parametrize(("name", "said"), [
-        (b"file", "output is no directory: .*--single --overwrite to write one file"),
+        (b"file", "output is not a directory: .*--single --overwrite to write one file"),
         (b"file/below", "cannot write"), (b"dangling", "cannot write"),
     ])  # fmt: skip
     def test_a_place_that_cannot_be_a_folder(self, tmp_path, tmp, name, said):
@@ -263,7 +263,7 @@ class TestFile:
 
     def test_a_directory_is_refused_with_a_hint(self, out, tmp):
         os.mkdir(out)
-        with pytest.raises(OutputExistsError, match=r"output is a directory: .*leave --single away"):
+        with pytest.raises(OutputExistsError, match=r"output is a directory: .*remove --single"):
             FileSink(out, overwrite=True).open(tmp)
 
     def test_what_a_crash_left_is_taken_over(self, out, tmp):
@@ -275,7 +275,7 @@ class TestFile:
     def test_another_jobs_is_left_alone(self, out, tmp):
         with open(os.path.join(os.path.dirname(out), b".out.mrcore"), "wb") as theirs:
             fcntl.flock(theirs, fcntl.LOCK_EX)
-            with pytest.raises(OutputExistsError, match="another job writes there"):
+            with pytest.raises(OutputExistsError, match="another job is writing there"):
                 FileSink(out).open(tmp)
             assert os.path.exists(theirs.name)
 

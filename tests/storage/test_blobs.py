@@ -33,7 +33,7 @@ def test_what_was_put_is_there_and_for_the_next_process_too(folder):
 @pytest.mark.parametrize("data", [ONE[:-1], ONE[:-1] + b"!", ONE + b"a"], ids=["short", "others", "long"])
 def test_other_bytes_than_the_name_says_are_refused(folder, data):
     store, (name,) = BlobStore(folder, 100), names(ONE)
-    with pytest.raises(CorruptionError, match="a blob that is not"), store.begin(name, len(ONE)) as writer:
+    with pytest.raises(CorruptionError, match="does not match blob"), store.begin(name, len(ONE)) as writer:
         writer.write(data)
     assert name not in store and os.listdir(folder) == []
 
@@ -53,7 +53,7 @@ def test_what_a_job_has_pinned_stays_until_it_is_done(folder):
     store.pin("job", [one, two])
     store.put(one, ONE)
     store.put(two, TWO)
-    with pytest.raises(BudgetError, match="no room for 40 bytes"):
+    with pytest.raises(BudgetError, match="no space for 40 bytes"):
         store.put(three, THREE)
     assert one in store and two in store
     store.unpin("job")

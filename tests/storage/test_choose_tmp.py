@@ -32,7 +32,7 @@ def test_small_input_goes_to_memory_and_no_other(places):
     closed, memory = places
     assert choose_tmp(None, small=True, option="--tmp") == (memory, True)
     for asked, small in ((None, False), (closed, True)):
-        with pytest.raises(OutputExistsError, match=r"cannot write: .*no: permission denied: name .* with tmp="):
+        with pytest.raises(OutputExistsError, match=r"cannot write: .*no: permission denied: choose .* with tmp="):
             choose_tmp(asked, small=small, option="tmp=")
 
 
@@ -40,7 +40,7 @@ def test_small_input_goes_to_memory_and_no_other(places):
 def test_a_variable_that_names_no_directory_is_named(tmp_path, monkeypatch, kind):
     (tmp_path / "file").touch()
     monkeypatch.setenv("TMPDIR", os.fspath(tmp_path / kind))
-    with pytest.raises(OutputExistsError, match=r"TMPDIR is no directory: .*: (no such file|not a dir).*: set TMP"):
+    with pytest.raises(OutputExistsError, match=r"TMPDIR is not a directory: .*: (no such file|not a dir).*: set TMP"):
         choose_tmp(None, small=True, option="--tmp")
 
 
@@ -50,6 +50,6 @@ def test_a_job_counts_there_and_what_turns_out_large_says_where_it_may_go(places
     run_verb(counts((os.fsencode(tmp_path / "in"),)), Options(0), sink)
     assert sink.parts == [b"a\t2\nb\t1\n"] and os.listdir(places[1]) == []
     monkeypatch.setattr(execution, "MEMORY_BYTES_MAX", 10)
-    with pytest.raises(BudgetError, match=r"no cannot be written: name another place with --tmp"):
+    with pytest.raises(BudgetError, match=r"no is not writable: choose another location with --tmp"):
         run_verb(counts((os.fsencode(tmp_path / "in"),)), Options(0), MemorySink())
     assert os.listdir(places[1]) == []

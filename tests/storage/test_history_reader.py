@@ -156,7 +156,7 @@ class TestFinding:
         assert find_job(first.id[:-1] if first.id[:-1] != second.id[:-1] else first.id).id == first.id
         assert find_job(second.id.rpartition("-")[2]).id == second.id
         assert find_job("last").id == second.id
-        with pytest.raises(UsageError, match=f"more than one job 2: {first.id}, {second.id}: write more of its ID"):
+        with pytest.raises(UsageError, match=f"more than one job 2: {first.id}, {second.id}: give more of its ID"):
             find_job("2")
         for wanted in ("x", "", "../..", "\x1b"):
             with pytest.raises(UsageError, match="mrcore jobs list"):
@@ -166,7 +166,7 @@ class TestFinding:
 
     def test_where_no_job_ran(self, state):
         assert list_jobs() == []
-        with pytest.raises(UsageError, match=r"no job left a record in .*/mrcore/jobs yet"):
+        with pytest.raises(UsageError, match=r"the history in .*/mrcore/jobs is empty"):
             find_job("last")
 
     def test_where_there_is_no_folder_but_a_file(self, state):

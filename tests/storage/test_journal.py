@@ -105,7 +105,7 @@ def test_what_was_appended_after_a_snapshot_was_taken_is_kept(path):
         journal.append([b"d", b"e"], sync=False)
         journal.compact(b"a and b", position)
         assert journal.append([b"f"]) == 5
-        with pytest.raises(UsageError, match=r"journal was compacted since: .*: ask for its position again"):
+        with pytest.raises(UsageError, match=r"journal was compacted in the meantime: .*: get its position again"):
             journal.compact(b"", position)
     assert recover(path) == Recovery(2, b"a and b", [b"c", b"d", b"e", b"f"], 0)
 
@@ -148,7 +148,7 @@ def test_a_compaction_that_a_crash_cut_short_leaves_nothing(path):
 def test_more_than_a_batch_may_hold_is_refused_and_nothing_is_lost(path, monkeypatch):
     monkeypatch.setattr(journal_module, "BATCH_BYTES_MAX", 100)
     with opened(path)[0] as journal:
-        with pytest.raises(BudgetError, match=r"too much for one batch: .*: 101 bytes, the limit is 100"):
+        with pytest.raises(BudgetError, match=r"journal batch too large: .*: 101 bytes, the limit is 100"):
             journal.append([b"x" * 50, b"y" * 43])
         journal.append([b"x" * 50, b"y" * 42])
         journal.append([b"z" * 96])
@@ -167,7 +167,7 @@ def test_a_full_disk_is_said_and_the_journal_recovers(path):
     try:
         with pytest.raises(DiskFullError, match=r"no space left: .*/journal"):
             journal.append([b"x" * 20_000], sync=False)
-        with pytest.raises(MrcoreError, match="open it again, which recovers it"):
+        with pytest.raises(MrcoreError, match="reopen it to recover it"):
             journal.append([b"y"])
         journal.close()
         journal, recovery = opened(path)
@@ -225,7 +225,7 @@ def test_one_process_at_a_time_and_a_killed_one_lets_go(path):
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as holder:
         try:
             assert holder.stdout.readline() == "ready\n"
-            with pytest.raises(OutputExistsError, match=r"another process holds it: .*/journal: wait until it ends"):
+            with pytest.raises(OutputExistsError, match=r"locked by another process: .*/journal: wait until it exits"):
                 opened(path)
             before = content(path)
         finally:

@@ -183,7 +183,7 @@ def test_a_journal_that_failed_takes_nothing_more_until_it_is_opened_again(broke
     with pytest.raises(DiskFullError, match="no space left: disk/journal"):
         journal.append([b"lost"])
     for call in (lambda: journal.append([b"more"], sync=False), journal.sync, lambda: journal.compact(b"")):
-        with pytest.raises(MrcoreError, match="journal failed or was closed: disk/journal: open it again"):
+        with pytest.raises(MrcoreError, match="journal failed or was closed: disk/journal: reopen it"):
             call()
     calls = disk.calls
     journal.close()

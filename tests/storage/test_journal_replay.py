@@ -122,7 +122,7 @@ def forged(*batches, generation=1, first=()):
 
 def test_sound_checksums_over_wrong_numbers(path):
     assert recover(path, forged((0, [b"a"]), (1, []), (1, [b"b"]))).records == [b"a", b"b"]
-    with pytest.raises(CorruptionError, match="begins with record 2 where 1 follows"):
+    with pytest.raises(CorruptionError, match="starts with record 2, expected 1"):
         recover(path, forged((0, [b"a"]), (2, [b"b"])))
     with pytest.raises(CorruptionError, match="holds more than a snapshot"):
         recover(path, forged(first=[b"a", b"b"]))
@@ -133,7 +133,7 @@ def test_sound_checksums_over_wrong_numbers(path):
         (b"\5\0\0\0abcd", 1, 0, "do not fill it"),
         (b"\0\0\0", 0, 0, "do not fill it"),
         (b"\xff\xff\xff\xffabcd", 1, 0, "do not fill it"),
-        (b"\0\0\0\0", 1, FIRST_END + 1, f"byte {FIRST_END}: a batch says that it was durable before it was written"),
+        (b"\0\0\0\0", 1, FIRST_END + 1, f"byte {FIRST_END}: a batch is marked durable before it was written"),
     ):
         numbers = FIRST_END, 0, count, len(body), xxh3_64_intdigest(body, before), durable
         data = b"mrcbatch" + b"".join(number.to_bytes(8, "little") for number in numbers)
@@ -147,9 +147,9 @@ def test_sound_checksums_over_wrong_numbers(path):
     [
         (b"", "byte 0: not a journal"),
         (b"mrcrun\2\0" + b"x" * 90, "byte 0: not a journal"),
-        (b"mrcjnl\3\0", "byte 6: version 3 is not known: open it with the mrcore that wrote it"),
-        (b"mrcjnl\1\0abc", "byte 11: the file ends inside its head"),
-        (forged()[:32], "byte 32: no sound batch begins here"),
+        (b"mrcjnl\3\0", "byte 6: unknown version 3: open it with the mrcore that wrote it"),
+        (b"mrcjnl\1\0abc", "byte 11: the file ends inside its header"),
+        (forged()[:32], "byte 32: no valid batch starts here"),
     ],
 )
 def test_what_is_no_journal(path, data, said):

@@ -80,7 +80,7 @@ def test_a_log_that_is_rotated_after_the_job_was_planned(tmp_path, is_replaced):
     with open_bytes(path, 4, state=state) as data:
         assert data == b"old\n"
     (tmp_path / "app.log.1").rename(tmp_path.parent / "app.log.1")
-    with pytest.raises(InputError, match=r"moved or emptied .*app\.log: run the job again"), open_input(path, state):
+    with pytest.raises(InputError, match=r"moved or truncated .*app\.log: run the job again"), open_input(path, state):
         pass
 
 

@@ -57,11 +57,11 @@ def in_place_of(path, what):
                                   pytest.param("another's", marks=needs_root)])  # fmt: skip
 def test_what_is_in_its_place_is_refused(path, what):
     in_place_of(path, what)
-    with pytest.raises(OSError, match=r"not ours: it (is a link|is no regular|has 2 names|belongs to user 65534)|"
-                                      r"Is a directory|No such device"):  # fmt: skip
+    with pytest.raises(OSError, match=r"untrusted file: it (is a link|is not a regular|has 2 hard links|"
+                                      r"belongs to user 65534)|Is a directory|No such device"):  # fmt: skip
         open_own_file(path, os.O_RDWR)
     if what not in ("second name", "another's"):
-        with pytest.raises(OSError, match=r"it is a link|it is no regular|No such device"):
+        with pytest.raises(OSError, match=r"it is a link|it is not a regular|No such device"):
             open_plain_file(path)
 
 
@@ -73,7 +73,7 @@ def test_a_folder_in_its_place_is_refused(tmp_path, what):
     else:
         os.mkdir(place)
         os.chown(place, NOBODY, NOBODY)
-    with pytest.raises(PermissionError, match=r"not ours: it (is a link|belongs to user 65534)"):
+    with pytest.raises(PermissionError, match=r"untrusted file: it (is a link|belongs to user 65534)"):
         open_own_folder(place)
 
 
@@ -134,7 +134,7 @@ def test_whatever_a_work_folder_holds_is_refused(tmp_path, make, what):
         os.chown(place, NOBODY, NOBODY)
     else:
         in_place_of(place, "link")
-    with pytest.raises((MrcoreError, PermissionError), match=r"not ours: it (is a link|belongs to user 65534)"):
+    with pytest.raises((MrcoreError, PermissionError), match=r"untrusted file: it (is a link|belongs to user 65534)"):
         use()
 
 

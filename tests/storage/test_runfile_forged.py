@@ -133,7 +133,7 @@ def test_a_block_may_hold_no_more_than_lz4_allows_of_what_is_stored(path):
     stored = lz4.block.compress(b"\0" * (4 << 20) + b"\0", store_size=False)
     size = (4 << 20) + 1
     forge(path, [block(size, stored)], [(0, HEAD, BLOCK_HEAD + len(stored), 1, size, size)])
-    with pytest.raises(CorruptionError, match="a block promises more than it can hold"):
+    with pytest.raises(CorruptionError, match="a block declares more than it can hold"):
         content(path)
 
 

@@ -61,16 +61,19 @@ def test_a_file_cut_off_at_any_byte_is_refused_at_that_byte(path):
         where, _, why = corruption(path).partition(": ")
         assert int(where) == size
         assert why == (
-            f"it ends inside its head of {HEAD_SIZE} bytes"
+            f"it ends inside its header of {HEAD_SIZE} bytes"
             if size < HEAD_SIZE
-            else f"it has {size - HEAD_SIZE} bytes behind its head, not {len(DATA)}"
+            else f"it has {size - HEAD_SIZE} bytes after its header, expected {len(DATA)}"
         )
 
 
 def test_a_file_with_more_behind_it_is_refused(path):
     with open(path, "wb") as file:
         file.write(file_of(DATA) + b"!")
-    assert corruption(path) == f"{HEAD_SIZE + len(DATA)}: it has {len(DATA) + 1} bytes behind its head, not {len(DATA)}"
+    assert (
+        corruption(path)
+        == f"{HEAD_SIZE + len(DATA)}: it has {len(DATA) + 1} bytes after its header, expected {len(DATA)}"
+    )
 
 
 @pytest.mark.parametrize("bit", range(8))
@@ -81,11 +84,11 @@ def test_a_bit_that_flipped_is_seen_wherever_it_is(path, bit):
             file.write(whole[:at] + bytes([whole[at] ^ 1 << bit]) + whole[at + 1 :])
         said = corruption(path)
         if at < 6:
-            assert said == f"{at}: it is no sealed file"
+            assert said == f"{at}: unrecognized file header"
         elif at < 8:
-            assert said.startswith("6: version ") and said.endswith(", and this mrcore reads version 1")
+            assert said.startswith("6: version ") and said.endswith(", but this release reads version 1")
         elif at < 16:
-            assert "bytes behind its head, not " in said
+            assert "bytes after its header, expected " in said
         else:
             assert said == "16: its bytes fail their checksum"
 

@@ -60,7 +60,7 @@ def test_a_log_that_was_rotated(tmp_path):
     with pytest.raises(mr.UsageError, match="has ended"):
         stream.cut()
     (tmp_path / "app.log.1").unlink()
-    with pytest.raises(mr.InputError, match=r"gone: .*app\.log: 800 bytes of it are before the cut"):
+    with pytest.raises(mr.InputError, match=r"missing: .*app\.log: the cut includes 800 bytes of it"):
         words.upto(cut).collect(mr.Inline())
 
 

@@ -87,7 +87,7 @@ def test_the_last_rows_are_those_of_files(tmp_path, windows):
 ])  # fmt: skip
 def test_what_it_does_not_play(make):
     rows = mr.testing.stream_source(columns=COLUMNS).with_time("ts", unit="s")
-    with pytest.raises(mr.UsageError, match=r"a stream has|StreamDriver: "):
+    with pytest.raises(mr.UsageError, match=r"a stream has|stream windows need rows|StreamDriver: "):
         mr.testing.StreamDriver(make(rows))
 
 
@@ -105,7 +105,7 @@ def counting(windows, columns=None, *, by=("user",), disorder=None, **how):
     (lambda driver: driver.push({}, time=True), "True is no time"),
     (lambda driver: driver.push({}, partition=-1), "partition -1"),
     (lambda driver: driver.idle("a"), "partition 'a'"),
-    (lambda driver: driver.idle(silence=5), "no duration"),
+    (lambda driver: driver.idle(silence=5), "not a duration"),
     (lambda driver: driver.push({"usr": "ann"}), r"columns of stream_source\(\): ts, user, v"),
     (lambda driver: driver.push(["ann"]), "write a dict"),
     (lambda driver: driver.push({"user": 5}), "user=5: the column is of type string"),

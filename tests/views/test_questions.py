@@ -45,12 +45,12 @@ def test_keys_ranges_prefixes_and_tops_of_rows(cities):
 
 
 @pytest.mark.parametrize(("ask", "said"), [
-    (lambda view: view["DE"], "a part of a key"), (lambda view: view["DE", 3], "write a value of type string for city"),
-    (lambda view: view["a", "b", "c"], "its columns are land, city"), (lambda view: view.scan(limit=0), "from 1 to"),
+    (lambda view: view["DE"], "incomplete key"), (lambda view: view["DE", 3], "use a value of type string for city"),
+    (lambda view: view["a", "b", "c"], "columns are land, city"), (lambda view: view.scan(limit=0), "from 1 to"),
     (lambda view: view.top(1001), "from 1 to 1,000"), (lambda view: view.top(1, "cty"), "did you mean 'city'"),
-    (lambda view: answer(view.now(), ViewQuestion(after="zz")), "what an answer had as next"),
-    (lambda view: answer(view.now(), ViewQuestion([b"\xff"])), "no string"),
-    (lambda view: answer(view.now(), ViewQuestion([b"a", b"b"], b"")), "3 values of a key"),
+    (lambda view: answer(view.now(), ViewQuestion(after="zz")), "next value of the previous response"),
+    (lambda view: answer(view.now(), ViewQuestion([b"\xff"])), "invalid string"),
+    (lambda view: answer(view.now(), ViewQuestion([b"a", b"b"], b"")), "key has 3 values"),
 ])  # fmt: skip
 def test_a_question_that_makes_no_sense(cities, ask, said):
     with pytest.raises(mr.UsageError, match=said):
@@ -132,7 +132,7 @@ def test_pairs_keep_their_types_but_no_object_of_the_users_is_loaded(tmp_path):
     view = mr.serve(tmp_path / "v")
     assert view[1, "a"] == {"x": (1, 2**70)}
     assert answer(view.now(), ViewQuestion([b"1", b"a"])).rows == [{"key": [1, "a"], "value": {"x": [1, 2**70]}}]
-    with pytest.raises(mr.SerializationError, match="type range in a view: its readers run no code of yours"):
+    with pytest.raises(mr.SerializationError, match="cannot store type range, because its readers run no user code"):
         view[2, "b"]
 
 
@@ -141,7 +141,7 @@ def test_an_int_and_a_float_that_are_equal_are_one_key_of_pairs(tmp_path):
     mr.from_items(pairs).reduce_by_key(mr.Sum()).write_view(tmp_path / "v", executor=INLINE)
     view = mr.serve(tmp_path / "v")
     assert view["a\0", -300.0, 1] == 7 and view.scan(("a\0", -300, 2), ("a\0", -300, 3)) == pairs[1:]
-    with pytest.raises(mr.UsageError, match=r"write a value of type int for 0\.5"):
+    with pytest.raises(mr.UsageError, match=r"use a value of type int for 0\.5"):
         view.scan(("a", 0.5))
 
 
@@ -169,13 +169,13 @@ def test_what_is_no_view(tmp_path, make, said):
 
 
 @pytest.mark.parametrize(("change", "said"), [
-    (lambda content: content.update(version=2), "version 2, and this mrcore reads version 1"),
-    (lambda content: content["batch"].update(name="../in.keys"), "corrupt file of a view"),
-    (lambda content: content["batch"].update(name="other.keys"), "a file of a view is gone"),
-    (lambda content: content["batch"].update(records=1), "another file than the view names"),
-    (lambda content: content["form"]["results"][2].__setitem__(1, 99), "such aggregates do not exist"),
-    (lambda content: content["form"]["states"][2].__setitem__(1, "string"), "such aggregates do not exist"),
-    (lambda content: content.update(stream={"id": "a", "folder": "b", "state": "c"}), "live part of a view is gone"),
+    (lambda content: content.update(version=2), "version 2, but this release reads version 1"),
+    (lambda content: content["batch"].update(name="../in.keys"), "corrupt view file"),
+    (lambda content: content["batch"].update(name="other.keys"), "a view file is missing"),
+    (lambda content: content["batch"].update(records=1), "does not match the view's manifest"),
+    (lambda content: content["form"]["results"][2].__setitem__(1, 99), "invalid aggregates"),
+    (lambda content: content["form"]["states"][2].__setitem__(1, "string"), "invalid aggregates"),
+    (lambda content: content.update(stream={"id": "a", "folder": "b", "state": "c"}), "live part of a view is missing"),
 ])  # fmt: skip
 def test_a_document_that_lies_is_refused(cities, tmp_path, change, said):
     path = tmp_path / "cities" / "CURRENT"

@@ -146,11 +146,11 @@ REFUSED = {
     r"it has groups \(shop string, m float; min of float\), and the stream groups \(.*max of float\)": (
         lambda rows: by_shop(rows, m=mr.max("price")), lambda rows: by_shop(rows, m=mr.min("price")),
     ),
-    "may leave out a row that it let pass before": (
+    "may drop a row that it passed before": (
         lambda rows: by_shop(rows, n=mr.count()).where(mr.col("n") < 9), None,
     ),
     "changes the key": (lambda rows: by_shop(rows, n=mr.count()).with_columns(shop=mr.col("n")), None),
-    "may get another start": (
+    "may get a new start": (
         lambda rows: rows.with_time("ts", unit="s").window(mr.Sessions("4s"), grace="1s").agg(n=mr.count()), None,
     ),
 }  # fmt: skip

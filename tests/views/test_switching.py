@@ -152,12 +152,12 @@ def test_a_new_stream_replaces_one_that_runs_only_when_it_has_caught_up(tmp_path
         with running(shouted(log), view, tmp_path / "new", executor=mr.Local(workers=workers)) as new:
             until(lambda: served["cat"] != 500_000)
             assert served.scan() == [(b"cat", 1_000_000)] == mr.serve(view.at, new).scan()
-        with pytest.raises(mr.UsageError, match="a later stream has replaced that of the cut"):
+        with pytest.raises(mr.UsageError, match="the cut's stream was replaced by a newer one"):
             words(log, follow=True).upto(cut).write_view(view.at)
         with pytest.raises(mr.UsageError, match="the view has another stream"):
             mr.serve(view.at, old)
     assert files_in(view.at) == ["CURRENT", "live", "lock"]
-    with pytest.raises(mr.UsageError, match="has gone on without this stream"):
+    with pytest.raises(mr.UsageError, match="has advanced without this stream"):
         words(log, follow=True).submit(view, state=tmp_path / "old").wait()
 
 
@@ -226,10 +226,10 @@ def test_cuts_are_bounded_and_only_go_forward(tmp_path, monkeypatch):
             until(lambda: stream.view["cat"] == len(cuts) + 2)
             cuts.append(stream.cut())
         assert mr.serve(folder)["cat"] == 6 and len(mr.serve(folder).now().parts) == 2
-        with pytest.raises(mr.UsageError, match="the cut is too old"):
+        with pytest.raises(mr.UsageError, match="the cut is superseded"):
             program.upto(cuts[2]).write_view(folder)
         program.upto(cuts[4]).write_view(folder, executor=INLINE)
-        with pytest.raises(mr.UsageError, match="the cut is too old"):
+        with pytest.raises(mr.UsageError, match="the cut is superseded"):
             program.upto(cuts[3]).write_view(folder)
         assert mr.serve(folder)["cat"] == 6
 
@@ -264,7 +264,7 @@ def test_a_start_mends_what_a_power_failure_took_since_the_last_snapshot(tmp_pat
     assert dies_at(0, crash, tmp_path)
     for path in {*view.at.glob("live-*/*.keys"), *view.at.glob("live-*/LIVE")} - durable:
         path.write_bytes(b"")
-    with pytest.raises(mr.CorruptionError, match="start its stream again"):
+    with pytest.raises(mr.CorruptionError, match="restart its stream"):
         mr.serve(view.at)
     with running(words(log, follow=True), view, tmp_path / "state") as stream:
         cut_all(stream, log)
@@ -320,12 +320,12 @@ def test_what_would_lose_a_stream_or_another_view_is_refused(tmp_path):
             past.write_view(tmp_path / "other")
         with pytest.raises(mr.OutputExistsError, match="has a stream, whose rows it would lose"):
             words(log).write_view(folder)
-        with pytest.raises(mr.OutputExistsError, match="the view 'w' is there"):
+        with pytest.raises(mr.OutputExistsError, match="the view 'w' exists"):
             program.submit(mr.View("other", at=folder), state=tmp_path / "other state").wait()
     assert words(log).write_view(folder, overwrite=True, executor=INLINE)[1:5] == ("w", 2, 1, None)
     lock = lock_folder(bytes(folder))
     try:
-        with pytest.raises(mr.OutputExistsError, match="another job writes this view"):
+        with pytest.raises(mr.OutputExistsError, match="another job is writing this view"):
             words(log).write_view(folder)
     finally:
         os.close(lock)

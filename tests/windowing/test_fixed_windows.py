@@ -108,10 +108,10 @@ def test_windows_show_themselves_as_they_are_written():
 
 
 @pytest.mark.parametrize(("make", "message"), [
-    (lambda: Sliding("10s", every="11s"), "events between two windows would be in none"),
-    (lambda: Tumbling("36h", zone="Europe/Berlin"), "with a zone, write whole days"),
-    (lambda: Tumbling("0s"), "size='0s': it must be more than nothing"),
-    (lambda: Tumbling(10), "size=10 is no duration"), (lambda: Sessions("10"), "gap='10' is no duration"),
+    (lambda: Sliding("10s", every="11s"), "events between windows would be dropped"),
+    (lambda: Tumbling("36h", zone="Europe/Berlin"), "a zone requires whole days"),
+    (lambda: Tumbling("0s"), "size='0s': it must be more than 0"),
+    (lambda: Tumbling(10), "size=10 is not a duration"), (lambda: Sessions("10"), "gap='10' is not a duration"),
 ])  # fmt: skip
 def test_windows_that_cannot_be(make, message):
     with pytest.raises(UsageError, match=message):

@@ -20,7 +20,7 @@ def test_durations(written, microseconds):
 
 @pytest.mark.parametrize("written", [10, 10.0, "10", "", "s", "10 sec", "-1s", "1.5s", "10S", None, b"10s"])
 def test_a_duration_without_a_unit_is_refused(written):
-    with pytest.raises(UsageError, match=r"gap=.* is no duration: write it with its unit"):
+    with pytest.raises(UsageError, match=r"gap=.* is not a duration: write it with its unit"):
         parse_duration(written, "gap")
 
 

@@ -213,8 +213,8 @@ class Arrivals:
                 return False
             if not self._rules.skips_gaps:
                 raise InputError(
-                    f"nobody knows whether it was read: {shown(place[1])}: it is old, and somebody moved or changed it "
-                    "while the stream was stopped: put a new copy in its place, or leave it out: on_gap='skip'"
+                    f"cannot tell whether this file was read: {shown(place[1])}: it is old, and was moved or changed "
+                    "while the stream was stopped: replace it with a new copy, or skip it: on_gap='skip'"
                 )
             self.gaps += 1
         self._assume(listed, is_covered=is_covered)

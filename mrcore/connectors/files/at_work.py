@@ -120,8 +120,8 @@ class AtWork:
         if lineage.origin not in self._doubted:
             self._doubted.add(lineage.origin)
             note(
-                f"left out as a copy: {os.fsdecode(path)}: the log begins with the same bytes, as after logrotate's "
-                "'copy'. If the log was emptied and got the same rows again, read the rotated files with a batch job"
+                f"skipped as a copy: {os.fsdecode(path)}: the log starts with the same bytes, as after logrotate's "
+                "'copy'. If the log was truncated and got the same rows again, read the rotated files with a batch job"
             )
 
     def lose(self) -> None:

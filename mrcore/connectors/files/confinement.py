@@ -47,5 +47,5 @@ def check_link(path: bytes, fd: int) -> None:
         real = os.readlink(b"/proc/self/fd/%d" % fd)
         is_within = real.startswith(tuple(roots)) or real == os.path.abspath(path)
         if real.startswith(forbidden) or not is_within:
-            why = "it leads out of the folders that the service allows"
+            why = "it resolves outside the folders that the service allows"
             raise InputError(f"not allowed: {shown(path)}: {why}: remove it, and start the stream again")

@@ -59,7 +59,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         try:
             return msgspec.msgpack.decode(data, type=Cut)
         except msgspec.MsgspecError as error:
-            raise CorruptionError(f"not a cut of a stream: {error}") from error
+            raise CorruptionError(f"invalid stream cut: {error}") from error
 
     def check(self) -> None:
         """Checks that a batch job can read just what the stream had read.
@@ -69,7 +69,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         """
         for position in self.files:
             if position.inner >= 0 and not position.is_complete:
-                raise InputError(f"read in part: {shown(position.path)}: take a cut when the stream has read all of it")
+                raise InputError(f"only partly read: {shown(position.path)}: take a cut once it is fully read")
 
     def find_files(self) -> dict[bytes, FileState]:
         """Returns the files that hold the rows, by the names that they have now, and up to where each counts.
@@ -168,8 +168,8 @@ def _find(position: Position) -> tuple[bytes, FileState]:
     found = _file_now(position)
     if found is None:
         raise InputError(
-            f"gone: {shown(position.path)}: {position.offset:,} bytes of it are before the cut: put it back, or take a "
-            "new cut"
+            f"file is missing: {shown(position.path)}: the cut includes {position.offset:,} bytes of it: restore it, "
+            "or take a new cut"
         )
     path, status = found
     return path, FileState(status.device, status.inode, position.offset, GROWS)

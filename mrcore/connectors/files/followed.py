@@ -95,7 +95,7 @@ class Followed:
         idle_s: float | None = None, olddirs: tuple[bytes, ...] | None = None, first_look: bytes = b"",
     ) -> None:  # fmt: skip
         if on_gap not in ("fail", "skip"):
-            raise UsageError(f"on_gap is 'fail' or 'skip', not {on_gap!r}")
+            raise UsageError(f"on_gap must be 'fail' or 'skip', not {on_gap!r}")
         self._paths = tuple(map(os.fsencode, paths))
         for path in self._paths:
             if path == STDIN or b"\0" in path:
@@ -435,9 +435,9 @@ def _decode(state: bytes, paths: int) -> _State:
     try:
         found = msgspec.msgpack.decode(state, type=_State)
     except msgspec.MsgspecError as error:
-        raise CorruptionError(f"the state of followed files is damaged: {error}: begin with a new one") from error
+        raise CorruptionError(f"the state of followed files is damaged: {error}: start with a new state") from error
     if found.paths != paths:
-        raise UsageError("the state is that of other paths: name the same ones in their order, or begin with a new one")
+        raise UsageError("the state is for other paths: give the same ones in the same order, or use a new state")
     return _remounted(found)
 
 

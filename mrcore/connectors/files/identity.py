@@ -133,4 +133,4 @@ def resolved(path: bytes) -> bytes:
 
 def not_followed(path: bytes) -> InputError:
     """Returns the error for a path that is neither a file nor a folder."""
-    return InputError(f"cannot follow: {shown(path)}: it is no regular file: name a file, a folder or a pattern")
+    return InputError(f"cannot follow: {shown(path)}: not a regular file: give a file, a folder or a pattern")

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 
 QUIET_S = 0.05
 """Nobody is asked about the writers of a file that was written to within this time, unless it was renamed."""
-_FIND_IT = "put the file back, name the folder that it was moved to (olddir='DIR')"
+_FIND_IT = "restore the file, give the folder that it was moved to (olddir='DIR')"
 
 
 class End(enum.Enum):
@@ -233,7 +233,7 @@ class Lineage:
             else:
                 file.close()  # it is read under another name
         elif self._found is not None:
-            self._lose(f"{shown(self._path)}, byte 0", "the file was deleted before it was read", "put it back")
+            self._lose(f"{shown(self._path)}, byte 0", "the file was deleted before it was read", "restore it")
 
     def _is_overtaken(self, file: OpenFile, blank: Position) -> bool:
         """Whether a log that was empty may have been written to, copied and emptied again."""
@@ -263,8 +263,8 @@ class Lineage:
             self._lose_behind(start)
 
     def _lose_behind(self, start: Position) -> None:
-        there = f"what is there now begins at {shown(self.path)}, byte 0" if self._file else "nothing is there now"
-        why = f"the stream was read up to there, and then the file was deleted, moved or emptied; {there}"
+        there = f"the new file starts at {shown(self.path)}, byte 0" if self._file else "no file is there now"
+        why = f"the file was deleted, moved or truncated after the stream read up to there; {there}"
         self._lose(f"{shown(start.path)}, byte {start.offset:,}", why, _FIND_IT)
 
     def _take_copy(self, position: Position, size_min: int = 0) -> bool:
@@ -476,8 +476,8 @@ class Lineage:
         if not self.packing and self._take_copy(self._file.reached(), offset):
             return End.AGAIN
         if has_more:
-            why = "the file was deleted while it was closed, because there are more than may be open (ulimit -n)"
-            self._lose(f"{shown(end.path)}, byte {offset:,}", why, "put it back")
+            why = "the file was deleted while it was closed to stay within the open file limit (ulimit -n)"
+            self._lose(f"{shown(end.path)}, byte {offset:,}", why, "restore it")
         return self._leave(end, self._find_next(end))
 
     def _start_again(self, offset: int) -> End:
@@ -490,7 +490,7 @@ class Lineage:
         if not self.packing and not self._is_copy and self._take_copy(emptied, offset):
             return End.AGAIN
         if isinstance(file, OpenFile) and file.is_behind and not self._trail.is_there(emptied):
-            self._lose(f"{shown(end.path)}, byte {offset:,}", "the file was emptied before it was read", _FIND_IT)
+            self._lose(f"{shown(end.path)}, byte {offset:,}", "the file was truncated before it was read", _FIND_IT)
         if emptied.offset == offset:
             end = msgspec.structs.replace(end, check=emptied.check, checked=emptied.checked)
         again, here = file.reopen(), status_of(self._path)
@@ -611,7 +611,7 @@ class Lineage:
 
     def _lose(self, where: str, why: str, remedy: str) -> None:
         if not self._rules.skips_gaps:
-            raise InputError(f"lost: {where}: {why}: {remedy}, or go on without it: on_gap='skip'")
+            raise InputError(f"data lost: {where}: {why}: {remedy}, or continue without it: on_gap='skip'")
         self._files.lose()
 
 

@@ -69,7 +69,7 @@ def decode_look(stored: bytes) -> FirstLook:
     try:
         return msgspec.msgpack.decode(stored, type=FirstLook)
     except msgspec.MsgspecError as error:
-        raise CorruptionError(f"the state's file first-look is damaged: {error}: delete it") from error
+        raise CorruptionError(f"the state file first-look is damaged: {error}: delete it") from error
 
 
 def blank_at(path: bytes, time_ns: int) -> Position:

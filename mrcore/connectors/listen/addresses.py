@@ -57,18 +57,16 @@ def open_door(address: str, *, anyone: bool) -> Door:
             return _open_tcp(host.strip("[]"), int(port), anyone=anyone)
     except OSError as error:
         if error.errno == errno.EADDRINUSE:
-            raise MrcoreError(f"another program has {address}: end it, or name another address") from error
-        raise MrcoreError(f"cannot listen: {address}: {error.strerror or error}: name another address") from error
-    raise UsageError(f"not an address: {address!r}: write 'tcp:127.0.0.1:7000', 'unix:events.sock' or '-'")
+            raise MrcoreError(f"address in use: {address}: stop that program, or choose another address") from error
+        raise MrcoreError(f"cannot listen: {address}: {error.strerror or error}: choose another address") from error
+    raise UsageError(f"invalid address: {address!r}: write 'tcp:127.0.0.1:7000', 'unix:events.sock' or '-'")
 
 
 def _open_tcp(host: str, port: int, *, anyone: bool) -> Door:
     endpoint = resolve(Address(host, port))[0]
     is_open = not endpoint.is_loopback
     if is_open and not anyone:
-        raise UsageError(
-            f"other machines can reach tcp:{host}:{port}: name 127.0.0.1, or say that anyone may send: anyone=True"
-        )
+        raise UsageError(f"other machines can reach tcp:{host}:{port}: use 127.0.0.1, or allow any sender: anyone=True")
     listening = listen_at(endpoint)
     return Door(listening, f"tcp:{Endpoint(endpoint.family, listening.getsockname())}", is_open)
 
@@ -93,7 +91,7 @@ def _remove_dead(path: str) -> None:
     """Removes the socket file that a process left when it died."""
     try:
         if not stat.S_ISSOCK(os.lstat(path).st_mode):
-            raise UsageError(f"not a socket: {shown(path)}: name a path that is not there yet")
+            raise UsageError(f"not a socket: {shown(path)}: choose a path that does not exist yet")
     except FileNotFoundError:
         return
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:

@@ -64,7 +64,7 @@ class Connection:
         self._is_new = False
         first = pieces[0] or b""
         if _HTTP.match(first):
-            raise Refused("this is no web server")
+            raise Refused("this is not an HTTP server")
         if not first.startswith(b"mrcore-resume "):
             return False
         found = _RESUME.fullmatch(first)

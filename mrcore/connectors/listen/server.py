@@ -70,7 +70,7 @@ class Server:
             self._door.socket.setblocking(False)
             self._selector.register(self._door.socket, selectors.EVENT_READ)
             if self._door.is_open or self._door.address != listener.address:
-                warning = ": whoever reaches this address can send to the stream" if self._door.is_open else ""
+                warning = ": anyone who can reach this address can send to the stream" if self._door.is_open else ""
                 _log(f"listening at {self._door.address}{warning}")
         self._thread = ThreadPoolExecutor(1, "mrcore-listening")
         self._run: Future[None] | None = None
@@ -140,7 +140,7 @@ class Server:
         for connection in tuple(self._connections.values()):
             connection.flush()
             if now_s - connection.heard_s > self._listener.silence_s and not connection.is_standard_input:
-                self._end(connection, "nothing has come for a long time")
+                self._end(connection, "idle timeout")
 
     def _rouse(self, now_s: float) -> None:
         """Reads again from connections that have rested as long as their rate wants."""
@@ -215,7 +215,7 @@ class Server:
         """Tells a sender where to go on. An older connection of the same sender has broken off."""
         known = self._senders.lines
         if connection.sender not in known and len(known) >= SENDERS_MAX:
-            raise Refused(f"more than {SENDERS_MAX:,} senders: use the name of one that has ended")
+            raise Refused(f"more than {SENDERS_MAX:,} senders: reuse the name of one that has finished")
         for other in tuple(self._connections.values()):
             if other.sender == connection.sender and other is not connection:
                 self._end(other, "another connection has the same name")
@@ -249,7 +249,7 @@ class Server:
             rest = rest[count:]
             if not count:
                 if not is_told:
-                    _log(f"no room for what is sent: {shown(self._spool.path)}: senders wait until there is some")
+                    _log(f"no space for incoming data: {shown(self._spool.path)}: senders wait until space is free")
                 is_told = True
                 if self._stopping.wait(FULL_S):
                     self._is_full = True

@@ -115,7 +115,7 @@ class Spool:
             path = self._path_of(folder, number)
             with reading(path), contextlib.suppress(FileNotFoundError):
                 return open_apart(path, os.O_RDONLY | os.O_NOFOLLOW), path
-        raise InputError(f"a part of a spool is gone: {shown(path)}: put it back, or begin with a new state and output")
+        raise InputError(f"a spool segment is missing: {shown(path)}: restore it, or start with a new state and output")
 
     def release(self, number: int) -> None:
         """Removes the parts before one, unless the spool keeps them: nobody will read them again."""
@@ -187,12 +187,12 @@ class Spool:
     def _check(self) -> None:
         names = list_names(self.path)
         if set(names) - {_WORK} and not {_SIGN, _WORK} <= set(names):
-            raise OutputExistsError(f"not a spool: {shown(self.path)}: name a directory that is empty or not there yet")
+            raise OutputExistsError(f"not a spool: {shown(self.path)}: choose an empty or new directory")
         fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             status = os.fstat(fd)
             if why_not_own(status, b".", fd) or others_may_write(status, fd):
-                raise OutputExistsError(f"others may write there: {shown(self.path)}: chmod 700 it, or name another")
+                raise OutputExistsError(f"writable by other users: {shown(self.path)}: chmod 700 it, or choose another")
         finally:
             os.close(fd)
 
@@ -202,7 +202,7 @@ class Spool:
             with contextlib.ExitStack() as undo:
                 undo.callback(os.close, fd)
                 if not try_lock(fd):
-                    message = f"another stream has the spool: {shown(self.path)}: stop it, or name another"
+                    message = f"spool in use by another stream: {shown(self.path)}: stop it, or choose another"
                     raise OutputExistsError(message)
                 undo.pop_all()
         return fd

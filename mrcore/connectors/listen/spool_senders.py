@@ -96,13 +96,13 @@ class Senders:
             except FileNotFoundError:
                 return {}
         if not text.startswith(_HEAD):
-            raise CorruptionError(f"not the senders of a spool: {shown(self._path)}: remove it, and they begin anew")
+            raise CorruptionError(f"invalid sender file: {shown(self._path)}: remove it, and all senders start over")
         last: dict[str, list[int]] = {}
         for number, note in enumerate(text.split(b"\n")[1:-1], 2):  # nothing followed a note that is cut off
             sender, *numbers = note.decode("ascii", "replace").split(" ")
             if len(numbers) != 5 or not all(one.isdecimal() for one in numbers):
                 where = f"{shown(self._path)}, line {number}"
-                raise CorruptionError(f"damaged: {where}: remove the file, and all senders begin anew")
+                raise CorruptionError(f"damaged: {where}: remove the file, and all senders start over")
             last[sender] = [int(one) for one in numbers]
         return {sender: before + self._arrived(*note) for sender, (before, *note) in last.items()}
 

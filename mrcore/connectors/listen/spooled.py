@@ -55,8 +55,8 @@ class SpooledLines:
             return 0
         if self._check(position.offset) != (position.check, position.checked):
             raise InputError(
-                f"not what was read: {shown(self.path)}, before byte {position.offset:,}: put the spool back as it "
-                "was, or begin with another state and another output"
+                f"spool differs from what was read: {shown(self.path)}, before byte {position.offset:,}: restore the "
+                "spool, or start over with a new state and output"
             )
         self._offset = position.offset
         return position.offset

@@ -159,8 +159,8 @@ def dataset_sink(
     name = os.fsdecode(target)
     check_name(name)
     if single:
-        how = f"leave {spelling.single} away" if spelling.single else "name a local file"
-        raise UsageError(f"a dataset as one file: cluster:{shown(target)}: {how}")
+        how = f"remove {spelling.single}" if spelling.single else "use a local file"
+        raise UsageError(f"a dataset cannot be a single file: cluster:{shown(target)}: {how}")
     if resume:
-        raise UsageError(f"to resume a job that writes a dataset: cluster:{shown(target)}: begin it anew")
+        raise UsageError(f"cannot resume a job that writes a dataset: cluster:{shown(target)}: run it from the start")
     return DatasetSink(name, overwrite=overwrite, spelling=spelling, note=note)

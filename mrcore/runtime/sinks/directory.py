@@ -66,8 +66,8 @@ class DirectorySink:
         self, path: bytes, *, overwrite: bool = False, resume: bool = False, spelling: Spelling = COMMAND
     ) -> None:
         if overwrite and resume:
-            how = f"leave out {spelling.resume} to begin anew, or {spelling.overwrite} to go on"
-            raise UsageError(f"both to resume and to overwrite: {how}")
+            how = f"remove {spelling.resume} to start over, or {spelling.overwrite} to continue"
+            raise UsageError(f"cannot both resume and overwrite: {how}")
         self.path = path.rstrip(b"/") or b"/"
         self.resumed = False
         self.spelling = spelling
@@ -76,7 +76,7 @@ class DirectorySink:
         self._mode: int | None = None  # permissions that the directory gets at the end
         self._known: set[str] = set()  # our parts in the directory
         self._is_output = False  # whether the directory has a manifest of ours
-        elsewhere, anew = f"name another directory with {spelling.output}", f"begin anew with {spelling.overwrite}"
+        elsewhere, anew = f"choose another directory with {spelling.output}", f"start over with {spelling.overwrite}"
         self._remedies = Remedies(elsewhere, anew)
         self._publication = Publication(self.path, self._in(OUTPUT_WORK), elsewhere)
         self._parts: list[TaskResult] = []
@@ -109,7 +109,7 @@ class DirectorySink:
             self._remove_work(lock)  # the job died after its commit, while it removed this
         parts = read_parts(self._in(OUTPUT_MANIFEST))
         if parts is None:
-            raise foreign(self._in(OUTPUT_MANIFEST), "it is no manifest of mrcore's", self._remedies.elsewhere)
+            raise foreign(self._in(OUTPUT_MANIFEST), "it is not an mrcore manifest", self._remedies.elsewhere)
         for part in parts:
             self._check_part(part)
         return parts
@@ -123,9 +123,9 @@ class DirectorySink:
         try:
             status = os.lstat(self._in(name))
         except FileNotFoundError:
-            raise self._changed(name, "it is gone") from None
+            raise self._changed(name, "it is missing") from None
         if not stat.S_ISREG(status.st_mode) or status.st_size != part.bytes:
-            raise self._changed(name, f"it is no file of {part.bytes} bytes any more")
+            raise self._changed(name, f"it is no longer a file of {part.bytes} bytes")
 
     def _changed(self, name: bytes, why: str) -> OutputExistsError:
         return OutputExistsError(f"output was changed: {shown(self._in(name))}: {why}: {self._remedies.anew}")
@@ -183,10 +183,10 @@ class DirectorySink:
         if is_job_running(self.path):
             return job_is_running(self.path, words.output, words.overwrite)
         if OUTPUT_WORK in present:
-            how = f"go on with it with {words.resume}, or begin anew with {words.overwrite}"
-            return OutputExistsError(f"an unfinished job's output: {shown(self.path)}: {how}")
+            how = f"continue it with {words.resume}, or start over with {words.overwrite}"
+            return OutputExistsError(f"output of an unfinished job: {shown(self.path)}: {how}")
         return OutputExistsError(
-            f"output exists: {shown(self.path)}: name another directory, or replace it with {words.overwrite}"
+            f"output exists: {shown(self.path)}: choose another directory, or replace it with {words.overwrite}"
         )
 
     def _check_kind(self) -> None:
@@ -194,15 +194,15 @@ class DirectorySink:
         if os.path.exists(self.path) and not os.path.isdir(self.path):
             words = self.spelling
             more = f" {words.overwrite}" if os.path.isfile(self.path) else ""
-            how = f"add {words.single}{more} to write one file, or " * (not self._resume) + "name a directory"
-            raise OutputExistsError(f"output is no directory: {shown(self.path)}: {how}")
+            how = f"add {words.single}{more} to write one file, or " * (not self._resume) + "choose a directory"
+            raise OutputExistsError(f"output is not a directory: {shown(self.path)}: {how}")
 
     def _check_in_the_way(self, present: list[bytes]) -> None:
         """Refuses to write if a file that no manifest of ours lists has a name that the result needs."""
         for name in sorted(present):
             if not self._may_replace(name):
                 how = f"move it away, or {self._remedies.elsewhere}"
-                raise foreign(self._in(name), "no manifest of mrcore's lists it", how)
+                raise foreign(self._in(name), "no mrcore manifest lists it", how)
 
     def _may_replace(self, name: bytes) -> bool:
         """Whether the file of this name is ours, or is not in the way."""

@@ -64,11 +64,11 @@ class Target(NamedTuple):
             UsageError: the format cannot be compressed, or has no cells to escape.
         """
         if escape_formulas and form not in ("csv", "tabs", "tsv"):
-            raise UsageError(f"{self.spelling.formulas} with {form}: it is for CSV and TSV: leave it out")
+            raise UsageError(f"{self.spelling.formulas} with {form}: it applies only to CSV and TSV: remove it")
         if self.compression and form in COLUMNAR:
-            remedy = f"name it *.{form}, or write it as it is with {self.spelling.compression.format('none')}"
+            remedy = f"name it *.{form}, or write it uncompressed with {self.spelling.compression.format('none')}"
             what = f"{COLUMNAR[form].title} inside {self.compression}"
-            raise UsageError(f"{what}, which its readers cannot open: {remedy}")
+            raise UsageError(f"{what} cannot be opened by its readers: {remedy}")
         if not escape_formulas and not self.compression:
             return None
         return TextOptions(form if escape_formulas else "", self.compression)
@@ -80,10 +80,10 @@ class Target(NamedTuple):
             UsageError: it asks for a columnar format.
         """
         if self.format in COLUMNAR and may_refuse:
-            what = f"{COLUMNAR[self.format].title} of pairs, which have no columns"
+            what = f"{COLUMNAR[self.format].title} needs columns, but the result has pairs"
             raise UsageError(f"{what}: {shown(self.path)}: {remedy}")
         if self.format not in ("", "tabs"):
-            note(f"{shown(self.path)} gets lines of key TAB value, whatever its name says: {remedy}")
+            note(f"{shown(self.path)} is written as key TAB value lines, despite its name: {remedy}")
 
 
 def target_of(
@@ -102,14 +102,14 @@ def target_of(
         OutputExistsError: a file is where the folders are to be.
     """
     if compression not in COMPRESSIONS:
-        known = f"{did_you_mean(str(compression), COMPRESSIONS)}: there are {', '.join(COMPRESSIONS)}"
-        raise UsageError(f"no compression {compression!r}{known}")
+        known = f"{did_you_mean(str(compression), COMPRESSIONS)}: choose from {', '.join(COMPRESSIONS)}"
+        raise UsageError(f"unknown compression {compression!r}{known}")
     is_named = not single and not is_stream and dataset_of(path) is None
     if is_named and is_partitioned and os.path.exists(path) and not os.path.isdir(path):
-        raise OutputExistsError(f"output is no directory: {shown(path)}: name a directory for the folders")
+        raise OutputExistsError(f"output is not a directory: {shown(path)}: Hive partitioning needs one")
     if is_named and names_a_file(path):
         if is_partitioned:
-            raise UsageError(f"folders by column in one file: {shown(path)}: for a directory, name it {shown(path)}/")
+            raise UsageError(f"cannot partition a single file: {shown(path)}: for a directory, name it {shown(path)}/")
         if resume:
             note(f"{shown(path)} is one file, which cannot be resumed: for a directory, name it {shown(path)}/")
         single, resume = True, False
@@ -153,7 +153,7 @@ def compression_of(path: bytes, spelling: Spelling | None = None) -> str:
     if ending in _COMPRESSED and stem.endswith(b".tar"):
         ending = b".tar"
     if ending in _UNWRITABLE:
-        plain = "" if spelling is None else f", or write plain bytes with {spelling.compression.format('none')}"
+        plain = "" if spelling is None else f", or write it uncompressed with {spelling.compression.format('none')}"
         remedy = f"end the name in .gz, .zst, .bz2, .xz or .lz4{plain}"
         raise UsageError(f"cannot write {ending.decode()} files: {shown(path)}: {remedy}")
     return _COMPRESSED.get(ending, "")

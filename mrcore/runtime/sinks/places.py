@@ -28,7 +28,7 @@ def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
     except TypeError:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
     if not target:
-        raise UsageError("output without a name: '': name a directory, or with single=True a file")
+        raise UsageError("empty output path: '': give a directory, or a file with single=True")
     refuse_url(path, "output")
     return target
 
@@ -45,5 +45,5 @@ def sink_at(path: str | bytes | os.PathLike[str], *, single: bool, overwrite: bo
     if not single:
         return DirectorySink(target, overwrite=overwrite, resume=resume, spelling=PYTHON)
     if resume:
-        raise UsageError("to resume a single file: only a directory can be resumed: leave out resume=True")
+        raise UsageError("cannot resume a single file, only a directory: remove resume=True")
     return single_sink(target, overwrite=overwrite, spelling=PYTHON)

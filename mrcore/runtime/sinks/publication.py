@@ -64,7 +64,7 @@ class Publication:
         if folder := os.path.dirname(name):
             self._make(folder)
         if os.path.lexists(target):
-            raise foreign(target, "no manifest of mrcore's lists it", self._elsewhere)
+            raise foreign(target, "no mrcore manifest lists it", self._elsewhere)
         self._published.append(target)
         publish(source, target)
         return target
@@ -142,4 +142,4 @@ class Publication:
         while name := os.path.dirname(name):
             path = self._in(name)
             if os.path.lexists(path) and not stat.S_ISDIR(os.lstat(path).st_mode):
-                raise foreign(path, "it is no folder", self._elsewhere)
+                raise foreign(path, "it is not a directory", self._elsewhere)

@@ -43,13 +43,13 @@ def check_apart(given: Iterable[bytes | str], inputs: Sequence[Input], sinks: Se
             path = os.path.realpath(sink.path)
             for other, name in places.items():
                 if _is_in(path, other) or _is_in(other, path):
-                    what = f"two outputs in one place: {shown(name)} and {shown(sink.path)}"
-                    raise OutputExistsError(f"{what}: name another place for one of them")
+                    what = f"two outputs overlap: {shown(name)} and {shown(sink.path)}"
+                    raise OutputExistsError(f"{what}: choose another location for one of them")
             places[path] = sink.path
 
 
 def _check_input(given: Iterable[bytes | str], inputs: Sequence[Input], sink: Sink) -> None:
-    elsewhere = f"name another place with {sink.spelling.output}"
+    elsewhere = f"choose another location with {sink.spelling.output}"
     if sink.path is not None:
         _check_folders(given, inputs, sink, sink.path, elsewhere)
     files = sink.files()
@@ -67,8 +67,8 @@ def _check_folders(
     path = os.path.realpath(place)
     for folder in map(os.fsencode, given):
         if folder != STDIN and os.path.isdir(folder) and _is_in(path, os.path.realpath(folder)):
-            what = f"output lies in the input: {shown(place)} is in {shown(folder)}"
-            raise OutputExistsError(f"{what}: name a place outside of it")
+            what = f"output is inside the input: {shown(place)} is in {shown(folder)}"
+            raise OutputExistsError(f"{what}: choose a location outside it")
     if not sink.ordered:
         _check_below(inputs, place, path, elsewhere)
 
@@ -92,7 +92,7 @@ def _check_below(inputs: Sequence[Input], output: bytes, path: bytes, elsewhere:
         if folder not in known:
             known[folder] = _is_in(os.path.realpath(folder), path)
         if known[folder] and source.state is not None:
-            what = f"input lies in the output: {shown(source.path)} is in {shown(output)}"
+            what = f"input is inside the output: {shown(source.path)} is in {shown(output)}"
             raise OutputExistsError(f"{what}: {elsewhere}")
 
 

@@ -107,15 +107,15 @@ class FileSink(Unresumed):
         words = self.spelling
         check_output(self.path)
         if os.path.isdir(self.path):
-            how = f"leave {words.single} away, or name a file" if words.single else "name a file"
+            how = f"remove {words.single}, or choose a file" if words.single else "choose a file"
             raise OutputExistsError(f"output is a directory: {shown(self.path)}: {how}")
         if os.path.lexists(self.path) and not self._overwrite:
             if is_file_locked(self._temporary):
                 raise self._taken()
-            how = f"name another file, or replace it with {words.overwrite}"
+            how = f"choose another file, or replace it with {words.overwrite}"
             raise OutputExistsError(f"output exists: {shown(self.path)}: {how}")
         if os.path.lexists(self.path) and not os.path.isfile(self.path):  # a rename would destroy the device
-            raise OutputExistsError(f"output is not a regular file: {shown(self.path)}: name a file")
+            raise OutputExistsError(f"output is not a regular file: {shown(self.path)}: choose a file")
 
     def _make(self) -> int:
         try:
@@ -134,7 +134,7 @@ class FileSink(Unresumed):
         except FileNotFoundError:
             return
         except OSError as error:
-            how = "move it away, or name another file"
+            how = "move it away, or choose another file"
             raise foreign(self._temporary, reason(error), how) from error
         try:
             lock_file(left)
@@ -308,7 +308,7 @@ class DeviceSink(DescriptorSink):
             with writing(self._name):
                 self.fd = os.open(self._name, os.O_WRONLY | os.O_NOCTTY | os.O_CLOEXEC)
                 if not _is_device(os.fstat(self.fd)):
-                    raise FileExistsError(errno.EEXIST, "it is no device any more")
+                    raise FileExistsError(errno.EEXIST, "it is no longer a device")
         except BaseException:
             self._close()
             work.remove()
@@ -358,7 +358,7 @@ def single_sink(
         return DeviceSink(path)
     if stat.S_ISBLK(status.st_mode) or stat.S_ISSOCK(status.st_mode):
         kind = "a disk" if stat.S_ISBLK(status.st_mode) else "a socket"
-        raise OutputExistsError(f"output is {kind}: {shown(path)}: name a file, or write to standard output")
+        raise OutputExistsError(f"output is {kind}: {shown(path)}: choose a file, or write to standard output")
     return FileSink(path, overwrite=overwrite, spelling=spelling)
 
 

@@ -151,7 +151,7 @@ class StageSteps:
         """
         limit, skipped = self.options.retries.skip_bad, sum(result.skipped for result in maps)
         if skipped > limit:
-            raise BadRecordError(f"{skipped:,} faulty rows: the job may leave out {limit:,}: raise --skip-bad")
+            raise BadRecordError(f"{skipped:,} malformed rows exceed the limit of {limit:,}: raise --skip-bad")
         rate, rows = self.options.retries.skip_rate, skipped + sum(result.records_in for result in maps)
         if rate and skipped > rate.allowed_among(rows):
-            raise BadRecordError(f"{skipped:,} of {rows:,} rows are faulty, more than {rate}: raise --skip-bad")
+            raise BadRecordError(f"{skipped:,} of {rows:,} rows are malformed, more than {rate}: raise --skip-bad")

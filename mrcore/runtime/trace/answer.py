@@ -77,7 +77,7 @@ def _read_head(reader: BinaryIO) -> tuple[int, dict[str, str]]:
             headers[name.lower()] = value.strip()
         if int(words[1]) >= 200:
             return int(words[1]), headers
-    raise OSError("its answer is no HTTP")
+    raise OSError("its response is not HTTP")
 
 
 def _read_body(reader: BinaryIO, headers: dict[str, str]) -> bytes:

@@ -42,8 +42,8 @@ class Collector:
         self.place = authority
         protocol = _setting("PROTOCOL").lower() or "http/json"
         if protocol not in ("http/json", "http/protobuf"):
-            how = "set it to http/protobuf, and name the collector's port for HTTP, which is usually 4318"
-            raise UsageError(f"mrcore does not speak {shown(protocol)}: OTEL_EXPORTER_OTLP_PROTOCOL: {how}")
+            how = "set it to http/protobuf, and use the collector's HTTP port, which is usually 4318"
+            raise UsageError(f"unsupported protocol {shown(protocol)}: OTEL_EXPORTER_OTLP_PROTOCOL: {how}")
         self.wants_protobuf, self._compresses = protocol == "http/protobuf", _setting("COMPRESSION").lower() == "gzip"
         timeout = _setting("TIMEOUT")
         ms = int(timeout) if timeout.isdecimal() and len(timeout) < 20 else TIMEOUT_S * 1000
@@ -90,12 +90,12 @@ class Collector:
                 if certificate:
                     context.load_cert_chain(certificate, key, password=lambda: b"")  # it never asks
             except OSError as error:
-                raise OSError(f"cannot use the files of TLS that the variables name: {reason(error)}") from error
+                raise OSError(f"cannot load the TLS files set in the environment: {reason(error)}") from error
             self._tls = context
         try:
             return self._tls.wrap_socket(plain, server_hostname=self._host)
         except UnicodeError as error:
-            raise OSError("no name that a certificate can have") from error
+            raise OSError("invalid host name for TLS") from error
 
 
 def _setting(name: str) -> str:
@@ -111,7 +111,7 @@ def _parse_url(variable: str) -> tuple[bool, str, str, str]:
     if scheme.lower() not in ("http", "https") or not mark or not (url.isascii() and url.isprintable()) or " " in url:
         raise _no_url(variable)
     if any(mark in rest.rpartition("@")[0] for mark in "/?#"):  # a part of a password would pass for the host
-        raise UsageError(f"an @ behind the host: {variable}: write /, ? and # in a password as %2F, %3F and %23")
+        raise UsageError(f"@ after the host: {variable}: write /, ? and # in a password as %2F, %3F and %23")
     rest, mark, query = rest.partition("#")[0].partition("?")
     authority, _, path = rest.partition("/")
     if variable != ENDPOINTS[0]:  # that one is the whole URL, and the other one has a path for each signal
@@ -128,7 +128,7 @@ def _parse_authority(authority: str, port: int, variable: str) -> tuple[str, int
 
 
 def _no_url(variable: str) -> UsageError:
-    return UsageError(f"not a URL of HTTP: {variable}: write http://HOST:4318 or https://HOST:4318")
+    return UsageError(f"not an HTTP URL: {variable}: write http://HOST:4318 or https://HOST:4318")
 
 
 def _headers(user: str) -> list[str]:
@@ -140,7 +140,7 @@ def _headers(user: str) -> list[str]:
         found["authorization"] = f"Basic {b64encode(unquote_to_bytes(user)).decode()}"
     for name, value in parse_pairs(_setting("HEADERS")):
         if not (name.isascii() and f"{name}{value}".isprintable()) or " " in name or ":" in name:
-            raise UsageError("not a header of HTTP: OTEL_EXPORTER_OTLP_HEADERS: write name=value, with commas between")
+            raise UsageError("invalid HTTP header: OTEL_EXPORTER_OTLP_HEADERS: write comma-separated name=value pairs")
         found[name.lower()] = value
     return [f"{name}: {value}" for name, value in found.items() if name not in _OWN_HEADERS]
 

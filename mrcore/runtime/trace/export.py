@@ -66,7 +66,7 @@ class TraceExport(threading.Thread):
 
     def _put(self, task: Task) -> None:
         if len(self._tasks) >= QUEUE_TASKS:
-            self._complaint = self._complaint or "it takes them too slowly"
+            self._complaint = self._complaint or "it accepts them too slowly"
             return
         self._tasks.append(task)
         if len(self._tasks) == BATCH_TASKS:
@@ -134,7 +134,7 @@ class TraceExport(threading.Thread):
             was_over = self._is_over.is_set()
             try:
                 answer = self._collector.post(requests.content_type, body)
-                self._failure = f"it answers with status {answer.status}"
+                self._failure = f"it returned status {answer.status}"
             except OSError as error:
                 answer = Answer(_PASSING[0])
                 self._failure = "it did not answer in time" if type(error) is TimeoutError else reason(error)
@@ -148,7 +148,7 @@ class TraceExport(threading.Thread):
                 self._is_over.wait(pause_s)
             else:
                 self._not_before = time.monotonic() + min(answer.retry_after_s, RETRY_AFTER_S_MAX)
-                self._failure += f", and asks to wait for {answer.retry_after_s:.0f} s"
+                self._failure += f", with Retry-After of {answer.retry_after_s:.0f} s"
         self._complaint = self._failure
         return False
 
@@ -164,10 +164,10 @@ class TraceExport(threading.Thread):
         """OTLP forbids sending rejected spans again."""
         if answer.rejected:
             self._rejected += answer.rejected
-            self._complaint = f"it has rejected {self._rejected:,} of them: {answer.message or 'it does not say why'}"
+            self._complaint = f"it rejected {self._rejected:,} of them: {answer.message or 'no reason given'}"
         elif answer.message and not self._was_warned:
             self._was_warned = True
-            _tell(f"collector {self._collector.place} has taken the spans, and warns: {answer.message}")
+            _tell(f"collector {self._collector.place} accepted the spans with a warning: {answer.message}")
 
     def _complain(self, why: str) -> None:
         if self._has_complained.acquire(blocking=False):
@@ -188,7 +188,7 @@ def start_export(job: str, fields: Mapping[str, object]) -> TraceExport | None:
     except UsageError as error:
         _tell(f"no spans are sent: {error}")
     except RuntimeError:
-        _tell("no spans are sent: cannot start a thread: raise the limit of processes (ulimit -u)")
+        _tell("no spans are sent: cannot start a thread: raise the process limit (ulimit -u)")
     else:
         return export
     return None

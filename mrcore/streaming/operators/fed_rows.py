@@ -186,7 +186,7 @@ class FedRows:
         Rows share a batch while their times ascend, because then none of them makes the next one late.
         """
         sink, chain, last = self._sink, Chain((), self._sink), (-2, TIME_MIN, TIME_MIN)
-        with UserCode(lambda: "a row in the snapshot of an earlier release"):
+        with UserCode(lambda: "a row in the checkpoint of an earlier release"):
             for number, watermark, values, time in rows:
                 if (number - 1, watermark) != last[:2] or time < last[2]:
                     self._finish()

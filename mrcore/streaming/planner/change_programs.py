@@ -46,8 +46,8 @@ from mrcore.streaming.planner.stream_reading import SKIPS_MAX, check_source
 from mrcore.streaming.program import CountProgram, GroupProgram, Output, PythonProgram
 
 _REMEDY = (
-    "changes() stands directly behind count(), distinct(), reduce_by_key() or agg(): write other steps before them, or "
-    "behind it"
+    "changes() must directly follow count(), distinct(), reduce_by_key() or agg(): move other transformations before "
+    "them, or after it"
 )
 
 

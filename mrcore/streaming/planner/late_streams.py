@@ -41,7 +41,7 @@ def late_code(end: Node) -> StreamCode:
     source, reading = source_of(end), reading_of(clocked.input)
     step, output = clocked.step, output_of(end)
     if step.ids:
-        raise UsageError("late() of sessions behind distinct(within=...): leave one of them out, or run it as a job")
+        raise UsageError("late() does not support sessions after distinct(within=...): remove one, or run a batch job")
     disorder, future = [None if one < 0 else one for one in (step.disorder, step.future)]
     taken = RowFunctions(
         reading, lambda row: time_of(value_of_column(row, step.time), step),

@@ -48,8 +48,8 @@ from mrcore.streaming.program import OF_OBJECTS, TYPED, NativeProgram, Output, P
 _SINGLE = Where | Select | Apply | Tokens | Batches | RowBatches | Clocked | EventTime | LateForDays | Table | Scan
 
 _NATIVE = (
-    "late() rows and those behind distinct(within=...) take only where(), select() and with_columns() that native code "
-    "can compute: leave functions of yours away, or write them into ForEachEpoch()"
+    "late() and distinct(within=...) can be followed only by where(), select() and with_columns() that run in native "
+    "code: remove your functions, or move them into ForEachEpoch()"
 )
 
 
@@ -74,7 +74,7 @@ def passing_code(end: Node) -> StreamCode:
     if any(isinstance(node, Apply) for node in walk(plan)):
         raise UsageError(_NATIVE)
     if not can_be_left(end.columns) or not (end.columns and has_all_columns(plan)):
-        raise UsageError("rows of a stream whose columns are not all known, or are objects: name them by select()")
+        raise UsageError("the stream has columns that are unknown or hold objects: choose columns with select()")
     table, source = native_rows(plan, tuple([column.name for column in end.columns]))
     listener = table.listener if isinstance(table, FollowedTable) else None
     program = RowsProgram(source, output_of(end), table.raw)
@@ -166,10 +166,10 @@ def beside(main: StreamCode, ends: tuple[Node, Node], rows: StreamCode) -> Strea
     ]
     if len(tables) > 1 or len(clocks) > 1 or not isinstance(main.program, NativeProgram | PythonProgram):
         raise UsageError(
-            "ends of one stream get rows of the same files, with one with_time(): give others a stream and a state"
+            "sinks of one stream must share their input files and with_time(): run the others as separate streams"
         )
     if not isinstance(rows.program, RowsProgram):
-        raise UsageError("rows beside windows take no functions of yours: give them a stream and a state")
+        raise UsageError("rows written beside windows cannot use Python functions: run them as a separate stream")
     read, passed = main.program.source, rows.program.source
     assert read is not None  # both have the same table
     names = [column.name for column in read.columns]

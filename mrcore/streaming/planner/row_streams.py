@@ -54,7 +54,7 @@ def row_steps(plan: Node) -> RowSteps:
     windows = groups.input
     if not isinstance(windows, InWindows | InSessions):
         raise UsageError(
-            "group_by() without a window(): a stream has no last row: write window() before it, or changes() behind it"
+            "group_by() without a window(): a stream has no last row: add window() before it, or changes() after it"
         )
     between, clock = steps_behind(windows.input, Clocked, functions)
     assert isinstance(clock, Clocked)
@@ -71,7 +71,7 @@ def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]
             functions.insert(0, plan.code)
             found.insert(0, {"map": _map, "filter": _filter}.get(plan.kind, lambda code: code)(plan.code))
         elif not isinstance(plan, EventTime):  # when a row happened matters only to windows
-            raise UsageError(f"{_WANTED.get(end, 'read_csv() or so')} is missing: a stream has windows of rows")
+            raise UsageError(f"{_WANTED.get(end, 'a reader such as read_csv()')} is missing: stream windows need rows")
         plan = plan.input
     return found, plan
 

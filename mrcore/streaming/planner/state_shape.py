@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import StreamProgram
 
 _STATEFUL = ("window", "group_by", "agg", "count", "distinct", "reduce_by_key", "changes", "late")
-_UNTYPED = "unknown, unless named() states them behind the function"
+_UNTYPED = "unknown, unless named() declares them after the function"
 _STRING = r"""(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")"""
 _PATHS = re.compile(rf"((?:^| and )read_\w+\()(?:{_STRING}|\[{_STRING}(?:, {_STRING})?(?:, \.\.\. [\d,]+ paths)?\])")
 
@@ -52,21 +52,21 @@ def difference(before: Iterable[str], now: Iterable[str]) -> str:
 def obstacles(old_steps: str, old: StreamProgram, new_steps: str, new: StreamProgram) -> Iterator[str]:
     """Yields the differences that the state of the old program cannot survive."""
     if found := difference(_lasting(old_steps), _lasting(new_steps)):
-        yield f"its steps: {found}"
+        yield f"its transformations: {found}"
         return
     before, now = _typed_state(old), _typed_state(new)
     if isinstance(old, PythonProgram) and isinstance(new, PythonProgram) and old.native is None:
         old = new  # which takes over the rows that an earlier release has kept
         before = now
     if (before is None) != (now is None):
-        kept = "Python -> native code" if before is None else "native code -> Python, as behind any function"
+        kept = "Python -> native code" if before is None else "native code -> Python, as after any function"
         yield f"its groups are kept by {kept}"
     elif found := difference(before or (), now or ()):
         yield f"the types of its keys and aggregates: {found}"
     if found := difference(_typed_ids(old), _typed_ids(new)):
         yield f"the types of the ids of distinct(): {found}"
     if (old.output.added, old.output.has_rows) != (new.output.added, new.output.has_rows):
-        yield "its view adds up partial aggregates, which needs agg() or count() as the last step, in only one of them"
+        yield "only one of the two has a view that merges partial aggregates, which must end in agg() or count()"
     if old.raw != new.raw:
         yield "compression= of its reader"
 

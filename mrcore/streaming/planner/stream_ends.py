@@ -63,7 +63,7 @@ def _code_of_same(ends: Sequence[Node]) -> StreamCode:
         first = keep_types(first)
         return _code_of(next((one for one in ends if not isinstance(one, Write) or one.single), first))
     if len({one.inputs[0].digest for one in ends}) > 1:
-        raise UsageError("several ends of one stream get the same rows: give each dataset a stream and a state")
+        raise UsageError("sinks of one stream must get the same rows: run each dataset as a separate stream")
     assert isinstance(first, Write)
     if tables:
         from mrcore.plan.rewrite.output_types import with_output_types
@@ -72,7 +72,7 @@ def _code_of_same(ends: Sequence[Node]) -> StreamCode:
     if len({*forms}) > 1 and len(tables) < len(ends):  # native code makes all other files of rows of CSV
         if "tsv" in forms or not first.columns:
             raise UsageError(
-                f"rows as {' and as '.join(dict.fromkeys(forms))}, whose columns are not known: write all in one form"
+                f"cannot write unknown columns as {' and as '.join(dict.fromkeys(forms))}: use one format for all sinks"
             )
         first = msgspec.structs.replace(first, format="csv")
     code = _code_of(first)
@@ -93,8 +93,8 @@ def _code_of(end: Node) -> StreamCode:
         return changes_code(end)
     if not any(isinstance(node, InWindows | InSessions) for node in nodes):
         raise UsageError(
-            "a stream without a window() has no last element, so that no result is complete: write changes() behind "
-            "count(), distinct(), reduce_by_key() or agg(); or run a batch job, with upto(stream.cut())"
+            "a stream without a window() never has a final result: add changes() after count(), distinct(), "
+            "reduce_by_key() or agg(); or run a batch job, with upto(stream.cut())"
         )
     return stream_code(end)
 

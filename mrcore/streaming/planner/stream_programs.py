@@ -137,8 +137,8 @@ def check_end(end: Node) -> Write:
     """Checks that streams can write the rows of an end, and returns it."""
     if not isinstance(end, Write) or end.single or end.folders or end.partitions or end.format not in FORMS:
         raise UsageError(
-            "a stream is written with write_csv(), write_tsv(), write_jsonl(), write_parquet() or write_ipc(), into a "
-            "folder without partition_by"
+            "a stream must be written with write_csv(), write_tsv(), write_jsonl(), write_parquet() or write_ipc(), to "
+            "a folder without partition_by"
         )
     return end
 

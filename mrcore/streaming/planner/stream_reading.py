@@ -48,13 +48,13 @@ def check_source(form: RowForm, columns: tuple[Column, ...]) -> None:
     """Checks that streams can read these files."""
     if isinstance(form, JsonLines) and form.has_documents:
         raise UsageError(
-            "a stream reads JSON with an object in each line, but a file has an array, or objects over several lines: "
-            "read it without follow=True, or convert it with mrcore convert --to jsonl"
+            "a stream needs one JSON object per line, but a file has an array or multi-line objects: read it without "
+            "follow=True, or convert it with mrcore convert --to jsonl"
         )
     if form.encoding:
         raise UsageError(
-            "a stream reads text in UTF-8, or in UTF-16 with a byte order mark: leave out encoding=, and convert other "
-            "files as they come"
+            "a stream reads text in UTF-8, or in UTF-16 with a byte order mark: remove encoding=, and convert other "
+            "files as they arrive"
         )
 
 
@@ -67,7 +67,7 @@ def source_of(plan: Node) -> Scan | Table:
     found = [node for node in walk(plan) if not node.inputs]
     if len(found) > 1 or not isinstance(found[0], Scan | Table):
         raise UsageError(
-            "a stream reads one dataset: run join() and union() as a batch job over what streams have written, or over "
+            "a stream reads one dataset: run join() and union() as a batch job over the output of streams, or over "
             "their input with upto(stream.cut())"
         )
     return found[0]
@@ -97,13 +97,13 @@ def reading_of(plan: Node, *, has_keys: bool = False) -> Reading:
     """
     source = source_of(plan)
     if any(isinstance(node, EventTime) and node.clock.ids for node in walk(plan)):
-        raise UsageError("distinct(within=...) of a stream stands directly before window() or group_by()")
+        raise UsageError("distinct(within=...) of a stream must directly precede window() or group_by()")
     graph = lower(prepare(plan if isinstance(plan, Write) else Collect(plan)), native=False)
     stage = graph.stages[0]
     if len(graph.stages) > 1 or len(stage.sources) > 1 or (stage.exchange is not None) != has_keys:
         raise UsageError(
-            "a stream brings equal keys together once: run further steps as a batch job over what it has written, or "
-            "over its input with upto(stream.cut())"
+            "a stream can group by key only once: run further transformations as a batch job over its output, or over "
+            "its input with upto(stream.cut())"
         )
     read, (program,) = stage.sources[0].read, programs_of(graph, 0)
     if isinstance(read, Text):

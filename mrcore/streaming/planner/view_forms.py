@@ -89,21 +89,21 @@ def refusal_of(plan: Node, key: tuple[str, ...]) -> str:
     """Returns why the newest value of a key would not be exact behind a batch part, with the remedy; empty: it is."""
     groups = _groups_of(plan)
     if key != key_of(plan) or not isinstance(groups, GroupBy | Group):
-        return "its key is not that of groups: write group_by(KEY).agg(...).changes(), and leave key= away"
+        return "its key is not the grouping key: write group_by(KEY).agg(...).changes(), and remove key="
     windows = groups.input
     if isinstance(windows, InSessions) and (windows.grace or windows.early):
-        return "a session whose row changes may get another start, which is its key: leave grace= and early= away"
+        return "an updated session may get a new start, which is its key: remove grace= and early="
     if not keeps_open_windows(plan) and BOUNDS[1] not in [column.name for column in columns_of(plan) or ()]:
-        return f"its rows do not say whether their windows had closed at the cut: keep the column {BOUNDS[1]}"
+        return f"its rows do not show whether their windows had closed at the cut: keep the column {BOUNDS[1]}"
     may_change = not isinstance(windows, InSessions | InWindows) or (
         isinstance(windows, InWindows) and bool(windows.step.grace or windows.step.early)
     )
     while plan is not groups:
         if isinstance(plan, Select):
             if any(name in (*key, BOUNDS[1]) and made != Col(name) for name, made in plan.columns):
-                return "a step behind agg() changes the key: compute the key before group_by()"
+                return "a transformation after agg() changes the key: compute the key before group_by()"
         elif may_change and not isinstance(plan, Changes):
-            return "a step behind the groups may leave out a row that it let pass before: filter the answers instead"
+            return "a filter after the aggregation may drop a row that it passed before: filter query results instead"
         plan = plan.inputs[0]
     return ""
 

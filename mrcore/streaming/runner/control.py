@@ -177,7 +177,7 @@ class StreamControl:
         try:
             request = msgspec.json.decode(line, type=Request)
         except msgspec.MsgspecError as error:
-            _send(peer, {"error": f"no request: {error}"})
+            _send(peer, {"error": f"invalid request: {error}"})
             return False
         if request.ask in ("status", "view"):
             _send(peer, status_of_loop(loop) if request.ask == "status" else self._answer(request))
@@ -196,7 +196,7 @@ class StreamControl:
                 return Given(dump_program(view_of(self._views, request.view).end.plan))
             return Given(loop.cut().result(ANSWER_S / 2).encode())
         except TimeoutError:  # others wait for this thread
-            return Given(error=f"the stream is too busy to end an epoch: {shown(self._state)}: ask later")
+            return Given(error=f"the stream is too busy to end an epoch: {shown(self._state)}: try again later")
         except MrcoreError as error:
             return Given(error=plain_text(str(error)))
 
@@ -212,7 +212,7 @@ class StreamControl:
         answer = view.ask(request.request)
         size = sum([len(key) + len(row) for key, row in answer.rows])
         if 2 * size > ANSWER_BYTES_MAX:
-            return ViewAnswered(error=f"rows of {size:,} bytes in one answer: ask for fewer with limit=")
+            return ViewAnswered(error=f"response of {size:,} bytes is too large: request fewer rows with limit=")
         return ViewAnswered(answer)
 
 
@@ -246,7 +246,7 @@ def ask_for(state: bytes, what: Literal["cut", "plan"], view: str = "") -> bytes
         MrcoreError: it does not run, does not answer, or says why it cannot.
     """
     answer = _ask(state, Request(what, view), 6 * ANSWER_S)
-    given = _decode(answer, Given) if answer else Given(error=f"nobody runs the stream: {shown(state)}: start it again")
+    given = _decode(answer, Given) if answer else Given(error=f"stream not running: {shown(state)}: start it again")
     if given.error:
         raise MrcoreError(given.error)
     return given.data
@@ -263,7 +263,7 @@ def ask_view(state: bytes, view: str, request: ViewRequest) -> ViewAnswer:
         MrcoreError: it does not answer.
     """
     if len(request.key or b"") + len(request.start or b"") + len(request.stop or b"") > REQUEST_BYTES_MAX // 2:
-        raise UsageError(f"a key of more than {REQUEST_BYTES_MAX // 4:,} bytes: only the stream's own program finds it")
+        raise UsageError(f"key longer than {REQUEST_BYTES_MAX // 4:,} bytes: look it up in the stream's own process")
     until_s = time.monotonic() + ANSWER_S
     while is_stream_running(state):
         found = _exchange(state, Request("view", view, request), ANSWER_S)
@@ -273,9 +273,9 @@ def ask_view(state: bytes, view: str, request: ViewRequest) -> ViewAnswer:
         if answered.answer is not None:
             return answered.answer
         if time.monotonic() > until_s:
-            raise MrcoreError(f"the stream still reads again what it had read: {shown(state)}: ask later")
+            raise MrcoreError(f"the stream is still replaying its input: {shown(state)}: try again later")
         time.sleep(_AGAIN_S)
-    raise UsageError(f"nobody runs the stream of this view: {shown(state)}: start it again, and it goes on")
+    raise UsageError(f"the stream of this view is not running: {shown(state)}: start it again to resume")
 
 
 def _ask(state: bytes, request: Request, patience_s: float | None) -> bytes:
@@ -323,12 +323,12 @@ def _decode(answer: bytes, kind: type[T]) -> T:
         return msgspec.json.decode(answer, type=kind)
     except msgspec.MsgspecError as error:
         text = answer[:100].decode(errors="backslashreplace")
-        raise ProtocolError(f"no answer of a stream: {shown(text)}: does another release of mrcore run it?") from error
+        raise ProtocolError(f"invalid response: {shown(text)}: is the stream run by another mrcore release?") from error
 
 
 def _silent(state: bytes) -> MrcoreError:
     return MrcoreError(
-        f"the stream runs, but does not answer: {shown(state)}: end its process, which 'mrcore stream list' shows"
+        f"the stream is running but not responding: {shown(state)}: kill its process, which 'mrcore stream list' shows"
     )
 
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class StreamHandle(JobHandle[StreamResult]):
-    """A stream that runs beside the program.
+    """A stream that runs in the background.
 
     The program does not exit before the stream has ended: call :meth:`stop` or :meth:`drain`.
     """
@@ -54,28 +54,27 @@ class StreamHandle(JobHandle[StreamResult]):
         self._is_open.set()
 
     def cut(self) -> Cut:
-        """Ends an epoch, and returns how far the stream has read by then.
+        """Ends the current epoch and returns its source offsets, called a *cut*.
 
-        With :meth:`mrcore.Dataset.upto`, a batch job reads the same rows: those that this epoch and all before it are
-        made of. A cut is plain data: it can be pickled, and :meth:`Cut.encode` makes bytes of it.
+        With :meth:`mrcore.Dataset.upto`, a batch job reads the same rows: those of this epoch and all earlier ones.
+        A cut is plain data: it can be pickled, and :meth:`Cut.encode` serializes it to bytes.
 
-        Each end :class:`mrcore.View` begins a new generation, so that :meth:`mrcore.Dataset.write_view` can replace
+        Each :class:`mrcore.View` sink starts a new generation, so that :meth:`mrcore.Dataset.write_view` can replace
         the earlier ones.
 
         Raises:
-            UsageError: the rows come from programs that send them, or the stream has ended. Or a function of the stream
-                itself has called this.
+            UsageError: the source is ``listen()``, the stream has ended, or one of its own functions called this.
         """
-        self._check_outside("cut", "another thread can do it")
+        self._check_outside("cut", "call it from another thread")
         self.begun_state()
         assert self._loop is not None
         return self._loop.cut().result()
 
     def begun_state(self) -> bytes:
-        """Waits until the stream has begun, and returns the path of its state.
+        """Waits until the stream has started, and returns its state directory.
 
         Raises:
-            MrcoreError: it could not begin.
+            MrcoreError: it failed to start.
         """
         self._is_open.wait()
         if self._loop is None:
@@ -89,12 +88,12 @@ class StreamHandle(JobHandle[StreamResult]):
 
     @property
     def view(self) -> StreamView | ServedView:
-        """The newest rows by key, if the stream has one end :class:`mrcore.View`. They stay when the stream has ended.
+        """The latest rows by key of the stream's only :class:`mrcore.View` sink. Still readable after it has ended.
 
         If the view has a folder, this is what :func:`mrcore.serve` returns for it.
 
         Raises:
-            UsageError: it has none, or several: then :meth:`view_named` returns them.
+            UsageError: the stream has no view, or several: then use :meth:`view_named`.
         """
         return self.view_named("")
 
@@ -111,16 +110,16 @@ class StreamHandle(JobHandle[StreamResult]):
         return self._served[found.end.at]
 
     def stop(self) -> StreamResult:
-        """Writes down the state and ends the stream. A later run with the same state goes on from here.
+        """Writes a checkpoint and stops the stream. A later run with the same state resumes from it.
 
         Raises:
             MrcoreError: the stream has failed.
-            UsageError: a function of the stream itself has called this.
+            UsageError: one of the stream's own functions called this.
         """
         return self._end_stream(drains=False)
 
     def drain(self) -> StreamResult:
-        """Closes all windows, so that all rows come out, and ends the stream for good.
+        """Closes all windows, emits their rows, and ends the stream permanently.
 
         Raises:
             MrcoreError: the stream has failed.
@@ -128,7 +127,7 @@ class StreamHandle(JobHandle[StreamResult]):
         return self._end_stream(drains=True)
 
     def cancel(self) -> None:
-        """Ends the stream soon, as :meth:`stop` does, but does not wait."""
+        """Stops the stream like :meth:`stop`, but does not wait."""
         self.ask_to_end(drains=False)
 
     def _interrupt(self) -> None:
@@ -138,7 +137,7 @@ class StreamHandle(JobHandle[StreamResult]):
 
     def _check_outside(self, name: str, remedy: str) -> None:
         if threading.current_thread() is self._thread:
-            raise UsageError(f"{name}() in a function of the stream itself would wait for ever: {remedy}")
+            raise UsageError(f"{name}() would deadlock in a function of the stream itself: {remedy}")
 
     def _end_stream(self, *, drains: bool) -> StreamResult:
         name, remedy = ("drain", "ask_to_end(drains=True)") if drains else ("stop", "cancel()")
@@ -147,7 +146,7 @@ class StreamHandle(JobHandle[StreamResult]):
         return self.wait()
 
     def ask_to_end(self, *, drains: bool) -> None:
-        """Ends the stream soon, as :meth:`stop` or :meth:`drain` does, but does not wait."""
+        """Ends the stream like :meth:`stop` or :meth:`drain`, but does not wait."""
         with self._starting:
             self._wanted = drains
             if self._loop is not None:
@@ -155,11 +154,11 @@ class StreamHandle(JobHandle[StreamResult]):
 
     @property
     def stream(self) -> StreamProgress:
-        """How far the stream is."""
+        """The stream's current progress."""
         if self._loop is None:
-            raise MrcoreError("the stream has not begun yet")
+            raise MrcoreError("the stream has not started yet")
         return self._loop.progress
 
     def describe(self) -> StreamStatus | None:
-        """Returns how far the stream is, with the bytes that wait to be read; None: it has not begun yet."""
+        """Returns the stream's progress and its backlog in bytes, or None if it has not started yet."""
         return None if self._loop is None else status_of_loop(self._loop)

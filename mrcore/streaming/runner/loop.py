@@ -147,7 +147,7 @@ class StreamLoop:
     def cut(self) -> Future[Cut]:
         """Ends an epoch soon, and returns what will say how far the stream has read by then; from any thread."""
         if not isinstance(self.source, Followed):
-            raise UsageError("cut() of rows that programs send: read the files that keep= of listen() names")
+            raise UsageError("cut() is not supported for listen(): read the files that its keep= option retains")
         future = Future[Cut]()
         with self._lock:
             if self._wake < 0:
@@ -382,7 +382,7 @@ class StreamLoop:
 
 
 def _too_late() -> UsageError:
-    return UsageError("cut() of a stream that has ended: all of its input is before its end")
+    return UsageError("cut() of a stream that has ended: read all of its input instead")
 
 
 def _now_us() -> int:

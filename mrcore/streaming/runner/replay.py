@@ -38,13 +38,13 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
     """
     numbers = [one.epoch for one in stream.epochs]
     if epoch not in numbers:
-        there = f"choose one from {numbers[0]} to {numbers[-1]}" if numbers else "now there is none that is"
-        raise UsageError(f"epoch {epoch} is not behind the last snapshot: {shown(stream.path)}: {there}")
+        there = f"choose one from {numbers[0]} to {numbers[-1]}" if numbers else "no epoch can be replayed now"
+        raise UsageError(f"epoch {epoch} is not after the last checkpoint: {shown(stream.path)}: {there}")
     program = stream.identity.program
     if has_functions(program):
         raise UsageError(
-            f"not all of its program is in the state of the stream: {shown(stream.path)}: only one without functions "
-            "can be replayed; after a crash, any stream compares its last epoch itself"
+            f"the state does not hold the whole program: {shown(stream.path)}: only a stream without Python functions "
+            "can be replayed; after a crash, every stream verifies its last epoch itself"
         )
     records: list[Record] = [] if stream.snapshot is None else [stream.snapshot]
     records += [one for one in stream.epochs if one.epoch <= epoch]

@@ -21,17 +21,17 @@ if TYPE_CHECKING:
 
 INTERVAL_S = 60.0
 KINDS = (
-    Kind(LATE.counter, LATE.what, "with_time(..., disorder=) says how late they may be, and late() keeps them"),
-    Kind(UNTIMED.counter, UNTIMED.what, "with_time(..., format=) or unit= says how to read the column"),
+    Kind(LATE.counter, LATE.what, "with_time(..., disorder=) sets the out-of-orderness bound, and late() keeps them"),
+    Kind(UNTIMED.counter, UNTIMED.what, "with_time(..., format=) or unit= sets how the column is parsed"),
     Kind(
-        "rows_future", "rows that are dated far ahead of the clock, and move no watermark",
+        "rows_future", "future-dated rows, which do not advance the watermark",
         "their windows stay open until that time; check the writer's clock and unit=, or raise "
         "with_time(..., max_ahead=)",
     ),
     Kind("records_skipped", "malformed rows that were skipped", ""),
-    Kind("files_lost", "files that were gone before they were read", "keep rotated files longer, or read faster"),
-    Kind("lines_refused", "lines of senders that were refused", "check the format and the length of their lines"),
-    Kind("lines_cut_off", "lines of senders that a closed connection cut off", "end each line with a newline"),
+    Kind("files_lost", "files that disappeared before they were read", "keep rotated files longer, or read faster"),
+    Kind("lines_refused", "lines from senders that were rejected", "check the format and the length of their lines"),
+    Kind("lines_cut_off", "lines from senders truncated by a closed connection", "end each line with a newline"),
 )  # fmt: skip
 
 

@@ -86,17 +86,16 @@ class StreamPlan(NamedTuple):
 
 
 class StreamResult(NamedTuple):
-    """What a stream did since it was started.
+    """The result of one run of a stream.
 
     Attributes:
         outputs: the directories of its output.
-        counters: totals since its state began: ``rows_late``, ``rows_untimed``, ``rows_future``, ``rows_repeated``,
-            ``records_skipped``, and how often input was gone before it was read: ``files_lost``.
-            Of what was sent to it since it was started: ``lines_refused``, ``lines_cut_off``, ``connections_refused``.
-            And since then, how many worker processes have died: ``workers_lost``; and how often somebody has emptied
-            or replaced a file: ``files_emptied``.
-        epochs, rows: how many it has published this time.
-        is_drained: whether it has ended for good.
+        counters: totals over all runs: ``rows_late``, ``rows_untimed``, ``rows_future``, ``rows_repeated``,
+            ``records_skipped``, and how often input disappeared before it was read: ``files_lost``.
+            For ``listen()``, in this run: ``lines_refused``, ``lines_cut_off``, ``connections_refused``.
+            Also in this run: ``workers_lost`` (workers that died), ``files_emptied`` (files truncated or replaced).
+        epochs, rows: how many it published in this run.
+        is_drained: whether it was drained, which ends it permanently.
     """
 
     outputs: tuple[str, ...]
@@ -125,7 +124,7 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
         check_output(letters, None, [own for own, _ in places])
     if (olddir := plan.settings.olddir) is not None and not os.path.isdir(olddir):
         name = "--olddir" if plan.is_command else "olddir="
-        note(f"{name}: no such folder: {shown(olddir)}: unless rotation makes it, check the name")
+        note(f"{name}: no such folder: {shown(olddir)}: unless rotation creates it, check the name")
     with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
         first = FirstStart(wanted.id, plan.state, [path for path, kind in places if kind == "output"])
         identity = fit_state(plan, wanted, _recover)
@@ -224,8 +223,8 @@ def _check_apart(plan: StreamPlan, inputs: Sequence[str]) -> None:
     for what, place in places:
         for path in inputs if plan.code.listener is None else ():
             if covers(os.fsencode(path), os.fsencode(place), plan.code.paths):
-                lies = f"{what} lies in the input: {shown(place)} is in {shown(path)}"
-                raise OutputExistsError(f"{lies}: name a place outside of it")
+                lies = f"{what} is inside the input: {shown(place)} is in {shown(path)}"
+                raise OutputExistsError(f"{lies}: choose a location outside it")
 
 
 def _run(loop: StreamLoop, control: StreamControl, output: EpochSinks, began: Began) -> bool:

@@ -126,7 +126,7 @@ def _read_change(state: bytes) -> _Change | None:
     try:
         return None if data is None else msgspec.msgpack.decode(data, type=_Change)
     except msgspec.MsgspecError as error:
-        raise CorruptionError(f"the upgrade of a stream is damaged: {shown(path)}: {error}") from error
+        raise CorruptionError(f"the stream's upgrade record is damaged: {shown(path)}: {error}") from error
 
 
 class Spooled(Protocol):
@@ -166,7 +166,7 @@ class StateFolder:
             fd = open_own_folder(path)
             try:
                 if others_may_write(os.fstat(fd), fd):
-                    raise OutputExistsError(f"others may write there: {shown(path)}: chmod 700 it, or name another")
+                    raise OutputExistsError(f"writable by other users: {shown(path)}: chmod 700 it, or choose another")
             finally:
                 os.close(fd)
             os.makedirs(self.runs, 0o700, exist_ok=True)
@@ -313,7 +313,7 @@ class StateFolder:
         try:
             return decode(data)
         except msgspec.MsgspecError as error:
-            raise CorruptionError(f"a record of a stream does not parse: {shown(self.path)}: {error}") from error
+            raise CorruptionError(f"cannot parse a stream record: {shown(self.path)}: {error}") from error
 
     def replace(self, identity: Identity, records: Sequence[Record]) -> None:
         """Replaces program and journal atomically. Nothing but leaving the context may follow."""
@@ -347,7 +347,7 @@ class StateFolder:
         try:
             found = msgspec.json.decode(text or b"", type=Identity)
         except msgspec.MsgspecError as error:
-            raise CorruptionError(f"not the program of a stream: {shown(path)}: {error}") from error
+            raise CorruptionError(f"invalid stream program: {shown(path)}: {error}") from error
         if msgspec.json.encode(found) != msgspec.json.encode(identity):
             raise UsageError(f"another process has just changed the state: {shown(self.path)}: start the stream again")
 

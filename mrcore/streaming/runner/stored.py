@@ -52,15 +52,15 @@ class StoredStream:
         self.path = os.path.realpath(path)
         program = os.path.join(self.path, PROGRAM.encode())
         if not os.path.lexists(program):
-            raise UsageError(f"no stream has its state there: {shown(path)}: 'mrcore stream list' shows the places")
+            raise UsageError(f"no stream state found: {shown(path)}: 'mrcore stream list' shows the state directories")
         try:
             self.identity = msgspec.json.decode(_read(program), type=Identity)
         except msgspec.MsgspecError as error:
-            raise CorruptionError(f"not the program of a stream: {shown(program)}: {error}") from error
+            raise CorruptionError(f"invalid stream program: {shown(program)}: {error}") from error
         try:
             records = [decode(one) for one in self._read_journal()]
         except msgspec.MsgspecError as error:
-            raise CorruptionError(f"a record of a stream does not parse: {shown(self.path)}: {error}") from error
+            raise CorruptionError(f"cannot parse a stream record: {shown(self.path)}: {error}") from error
         self.snapshot = records[0] if records and isinstance(records[0], Snapshot) else None
         self.epochs = [one for one in records if isinstance(one, Epoch)]
 
@@ -149,12 +149,12 @@ def check_place(path: bytes) -> None:
     if not os.path.isdir(path):
         return
     if is_stream_running(path):
-        raise OutputExistsError(f"the stream runs already: {shown(path)}: 'mrcore stream stop' ends it")
+        raise OutputExistsError(f"the stream is already running: {shown(path)}: 'mrcore stream stop' stops it")
     with reading(path):
         names = list_names(os.fsdecode(path))
     if PROGRAM not in names and (others := sorted(set(names) - set(_OURS))):
         there = shown(others[0])
-        raise OutputExistsError(f"not the state of a stream: {shown(path)}: {there} is there: name a new folder")
+        raise OutputExistsError(f"not a stream state directory: {shown(path)}: it contains {there}: choose a new one")
 
 
 def _read(path: bytes) -> bytes:

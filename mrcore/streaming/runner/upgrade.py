@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
     Recover = Callable[[StreamPlan, Identity, list[Record], StreamProgram], None]
 
-_ANEW = "name another state and another output"
+_ANEW = "use a new state and output"
 
 
 def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
@@ -79,7 +79,7 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     if lost := lost_partitions(records, olddirs) if skips_gaps else {}:
         _recover(_unchecked(plan), current, final, without_lost(records, lost), recover)
         name = shown(next(iter(lost.values())).name)
-        _note(plan, f"{name} is gone, so open windows and totals lack what it gave between last snapshot and crash")
+        _note(plan, f"{name} is missing: open windows and totals lack its rows between last checkpoint and crash")
     elif epochs and (plan.settings.upgrade or final.program != current.program):
         _recover(plan, current, final, records, recover)
     elif not plan.settings.upgrade and final == current:
@@ -130,14 +130,14 @@ def _kept(plan: StreamPlan, found: Identity, current: Identity, wanted: Identity
     """Returns the identity for a start without an upgrade, which keeps the program but for its functions."""
     old, new = current.schema, wanted.schema
     if old is not None and new is not None and old.arguments != new.arguments:
-        _note(plan, "the stream keeps the arguments with which its reader began. For the new ones, pass upgrade=True")
+        _note(plan, "the stream keeps its original reader arguments. To apply the new ones, pass upgrade=True")
     program, planned = current.program, wanted.program
     if isinstance(program, PythonProgram) and isinstance(planned, PythonProgram) and program.native is None:
         program = replace(program, native=planned.native)  # which holds the memory budget
     if _digest(program) and _digest(planned) not in ("", _digest(program)):
         program = replace(program, functions=_digest(planned))
         if found.version == wanted.version:  # the digests of earlier releases say nothing
-            _note(plan, "its functions, or values that they use, have changed. Rows from here on get the new ones")
+            _note(plan, "its functions, or values that they use, have changed. Later rows use the new ones")
     return replace(current, program=program, schema=old or (new if current.began >= 3 else None))
 
 
@@ -149,7 +149,7 @@ def _tell_upgrade(plan: StreamPlan, current: Identity, final: Identity, epoch: i
     changed = difference(calls_of(current.steps), calls_of(final.steps)) or "its functions or its columns"
     note(f"{shown(plan.state)}: upgraded after epoch {epoch}: {changed}")
     if found := difference(_columns(current), _columns(final)):
-        note(f"{shown(plan.state)}: later epochs have other columns: {found}. Read them apart from the earlier ones")
+        note(f"{shown(plan.state)}: later epochs have other columns: {found}. Read them separately from earlier ones")
 
 
 def _with_floors(record: Record) -> Record:
@@ -186,7 +186,7 @@ def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list
         recover(plan, current, records, current.program)
         return
     recover(_unchecked(plan), current, records, final.program)
-    _note(plan, "the old program could not be run again, so the new one has rebuilt the state since its snapshot")
+    _note(plan, "the old program could not be replayed, so the new one rebuilt the state from the last checkpoint")
 
 
 # ---- what is refused ----------------------------------------------------------------------------
@@ -195,8 +195,8 @@ def _recover(plan: StreamPlan, current: Identity, final: Identity, records: list
 def _check(plan: StreamPlan, found: Identity, wanted: Identity) -> Match:
     """Refuses a start that the state cannot survive, or that needs ``upgrade=True``. Returns how inputs match."""
 
-    def refusal(what: str, remedy: str = f"{_ANEW}, or go on as it was") -> UsageError:
-        return UsageError(f"state of another stream: {shown(plan.state)}: {what}: {remedy}")
+    def refusal(what: str, remedy: str = f"{_ANEW}, or revert the change") -> UsageError:
+        return UsageError(f"state belongs to a different stream: {shown(plan.state)}: {what}: {remedy}")
 
     if found.format != wanted.format or found.version not in (*READABLE, wanted.version):
         raise refusal(f"its version is {found.version}", f"use the release of mrcore that wrote it, or {_ANEW}")
@@ -210,19 +210,19 @@ def _check(plan: StreamPlan, found: Identity, wanted: Identity) -> Match:
     left = [one.path for number, one in enumerate(match.inputs) if number not in match.removed]
     for path in [match.inputs[number].path for number in match.removed]:
         if (file := shared_file(path, left)) is not None:
-            what = f"its input {shown(path)} is missing, but another input names {shown(file)}, too"
+            what = f"its input {shown(path)} is missing, but another input also matches {shown(file)}"
             raise refusal(what, f"keep both inputs, so that no file is read twice, or {_ANEW}")
     if plan.settings.upgrade and (unnamed := _unnamed_column(wanted)) is not None:
-        raise UsageError(f"no column {unnamed!r} among the names of header=: name it there. The state is as it was")
+        raise UsageError(f"no column {unnamed!r} in header=: add it there. The state is unchanged")
     changed = difference(calls_of(found.steps), calls_of(wanted.steps))
     if changed or plan.settings.upgrade:
         problems = [*obstacles(found.steps, found.program, wanted.steps, wanted.program)]
         if problems := problems or _changed_views(plan, found, wanted):
-            raise refusal("; ".join(problems), f"its state cannot survive that: {_ANEW}, or go on as it was")
+            raise refusal("; ".join(problems), f"the state is incompatible with this: {_ANEW}, or revert the change")
     if not plan.settings.upgrade and (changed or match.removed):
         gone = ", ".join([shown(match.inputs[number].path) for number in match.removed])
-        what = f"its steps: {changed}" if changed else f"its inputs: {gone} -> nothing"
-        raise refusal(what, f"go on as it was, {_ANEW}, or keep positions, state and output with upgrade=True")
+        what = f"its transformations: {changed}" if changed else f"its inputs: {gone} -> nothing"
+        raise refusal(what, f"revert the change, {_ANEW}, or keep offsets, state and output with upgrade=True")
     return match
 
 

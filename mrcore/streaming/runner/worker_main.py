@@ -249,7 +249,7 @@ def main() -> None:
             raise
         except Exception as error:
             traceback.print_exc()
-            link.send(Failed("MrcoreError", f"a worker of the stream has failed: {error!r}"))
+            link.send(Failed("MrcoreError", f"a stream worker failed: {error!r}"))
         link.take()  # the parent ends this process
     end_children()
 

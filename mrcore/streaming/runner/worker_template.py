@@ -42,7 +42,7 @@ class WorkerTemplate:
                 return WorkerProcess(clone=(line, pid))
             how = self._end(line)
             self._process = _start()
-        raise WorkerLostError(f"worker processes end before they begin: {how}")
+        raise WorkerLostError(f"worker processes exit during start-up: {how}")
 
     def _hear(self) -> int:
         """Returns the process id of a clone; 0: there is none."""

@@ -154,7 +154,7 @@ class EpochSinks:
                 self._sinks.append(end.open(place))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:
                 name = shown(ends[0].name)
-                raise UsageError(f"the stream was drained, so it has ended: {name}: begin another one elsewhere")
+                raise UsageError(f"the stream was drained and cannot restart: {name}: use a new state and output")
         except BaseException:
             self.leave()
             raise

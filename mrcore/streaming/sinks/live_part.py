@@ -72,16 +72,16 @@ def _open_in_view(end: ServedEnd, place: SinkPlace, mark: bytes) -> LivePart:
         with taking_turn(end.at):
             current, (folder, rank) = read_current(end.at), place_for(end.at, place.stream)
             if current is not None and current.name != end.rows.view:
-                raise OutputExistsError(f"the view {current.name!r} is there: {where}: use its name, or another folder")
+                raise OutputExistsError(f"the view {current.name!r} exists: {where}: use its name, or another folder")
             notes = read_document(os.path.join(folder, STREAM), StreamNotes)
             if os.path.exists(mark) and (notes is None or (current is not None and is_replaced(notes, current))):
-                raise UsageError(f"the view has gone on without this stream: {where}: begin one with a new state")
+                raise UsageError(f"the view has advanced without this stream: {where}: start one with a new state")
             if notes is None:
                 _begin(folder, _notes_of(end, place, rank, 0))
             replace_file(mark, b"")
             lock = lock_folder(folder)
         if lock is None:
-            raise OutputExistsError(f"a view is written twice in one folder: {where}: give each a folder of its own")
+            raise OutputExistsError(f"two views share one folder: {where}: give each its own folder")
         opened.callback(os.close, lock)
         _renew_digest(folder, end)
         part = LivePart(folder, place, lock, None)
@@ -145,7 +145,7 @@ class LivePart:
         try:
             return msgspec.msgpack.decode(read_state(path), type=Live)
         except msgspec.MsgspecError as error:
-            raise CorruptionError(f"not the files of a view: {shown(path)}: begin with a new state") from error
+            raise CorruptionError(f"invalid view files: {shown(path)}: start with a new state") from error
 
     def publish(self, epoch: int, paths: Sequence[bytes], watermark: int) -> None:
         """Takes the files that an end has got for an epoch."""

@@ -94,8 +94,8 @@ def check_retract(output: bytes, epoch: int) -> None:
     current = read_current(output)
     if current is not None and any(last > epoch for _, last in current.ranges):
         raise CorruptionError(
-            f"the output is ahead of the stream's state, which ends with epoch {epoch}: {shown(output)}: "
-            "begin anew with another state and another output"
+            f"the output is ahead of the stream's state, which ends with epoch {epoch}: {shown(output)}: start over "
+            "with a new state and output"
         )
 
 

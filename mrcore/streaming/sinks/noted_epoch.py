@@ -61,7 +61,7 @@ class NotedEpoch:
         self._path = os.path.join(place.state, DONE + b"%d" % place.number)
         text = read_own_file(self._path) or b"0"
         if not text.isdigit():
-            raise CorruptionError(f"not the number of an epoch: {shown(self._path)}: write there the last one you have")
+            raise CorruptionError(f"invalid epoch number: {shown(self._path)}: set it to the last epoch you received")
         self.number = int(text)
 
     def note(self, epoch: int) -> None:

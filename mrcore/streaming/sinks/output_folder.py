@@ -83,7 +83,7 @@ class OutputFolder:
         self, path: bytes, stream: str, sync: str, merger: Callable[[], EpochMerger] | None = None
     ) -> None:  # fmt: skip
         if dataset_of(path) is not None:
-            raise UsageError(f"a stream into a dataset, which never changes: {shown(path)}: name a directory")
+            raise UsageError(f"a stream cannot write to an immutable dataset: {shown(path)}: choose a directory")
         self.path, self.staged, self._sync = path, os.path.join(path, OUTPUT_STAGED), sync
         self._marker = StreamMarker(path, stream, sync=sync != "none")
         with contextlib.ExitStack() as undo:

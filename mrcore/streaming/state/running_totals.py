@@ -183,7 +183,7 @@ class RunningTotals(TableAndRuns[Totals]):
                 start = table.added
             if start < len(block):
                 if has_spilled and start == before:
-                    raise BudgetError("what a few keys have so far does not fit the memory of the stream: raise it")
+                    raise BudgetError("the aggregates of a few keys do not fit in memory: give the stream more")
                 has_spilled = True
                 self._spill()
 

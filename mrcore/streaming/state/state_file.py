@@ -20,5 +20,5 @@ def read_state(path: bytes) -> bytes:
     """
     data = read_sealed(path)
     if data is None:
-        raise CorruptionError(f"state of a stream is gone: {shown(path)}: begin with a new state and a new output")
+        raise CorruptionError(f"stream state is missing: {shown(path)}: start over with a new state and output")
     return data

@@ -130,7 +130,7 @@ def view_of(views: Mapping[str, V], name: str) -> V:
         return views[name or next(iter(views))]
     there = ", ".join(map(repr, views))
     what = f"no view {name!r}" if name else "several views" if views else "no view"
-    raise UsageError(f"{what}: name one of {there}" if views else f"{what}: the stream has no end mr.View('name')")
+    raise UsageError(f"{what}: choose one of {there}" if views else f"{what}: the stream has no mr.View('name') sink")
 
 
 class ViewSink:
@@ -180,7 +180,7 @@ class ViewSink:
         """
         self._is_whole.wait()
         if not self.is_whole:
-            raise MrcoreError(f"the stream has ended before its view was whole: {self.view}: see what wait() raises")
+            raise MrcoreError(f"the stream ended before its view was restored: {self.view}: see what wait() raises")
         with self._lock:
             if request.key is None:
                 rows = self._table.scan(request.start, request.stop, request.limit) if request.limit else []

@@ -20,14 +20,14 @@ class ViewSource(Protocol):
 
 
 class StreamView:
-    """The newest rows of a stream, by key. Each answer is as of the end of an epoch.
+    """A materialized view: the latest rows of a stream, by key. Each read sees the end of one epoch.
 
     After ``count()``, a key is a word as bytes or str, and its value is a number. After ``window(...)``, a key is the
     tuple of the window's start and the columns of ``group_by``, and its value is a row; see :class:`mrcore.View`.
 
     Raises:
-        UsageError: a key has another form than those of the view.
-        MrcoreError: the stream has failed; or it is that of another program, and does not run any more.
+        UsageError: a key does not match the view's key columns.
+        MrcoreError: the stream has failed, or it belongs to another process and has stopped.
     """
 
     def __init__(self, source: ViewSource) -> None:
@@ -64,15 +64,15 @@ class StreamView:
         return self._source.ask(ViewRequest()).epoch
 
     def scan(self, start: Any = None, stop: Any = None, limit: int = 1000) -> list[Any]:
-        """Returns elements in the order of their keys, as :meth:`mrcore.Dataset.collect` does. All are of one epoch.
+        """Returns elements in key order, in the form of :meth:`mrcore.Dataset.collect`, all from one epoch.
 
         Args:
-            start: the first key; of a key of several columns, its first ones are enough. None: that of the first row.
-            stop: the key before which to end. None: go to the end.
-            limit: most elements to return. If there are so many, ask again from the last key on.
+            start: the first key, or the leading columns of a composite key. None starts at the first row.
+            stop: the exclusive upper bound. None scans to the end.
+            limit: the maximum number of elements. If it is reached, scan again from the last key.
         """
         if type(limit) is not int or not 1 <= limit <= SCAN_MAX:
-            raise UsageError(f"limit={limit!r}: write a number from 1 to {SCAN_MAX:,}")
+            raise UsageError(f"limit={limit!r}: use a number from 1 to {SCAN_MAX:,}")
         first, last = [None if key is None else self._rows.key_of(key) for key in (start, stop)]
         return self._rows.elements(self._source.ask(ViewRequest(start=first, stop=last, limit=limit)).rows)
 

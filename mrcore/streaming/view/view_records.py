@@ -70,5 +70,5 @@ def records_of_rows(
 def _microseconds(time: object) -> int:
     found = counted(time)
     if found is None:
-        raise UsageError(f"{BOUNDS[1]} is {time!r}, which is no time: leave that column as the windows have made it")
+        raise UsageError(f"{BOUNDS[1]} is {time!r}, not a timestamp: do not change that window column")
     return found[1]

@@ -109,7 +109,7 @@ class _Numbers:
 
     def key_of(self, key: Any) -> bytes:
         if not isinstance(key, bytes | str):
-            raise UsageError(f"not a word: {key!r}: write bytes or str")
+            raise UsageError(f"invalid word: {key!r}: use bytes or str")
         return key.encode() if isinstance(key, str) else key
 
     def value_of(self, row: bytes) -> int:
@@ -188,11 +188,11 @@ class _Rows:
         values = key if isinstance(key, tuple) else (key,)
         if len(values) > len(self._key):
             names = ", ".join([self._names[index] for index in self._key])
-            raise UsageError(f"a key of {len(values)} values: {key!r}: its columns are {names}")
+            raise UsageError(f"key has {len(values)} values: {key!r}: the key columns are {names}")
         try:
             return _bytes_of([_of_type(self._types[at], value) for at, value in zip(self._key, values, strict=False)])
         except (TypeError, OverflowError) as error:
-            raise UsageError(f"not a key: {key!r}: {error}") from error
+            raise UsageError(f"invalid key: {key!r}: {error}") from error
 
     def value_of(self, row: bytes) -> dict[str, Any]:
         found: dict[str, Any] = self.elements([(b"", row)])[0]

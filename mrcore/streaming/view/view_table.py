@@ -141,9 +141,9 @@ class ViewTable:
                 self._pack(self._store)
         if self._is_full:
             raise BudgetError(
-                f"rows of a view that do not fit its memory: {len(self):,}: raise that of the stream with "
-                "executor=mr.Local(memory='1GiB'), of which a view has a quarter, or say with keep= for how long rows "
-                "of windows are wanted, or keep them on disk with at='views/'"
+                f"the view's rows do not fit in memory: {len(self):,}: raise the stream's memory with "
+                "executor=mr.Local(memory='1GiB') (a view gets a quarter), limit how long window rows are retained "
+                "with keep=, or store them on disk with at='views/'"
             )
 
     def _pack(self, store: BlockStore) -> None:

@@ -202,14 +202,14 @@ class BadRows:
         if limit.per_million and bad > limit.allowed_among(ROWS_MIN + rows):
             more = SkipLimit(per_million=min(1_000_000, 10 * limit.per_million))
             return (
-                f"{bad:,} of the last {rows:,} rows are bad, which is more than skip_bad={limit} allows. To go on, "
+                f"{bad:,} of the last {rows:,} rows are bad, which is more than skip_bad={limit} allows. To continue, "
                 f"start the stream again with a higher rate, such as skip_bad={more}"
             )
         if limit.rows and (total := self._spool.next_number()) > limit.rows:
             more = SkipLimit(10 * total) if 10 * total <= SKIPS_MAX else SkipLimit(per_million=10_000)
             return (
-                f"This is bad row {total:,} since the stream began, which is more than skip_bad={limit} allows. To go "
-                f"on, start the stream again with a higher number or a rate, such as skip_bad={more}"
+                f"This is bad row {total:,} since the stream began, which is more than skip_bad={limit} allows. To "
+                f"continue, start the stream again with a higher number or a rate, such as skip_bad={more}"
             )
         history.recent = block, in_block + 1, in_previous
         return ""

@@ -229,8 +229,8 @@ class FollowedFile(Generic[B]):
         if position is not None and (position.passed is not None or (is_finished and self._offset_of(position) < 0)):
             for _ in self.read(math.inf, position):
                 raise InputError(
-                    f"the input has more rows than it had: {shown(self._lineage.path)}: put the files back as they "
-                    "were, or begin anew with another state and another output"
+                    f"the input has more rows on replay: {shown(self._lineage.path)}: restore the files, or start over "
+                    "with a new state and output"
                 )
         if is_finished and not self.is_finished:
             self._lineage.end_at(position)

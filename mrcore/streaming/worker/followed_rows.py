@@ -80,7 +80,7 @@ class RowFormat:
                 raise InputError(f"{error}. If the file has no header, {_name_columns(self.form.header)}") from error
             if found and own.first_row and not _is_row(found[0], own.first_row + b"\n"):
                 raise InputError(
-                    f"a first line that is neither the header of the log nor a row of it: {shown(file.path)}: "
+                    f"the first line is neither the log's header nor a valid row: {shown(file.path)}: "
                     f"{shown(own.first_row[:80])}. If it is a bad row, {_name_columns(own.names)}"
                 )
             if found and not own.first_row:
@@ -112,7 +112,7 @@ class RowFormat:
         if file.padding:  # its rows have no numbers
             column, fault = self.fault_of(reader)
             place = f"{shown(file.path)}, byte {at + reader.fault_at}" + f", column {column}" * bool(column)
-            return BadRecordError(f"{fault}: {place}: mend the row")
+            return BadRecordError(f"{fault}: {place}: fix the row")
         form = replace(self.form, implied_header=header) if isinstance(self.form, Csv) else self.form
         with piece_of(file, replace(self._source, form=form), at, at + held) as (fd, span):
             if isinstance(self._files, CsvRows) and isinstance(form, Csv):

@@ -106,7 +106,7 @@ class FollowedTables(FollowedFile["Columns"]):
             return
         size = os.fstat(file.fd).st_size
         if self._size and size > self._size:
-            raise InputError(f"written to after it was complete: {shown(file.path)}: put new rows into a new file")
+            raise InputError(f"modified after it was complete: {shown(file.path)}: put new rows into a new file")
         if not self._size and self._format.is_complete(file.fd):
             self._size = size
         self._tail = b"" if self._size else b"?"

@@ -471,8 +471,8 @@ class StreamWorker:
         while partition.is_behind(cut):
             if not self._read(partition, math.inf, until):
                 raise MrcoreError(
-                    f"the input has fewer rows than it had: {cut.name}: {partition.file.rows:,} of "
-                    f"{cut.rows_read:,}: begin anew with another state and another output"
+                    f"the input has fewer rows on replay: {cut.name}: {partition.file.rows:,} of {cut.rows_read:,}: "
+                    "start over with a new state and output"
                 )
         partition.history.replay(None)
         partition.state = cut.state
@@ -523,8 +523,8 @@ class StreamWorker:
                     outputs += stage_rows(rows, self._settings.staged, name, self._output, ahead=self._ahead)
                 except OverflowError as error:
                     raise MrcoreError(
-                        f"a sum left the range of int64: epoch {epoch}: begin anew with another state and another "
-                        "output, and sum floats, by cast(float) of the column"
+                        f"a sum left the range of int64: epoch {epoch}: start over with a new state and output, and "
+                        "apply cast(float) to the column"
                     ) from error
         outputs += self._added.take_outputs() if self._added else ()
         self._epoch = epoch + 1

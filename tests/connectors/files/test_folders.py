@@ -164,7 +164,7 @@ def test_links_and_other_things(folder: Path) -> None:
     os.mkfifo(folder / "d/fifo")
     assert names(LineStream(folder / "d").run_on()) == ["d/f", "elsewhere/g"]
     for path in (folder / "d/fifo", "/dev/null", "-"):
-        with pytest.raises(InputError, match="no regular file"):
+        with pytest.raises(InputError, match="not a regular file"):
             LineStream(path).run()
 
 
@@ -215,7 +215,7 @@ def test_what_happens_to_files_that_wait_without_a_descriptor(folder: Path, on_g
     stream.followed.files.partitions[bytes(folder / "c")].lineage.position(0)
     (folder / "d").unlink()
     if on_gap == "fail":
-        with pytest.raises(InputError, match=r"lost: .*/d, byte 2: .* may be open \(ulimit -n\): put it back, or"):
+        with pytest.raises(InputError, match=r"lost: .*/d, byte 2: .* open file limit \(ulimit -n\): restore it, or"):
             stream.run()
     else:
         stream.run()

@@ -104,7 +104,7 @@ def test_an_old_file_that_was_changed_meanwhile_is_in_doubt(
     (tmp_path / "a").rename(tmp_path / "d")
     stream.restart()
     if on_gap == "fail":
-        with pytest.raises(InputError, match=r"nobody knows whether it was read: .*/d: .*on_gap='skip'"):
+        with pytest.raises(InputError, match=r"cannot tell whether this file was read: .*/d: .*on_gap='skip'"):
             stream.run()
     else:
         assert stream.run_on() == []

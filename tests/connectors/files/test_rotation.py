@@ -111,7 +111,7 @@ def test_a_new_file_with_the_inode_of_a_deleted_one_is_new(log: Path) -> None:
     log.write_text("one\ntwo\nthree\n")
     if log.stat().st_ino != inode:
         pytest.skip("this file system does not give an inode twice")
-    with pytest.raises(InputError, match=r"lost: .*app\.log, byte 8: .* begins at .*app\.log, byte 0"):
+    with pytest.raises(InputError, match=r"lost: .*app\.log, byte 8: .* starts at .*app\.log, byte 0"):
         stream.restart()
         stream.run()
 

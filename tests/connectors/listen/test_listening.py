@@ -139,7 +139,7 @@ def test_senders_wait_until_the_disk_has_room(tmp_path, small_disk, monkeypatch,
             file.write(bytes(4096))
     sender, said = threading.Thread(target=send_once, args=(HERE, "a", objects(range(3000)))), ""
     sender.start()
-    while "no room for what is sent" not in said:
+    while "no space for incoming data" not in said:
         time.sleep(0.001)
         said += capsys.readouterr().err
     (small_disk / "other").unlink()
@@ -194,7 +194,7 @@ def test_a_sender_hears_why_it_is_refused(monkeypatch):
     address = said[0].split()[-1]
     with connect(address) as link:
         link.sendall(b"POST / HTTP/1.1\r\nHost: a\r\n\r\n" + objects([1])[0])
-        assert answer(link) == "error: this is no web server\n"
+        assert answer(link) == "error: this is not an HTTP server\n"
     with connect(address) as link:
         link.sendall(b"mrcore-resume a b\n")
         assert answer(link) == "error: send 'mrcore-resume NAME', and wait for the answer\n"
@@ -202,7 +202,7 @@ def test_a_sender_hears_why_it_is_refused(monkeypatch):
     with connect(address) as third:
         assert third.recv(99) == b"error: too many connections\n"
     for link in (first, second):
-        assert link.recv(99) == b"error: nothing has come for a long time\n"
+        assert link.recv(99) == b"error: idle timeout\n"
         link.close()
     result = stream.drain()
     assert (result.counters, result.rows) == ({"connections_refused": 3}, 0)
@@ -229,7 +229,7 @@ def test_only_this_user_and_machine_may_send_unless_the_user_says_so(tmp_path, c
     stream.stop()
     assert not (tmp_path / "s").exists()
     start(mr.listen("tcp:0.0.0.0:0", spool="spool", schema=SCHEMA, anyone=True)).stop()
-    assert "whoever reaches this address can send" in capsys.readouterr().err
+    assert "anyone who can reach this address can send" in capsys.readouterr().err
 
 
 def test_an_address_or_a_spool_that_somebody_has(tmp_path):
@@ -238,12 +238,12 @@ def test_an_address_or_a_spool_that_somebody_has(tmp_path):
         other.listen()
         port.bind(("127.0.0.1", 0))
         for address in (HERE, f"tcp:127.0.0.1:{port.getsockname()[1]}"):
-            with pytest.raises(MrcoreError, match=f"another program has {address}: end it"):
+            with pytest.raises(MrcoreError, match=f"address in use: {address}: stop that program"):
                 start(mr.listen(address, spool="spool", schema=SCHEMA)).wait()
     stream = start(mr.listen(HERE, spool="spool", schema=SCHEMA))  # the other one has left its file
     connect(HERE).close()
     rows = mr.listen("unix:t", spool="spool", schema=SCHEMA)
-    with pytest.raises(OutputExistsError, match="another stream has the spool"):
+    with pytest.raises(OutputExistsError, match="spool in use by another stream"):
         mr.submit([totals(rows).write_jsonl("out2", run=False)], state="state2").wait()
     stream.stop()
 
@@ -268,4 +268,4 @@ def test_senders_wait_while_the_stream_is_behind_or_the_disk_is_full(tmp_path, m
     listening.stop()
     spool.close()
     assert ids_in_spool(tmp_path / "spool") == [0, 1, 2]
-    assert capsys.readouterr().err.count("no room for what is sent") == 1
+    assert capsys.readouterr().err.count("no space for incoming data") == 1

@@ -67,7 +67,7 @@ def test_who_has_no_room_says_so_and_is_asked_again(wire, monkeypatch):
     wire.stores["2"]._limit = 1000
     wire.copies["1"].spread("j-p0", [BLOB], lambda: told.append(True))
     wire.deliver()
-    assert not told and "step j-p0" in wire.notes[0] and "no room" in wire.notes[0]
+    assert not told and "step j-p0" in wire.notes[0] and "no space" in wire.notes[0]
     wire.stores["2"]._limit = 1 << 30
     wire.copies["1"].repeat()
     wire.deliver()

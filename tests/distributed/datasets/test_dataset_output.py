@@ -59,7 +59,7 @@ def test_parts_stay_on_the_workers_that_made_them(cluster, there, words, uploads
         end.write_tsv(tmp_path / f"near{number}", executor=mr.Inline())
         assert say("get", f"out{number}", tmp_path / f"far{number}")[0] == 0
         assert lines_of(tmp_path / f"far{number}") == lines_of(tmp_path / f"near{number}") != []
-        with pytest.raises(InputError, match="on the disks of workers"):
+        with pytest.raises(InputError, match="stored on the workers"):
             next(result.read())
     parts = [path for number in range(3) for path in cluster.stored(number)]
     assert {os.stat(path).st_nlink for path in parts} <= {1, 2}  # the job has a name for them until it is forgotten
@@ -122,8 +122,8 @@ def test_what_must_last_or_grow_is_no_dataset(cluster, words, tmp_path, capfd):
     how = ["wordcount", str(tmp_path / "words.txt"), "--executor", "cluster", "-o", "cluster:counts"]
     for option in ("--detach", "--resume", "--single"):
         assert main([*how, option]) == 2
-    assert "begin it anew" in capfd.readouterr().err
-    with pytest.raises(UsageError, match="a stream into a dataset"):
+    assert "run it from the start" in capfd.readouterr().err
+    with pytest.raises(UsageError, match="a stream cannot write to an immutable dataset"):
         OutputFolder(b"cluster:rows", "", "epoch")
 
 

@@ -148,7 +148,7 @@ def test_a_wrong_traceparent_names_no_span(wrong):
 @pytest.mark.parametrize(("name", "value", "said"), [
     ("ENDPOINT", "host:4318", "write http://"), ("ENDPOINT", "http://u:secret@:1", "write http://"),
     ("ENDPOINT", "http://host:99999", "write http://"), ("PROTOCOL", "grpc", "set it to http/protobuf"),
-    ("HEADERS", "key=secret%0D%0Ax: y", "write name=value"), ("ENDPOINT", "http://secret:1/x@host", "%2F"),
+    ("HEADERS", "key=secret%0D%0Ax: y", "comma-separated name=value"), ("ENDPOINT", "http://secret:1/x@host", "%2F"),
 ])  # fmt: skip
 def test_a_wrong_variable_is_one_line_and_the_job_goes_on(collector, text, monkeypatch, capsys, name, value, said):
     monkeypatch.setenv(f"OTEL_EXPORTER_OTLP_{name}", value)
@@ -158,8 +158,8 @@ def test_a_wrong_variable_is_one_line_and_the_job_goes_on(collector, text, monke
 
 
 @pytest.mark.parametrize(("answer", "said"), [
-    (b"HTTP/1.1 401 No\r\n\r\n", "status 401"), (b"\x00\xff" * 9000, "no HTTP"), (b"", "no HTTP"),
-    (b"HTTP/1.1 100 Soon\r\n\r\n" * 1000, "no HTTP"),
+    (b"HTTP/1.1 401 No\r\n\r\n", "status 401"), (b"\x00\xff" * 9000, "not HTTP"), (b"", "not HTTP"),
+    (b"HTTP/1.1 100 Soon\r\n\r\n" * 1000, "not HTTP"),
 ], ids=["refusal", "nonsense", "nothing", "promises"])  # fmt: skip
 def test_a_collector_that_takes_nothing_is_one_line(collector, text, capsys, answer, said):
     collector.answers = [answer] * 9
@@ -171,7 +171,7 @@ def test_a_collector_that_takes_nothing_is_one_line(collector, text, capsys, ans
 
 JSON = b'{"partialSuccess":{"rejectedSpans":"300","errorMessage":"quota"}}'
 PROTOBUF = b"\x0a\x0a\x08\xac\x02\x12\x05quota"
-REJECTED = "it has rejected 300 of them: quota"
+REJECTED = "it rejected 300 of them: quota"
 
 
 @pytest.mark.parametrize(("rest", "said"), [
@@ -179,7 +179,7 @@ REJECTED = "it has rejected 300 of them: quota"
     (b"Content-Type: application/x-protobuf\r\n\r\n" + PROTOBUF, REJECTED),
     (b"Transfer-Encoding: chunked\r\n\r\n2\r\n%s\r\na\r\n%s\r\n0\r\n\r\n" % (PROTOBUF[:2], PROTOBUF[2:]), REJECTED),
     (b"Content-Encoding: gzip\r\n\r\n" + gzip.compress(JSON), REJECTED),
-    (b'\r\n{"partialSuccess":{"errorMessage":"old\\u001b"}}', "warns: old\\x1b"),
+    (b'\r\n{"partialSuccess":{"errorMessage":"old\\u001b"}}', "with a warning: old\\x1b"),
     (b'\r\n{"partialSuccess":{}}', ""), (b'\r\n{"partialSuccess":[1]}', ""), (b"\r\n\x0a" + b"\xff" * 20, ""),
 ], ids=["json", "protobuf", "chunked", "gzip", "warning", "empty", "wrong", "damaged"])  # fmt: skip
 def test_a_partial_success_is_reported_and_not_sent_again(collector, capsys, rest, said):
@@ -204,7 +204,7 @@ def test_a_process_does_not_stay_for_a_long_retry_after(collector, monkeypatch, 
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "50000")
     collector.answers = [f"HTTP/1.1 502 Later\r\nRetry-After: {wait}\r\n\r\n".encode()]
     export.start_export("job", {}).end(is_hurried=False)
-    assert not collector.requests() and "status 502, and asks to wait" in capsys.readouterr().err
+    assert not collector.requests() and "status 502, with Retry-After" in capsys.readouterr().err
 
 
 def test_a_job_ends_while_the_collector_is_silent_and_the_exit_gives_up(collector, text, monkeypatch, capsys):

@@ -93,7 +93,7 @@ def test_pairs_and_rows_without_columns(tmp_path):
     assert {"user": "a b", "n": 1} in found
 
 
-@pytest.mark.parametrize(("name", "remedy"), [("stop", "cancel"), ("drain", "ask_to_end"), ("cut", "another thread")])
+@pytest.mark.parametrize(("name", "remedy"), [("stop", "cancel"), ("drain", "ask_to_end"), ("cut", "call it from")])
 def test_a_function_does_not_wait_for_its_own_stream(tmp_path, name, remedy):
     make_inputs(tmp_path, 500)
     began = threading.Event()
@@ -104,5 +104,5 @@ def test_a_function_does_not_wait_for_its_own_stream(tmp_path, name, remedy):
 
     stream = clicks(tmp_path, follow=True).submit(mr.ForEachEpoch(call), state=tmp_path / "state")
     began.set()
-    with pytest.raises(mr.UsageError, match=f"{name}.*would wait for ever: {remedy}"):
+    with pytest.raises(mr.UsageError, match=f"{name}.*would deadlock .*: {remedy}"):
         stream.wait()

@@ -115,5 +115,5 @@ def test_single_rows_of_a_stream(tmp_path):
 def test_late_rows_take_no_functions(tmp_path):
     make_inputs(tmp_path, 500)
     late = WINDOWS["tumbling"](rows_of(tmp_path, follow=True)).late()
-    with pytest.raises(mr.UsageError, match="leave functions of yours away"):
+    with pytest.raises(mr.UsageError, match="remove your functions"):
         late.filter(len).write_csv(tmp_path / "out", state=tmp_path / "other")

@@ -243,7 +243,7 @@ def test_a_view_answers_for_pairs_of_any_type(tmp_path):
 ], ids=["count", "distinct", "groups", "top"])  # fmt: skip
 def test_what_has_no_end_is_refused_with_a_remedy_that_works(tmp_path, make, remedy):
     dataset = program(make, tmp_path, follow=True)
-    with pytest.raises(mr.UsageError, match=r"no last element.*changes\(\) behind .*upto\(stream\.cut\(\)\)"):
+    with pytest.raises(mr.UsageError, match=r"never has a final result.*changes\(\) after .*upto\(stream\.cut\(\)\)"):
         dataset.write_jsonl(tmp_path / "out", state=tmp_path / "state")
     has_read = threading.Event()
     lines = program(lambda text, rows: text, tmp_path, follow=True)

@@ -80,7 +80,7 @@ def test_a_file_that_is_gone_after_a_crash_is_named(tmp_path):
     os.kill(pid, signal.SIGKILL)
     assert end(pid) == -signal.SIGKILL
     (tmp_path / "in" / "a.csv").rename(tmp_path / "a.csv")
-    with pytest.raises(mr.MrcoreError, match=r"lost: .*in/a\.csv, byte 0: .*put the file back"):
+    with pytest.raises(mr.MrcoreError, match=r"lost: .*in/a\.csv, byte 0: .*restore the file"):
         mr.submit([counts], state=tmp_path / "state").drain()
     (tmp_path / "a.csv").rename(tmp_path / "in" / "a.csv")
     assert mr.submit([counts], state=tmp_path / "state").drain().is_drained

@@ -28,7 +28,7 @@ def test_a_running_stream_reports_rows_although_no_window_closes_and_counts_on_a
     program = counts(mr.read_csv(log, schema=SCHEMA, follow=True).with_time("ts", unit="s"))
     stream = start(program, tmp_path, snapshot="1h")
     until(lambda: said.append(capsys.readouterr().err) or "max_ahead=" in "".join(said))
-    assert "has no time: 2 so far" in "".join(said) and "no watermark: 1 so far" in "".join(said)
+    assert "has no time: 2 so far" in "".join(said) and "advance the watermark: 1 so far" in "".join(said)
     assert stream.describe().counters == {"rows_untimed": 2, "rows_future": 1}
     crash(stream)
     append(log, *rows)
@@ -52,7 +52,7 @@ def test_a_lost_file_counts_once_whatever_restarts(tmp_path, capsys, ends):
     ends(stream)
     capsys.readouterr()
     assert start(program, tmp_path, on_gap="skip").drain().counters["files_lost"] == 1
-    assert "gone before they were read: 1 in all" in capsys.readouterr().err
+    assert "disappeared before they were read: 1 in all" in capsys.readouterr().err
 
 
 def test_lines_of_text_are_counted_as_lines_also_across_restarts(tmp_path):

@@ -171,7 +171,7 @@ def test_to_remove_an_input_needs_an_upgrade(folder):
 
 def test_a_narrower_input_would_read_files_again_and_is_refused(folder):
     run(folder, "logs/*.log", 2)
-    with pytest.raises(mr.UsageError, match=r"another input names .*a\.log, too: keep both"):
+    with pytest.raises(mr.UsageError, match=r"another input also matches .*a\.log: keep both"):
         start("logs/a.log", upgrade=True).wait()
 
 

@@ -42,7 +42,7 @@ def asked(state, line):
 def test_it_answers_lines_of_json_and_says_what_is_no_request(stream, tmp_path):
     assert msgspec.json.decode(asked(tmp_path / STATE, b'{"ask": "status"}\n'))["state"] == "running"
     for line in (b"\xff\n", b'{"ask": "dance"}\n', b'{"ask": "sta', b"[" * 4000):
-        assert msgspec.json.decode(asked(tmp_path / STATE, line))["error"].startswith("no request: ")
+        assert msgspec.json.decode(asked(tmp_path / STATE, line))["error"].startswith("invalid request: ")
 
 
 def test_only_the_same_user_gets_an_answer(stream, tmp_path, monkeypatch):
@@ -89,7 +89,7 @@ def test_a_stream_that_cannot_listen_runs_all_the_same(tmp_path, monkeypatch):
     handle = mr.submit([rows.agg(n=mr.count()).write_csv(tmp_path / "out", run=False)], state=tmp_path / STATE)
     while handle.describe() is None and handle.status == "running":
         time.sleep(0.01)
-    with pytest.raises(mr.MrcoreError, match=r"runs, but does not answer: .*: end its process"):
+    with pytest.raises(mr.MrcoreError, match=r"running but not responding: .*: kill its process"):
         control.ask_status(os.fsencode(tmp_path / STATE))
     assert handle.drain().rows == 1
 

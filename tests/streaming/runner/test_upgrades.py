@@ -79,7 +79,7 @@ def test_published_epochs_stay_if_the_old_functions_could_not_be_kept(tmp_path, 
         start(changed, tmp_path).wait()
     start(changed, tmp_path, upgrade=True).drain()
     assert sorted(lines_of(tmp_path / "out")) == ["1,ann", "11,ann", "14,bob"]
-    assert "the old program could not be run again" in capsys.readouterr().err
+    assert "the old program could not be replayed" in capsys.readouterr().err
 
 
 def test_a_larger_disorder_reopens_no_window(tmp_path):
@@ -116,7 +116,7 @@ def test_a_crash_during_the_upgrade_does_no_harm(tmp_path, monkeypatch, writes):
 ], ids=["window", "aggregate", "type"])  # fmt: skip
 def test_what_the_state_cannot_survive_is_refused_and_changes_nothing(tmp_path, change, difference):
     first_run(counts(timed(rows(tmp_path))), tmp_path, crash)
-    with pytest.raises(mr.UsageError, match=f"{difference}.*cannot survive that: name another state"):
+    with pytest.raises(mr.UsageError, match=f"{difference}.*incompatible with this: use a new state"):
         start(change(rows(tmp_path)), tmp_path, upgrade=True).wait()
     start(counts(timed(rows(tmp_path))), tmp_path).drain()
     assert totals(tmp_path) == {"ann": 3, "bob": 3}

@@ -53,7 +53,7 @@ def test_totals_survive_a_restart(tmp_path, memory):
 
 def test_a_key_that_never_fits_has_an_error(tmp_path):
     totals = RunningTotals(1 << 18, os.fsencode(tmp_path))
-    with pytest.raises(BudgetError, match="raise it"):
+    with pytest.raises(BudgetError, match="give the stream more"):
         list(totals.add(reference.encode_records([(b"a", 1), (b"x" * 200_000, 1)])))
 
 

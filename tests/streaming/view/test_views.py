@@ -25,7 +25,7 @@ def test_the_first_program(tmp_path):
     elsewhere = mr.open_view(tmp_path / "state", "words")
     assert elsewhere["dog"] == stream.view[b"dog"] == 50
     assert stream.stop().outputs == ()
-    with pytest.raises(mr.UsageError, match="nobody runs"):
+    with pytest.raises(mr.UsageError, match="not running"):
         elsewhere.get("dog")
 
     (logs / "b.log").write_text("a bird\n")
@@ -121,10 +121,10 @@ def test_what_no_view_can_be(tmp_path, monkeypatch):
         rows.submit(mr.View("a", key="usr"), state=tmp_path / "state")
     with pytest.raises(mr.UsageError, match="of a dataset that ends"):
         clicks(tmp_path).submit(mr.View("a", keep="1d"), state=tmp_path / "state")
-    with pytest.raises(mr.UsageError, match="nobody runs"):
+    with pytest.raises(mr.UsageError, match="not running"):
         mr.open_view(tmp_path / "state")
     monkeypatch.setattr("mrcore.streaming.view.view_table.ROW_BYTES", 64 << 20)
-    with pytest.raises(mr.BudgetError, match="rows of a view that do not fit its memory: 1: raise that of the stream"):
+    with pytest.raises(mr.BudgetError, match="the view's rows do not fit in memory: 1: raise the stream's memory"):
         rows.submit(mr.View("a", key="user"), state=tmp_path / "state").drain()
 
 
@@ -133,7 +133,7 @@ def test_several_views_have_names(tmp_path):
     rows = clicks(tmp_path, follow=True)
     ends = [rows.submit(mr.View(name, key=key), run=False) for name, key in (("a", "user"), ("b", "n"))]
     stream = mr.submit(ends, state=tmp_path / "state")
-    with pytest.raises(mr.UsageError, match="several views: name one of 'a', 'b'"):
+    with pytest.raises(mr.UsageError, match="several views: choose one of 'a', 'b'"):
         stream.view  # noqa: B018
     assert len(mr.open_view(tmp_path / "state", "b")) >= 0
     with pytest.raises(mr.UsageError, match="no view 'c': name one of 'a', 'b'"):

@@ -24,7 +24,7 @@ def counted(rows):
     (lambda rows, out: counted(rows).write_csv(out), "say where its state is: state='DIR'"),
     (lambda rows, out: rows.group_by("user").agg(n=mr.count()).write_csv(out, state=out), "without a window"),
     (lambda rows, out: counted(rows).write_csv(out, state=out / "s", sync="often"), "'epoch', 'interval' or 'none'"),
-    (lambda rows, out: counted(rows).write_csv(out, state=out / "s", snapshot=10), "is no duration"),
+    (lambda rows, out: counted(rows).write_csv(out, state=out / "s", snapshot=10), "is not a duration"),
     (lambda rows, out: counted(rows).write_csv(out, state=out / "s", executor=mr.Inline("1MiB")), "needs 16 MiB"),
     (lambda rows, out: mr.submit(2 * [counted(rows).write_csv(out, run=False)], state=out / "s"), "of one name"),
     (lambda rows, out: mr.submit([
@@ -57,7 +57,7 @@ def test_a_row_that_cannot_be_read_ends_the_stream_and_names_its_place(tmp_path,
 
 def test_another_program_does_not_go_on_with_a_state(tmp_path, rows):
     run(rows, tmp_path).stop()
-    with pytest.raises(mr.UsageError, match=r"state of another stream: .*its steps"):
+    with pytest.raises(mr.UsageError, match=r"state belongs to a different stream: .*its transformations"):
         run(rows.where(mr.col("user") != "bob"), tmp_path).drain()
 
 
@@ -69,7 +69,7 @@ def test_other_arguments_are_another_program(tmp_path, rows, read, time, window)
     run(rows, tmp_path).stop()
     timed = mr.read_csv(tmp_path / "a.csv", follow=True, **read).with_time("ts", **{"unit": "s", **time})
     counts = timed.window(mr.Tumbling("10s"), **window).group_by("user").agg(n=mr.count())
-    with pytest.raises(mr.UsageError, match=r"state of another stream: .*its steps"):
+    with pytest.raises(mr.UsageError, match=r"state belongs to a different stream: .*its transformations"):
         mr.submit([counts.write_csv(tmp_path / "out", run=False)], state=tmp_path / "state").wait()
 
 
@@ -81,7 +81,7 @@ def test_a_stream_does_not_read_what_it_writes(tmp_path, monkeypatch, path, out,
     (tmp_path / "in").mkdir()
     (tmp_path / "in" / "a.log").write_text("a b a\n")
     words = mr.read_text(path, follow=True).words().count().changes()
-    with pytest.raises(mr.OutputExistsError, match=r"lies in the input: .*: name a place outside of it"):
+    with pytest.raises(mr.OutputExistsError, match=r"is inside the input: .*: choose a location outside it"):
         mr.submit([words.write_tsv(out, run=False)], state=state).drain()
     assert [one.name for one in (tmp_path / "in").iterdir()] == ["a.log"]
     logs = mr.read_text("in/*.log", follow=True).words().count().changes()
@@ -112,7 +112,7 @@ def test_two_runs_on_one_state(tmp_path, rows):
     first = run(rows, tmp_path)
     while first.describe() is None:
         pass
-    with pytest.raises(mr.OutputExistsError, match=r"another process holds it|runs already"):
+    with pytest.raises(mr.OutputExistsError, match=r"locked by another process|already running"):
         run(rows, tmp_path).wait()
     first.stop()
 
@@ -157,7 +157,7 @@ def test_a_state_of_another_version_is_refused(tmp_path, rows, monkeypatch):
     with monkeypatch.context() as newer:
         newer.setattr("mrcore.streaming.runner.run.VERSION", 99)
         run(rows, tmp_path).stop()
-    with pytest.raises(mr.UsageError, match=r"state of another stream: .*its version"):
+    with pytest.raises(mr.UsageError, match=r"state belongs to a different stream: .*its version"):
         run(rows, tmp_path).drain()
 
 

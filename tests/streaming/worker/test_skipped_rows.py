@@ -332,7 +332,7 @@ def test_the_command_names_its_flag_and_the_file_of_the_letters(shell):
 @pytest.mark.parametrize("value", [-1, 0.01, True, "1", "one%", "101%", "0.00001%"])
 def test_what_is_no_limit(tmp_path, value):
     (tmp_path / "a.log").write_bytes(lines([1]))
-    with pytest.raises(mr.UsageError, match="records to skip"):
+    with pytest.raises(mr.UsageError, match=r"skip (limit|rate)"):
         mr.read_jsonl(tmp_path / "a.log").collect(mr.Local(skip_bad=value))
 
 
@@ -340,5 +340,5 @@ def test_a_batch_job_takes_a_rate(tmp_path):
     (tmp_path / "a.log").write_bytes(lines(range(1980)) + b"?\n" * 20)
     rows = mr.read_jsonl(tmp_path / "a.log", schema="id int").agg(n=mr.count("id"))
     assert rows.collect(mr.Local(skip_bad="1%")) == [{"n": 1980}]
-    with pytest.raises(mr.BadRecordError, match=r"20 of 2,000 rows are faulty, more than '0\.9%'"):
+    with pytest.raises(mr.BadRecordError, match=r"20 of 2,000 rows are malformed, more than '0\.9%'"):
         rows.collect(mr.Local(skip_bad="0.9%"))
