@@ -10,6 +10,7 @@ import pytest
 SCRIPTS = Path(__file__).resolve().parents[2] / "benchmarks" / "cluster"
 
 
+@pytest.mark.slow
 def test_each_death_is_known_and_nobody_else_is_thought_dead(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

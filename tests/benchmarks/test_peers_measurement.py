@@ -47,6 +47,7 @@ def hash_sum(lines: list[bytes]) -> str:
     return f"{sum(map(xxhash.xxh3_64_intdigest, lines)) % 2**64:016x}"
 
 
+@pytest.mark.slow
 def test_counts_are_the_same_in_any_order_and_in_any_number_of_files(sum_lines: Path, tmp_path: Path) -> None:
     lines = [b"a\t1", b"two words\t20", b"tab\tinside\t300", b"x" * 5000 + b"\t18446744073709551615", b"\t7"]
     whole, one, two, empty = (tmp_path / name for name in ("whole", "one", "two", "empty"))
@@ -103,6 +104,7 @@ def groups(rows: Path) -> list[str]:
     return [f"{k},{count},{n},{v!r},{v / count!r}\n" for k, (count, n, v) in sums.items()]
 
 
+@pytest.mark.slow
 def test_groups_of_rows_are_compared_with_exact_sums(
     programs: Path, rows: Path, groups: list[str], tmp_path: Path
 ) -> None:
@@ -139,6 +141,7 @@ def test_a_missing_group_is_found(programs: Path, rows: Path, groups: list[str],
     assert "a key is missing" in done.stderr
 
 
+@pytest.mark.slow
 def test_memory_is_that_of_all_processes_together() -> None:
     take = "x = bytearray({} << 20); import time"
     child = take.format(60) + "; time.sleep(0.5)"

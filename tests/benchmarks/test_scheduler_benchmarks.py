@@ -46,6 +46,7 @@ def test_the_job_survives_the_loss_of_workers_and_their_outputs(scale: ModuleTyp
     assert "loss of 5 workers" in scale.report(figures, 500, 50, 5)[-1]
 
 
+@pytest.mark.slow
 def test_small_sort_of_the_paper(paper: ModuleType) -> None:
     sizes = paper.Sizes(machines=40, maps=300, reduces=90, slow=1)
     results = {run: paper.sort(run, sizes, killed_at_s=100) for run in paper.RUNS}

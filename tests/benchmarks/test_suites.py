@@ -116,6 +116,7 @@ def is_number(value: object) -> bool:
     return hasattr(value, "__float__")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("chosen", "question"), EACH)
 def test_mrcore_answers_as_plain_python_does(
     folder: Path, tables: dict[str, list[Row]], chosen: str, question: str
@@ -155,6 +156,7 @@ def test_polars_answers_as_plain_python_does(
     check(answer.collect().rows(), SETS[chosen][question](tables))
 
 
+@pytest.mark.slow
 def test_a_suite_compares_answers_and_names_what_is_not_there_yet(
     folder: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -182,6 +184,7 @@ COMPARED: list[tuple[str, str, Callable[[list[str]], list[str]]]] = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("said", "keys", "change"), COMPARED)
 def test_other_rows_are_refused(
     tmp_path: Path, said: str, keys: str, change: Callable[[list[str]], list[str]]

@@ -4,9 +4,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 SCRIPT = Path(__file__).resolve().parents[2] / "benchmarks" / "service" / "bench_tracing.py"
 
 
+@pytest.mark.slow
 def test_jobs_parts_and_files_are_measured():
     small = ["--rounds", "1", "--tasks", "3", "--task-bytes", "100", "--record-tasks", "10"]
     words = [sys.executable, "-P", str(SCRIPT), "words", "files", *small]

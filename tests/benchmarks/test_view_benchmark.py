@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["counts", pytest.param("groups", marks=pytest.mark.soak)])
 def test_all_answers_are_right(monkeypatch, tmp_path, kind):
     monkeypatch.syspath_prepend(str(Path(__file__).resolve().parents[2] / "benchmarks" / "service"))

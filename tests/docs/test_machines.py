@@ -63,6 +63,7 @@ class Host(Reader):
         return [service.returncode for service in self.services]
 
 
+@pytest.mark.slow
 def test_the_commands_of_the_page(tmp_path):
     host = Host(tmp_path)
     ours = [block.text for block in blocks(PAGE) if block.language and not re.search("ssh|/etc/mrcore", block.text)]

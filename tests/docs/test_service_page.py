@@ -13,6 +13,7 @@ from tests.docs.test_pages import How, Reader, blocks
 USUAL = "http://127.0.0.1:7463"
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("curl"), reason="curl is not installed")
 def test_the_page_as_it_is_printed(tmp_path):
     reader, (first, *others), printed = Reader(tmp_path), blocks("docs/operations/service.md"), ""

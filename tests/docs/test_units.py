@@ -62,6 +62,7 @@ class TracedCluster(Cluster):
         self._processes.append(subprocess.Popen(command, cwd=self._folder, env=self._variables))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("log", ["raft", pytest.param("pbft", marks=pytest.mark.soak)])
 def test_coordinators_and_a_worker(tmp_path, log):
     (tmp_path / "text").write_text("a b a\n")
@@ -71,6 +72,7 @@ def test_coordinators_and_a_worker(tmp_path, log):
     assert_allowed("worker", tmp_path)
 
 
+@pytest.mark.slow
 def test_the_service(tmp_path):
     prefix = traced("serve", tmp_path)
     again = f"import os, sys\nos.execvp('strace', [*{prefix!r}, sys.executable, '-P', '-m', 'mrcore', *sys.argv[1:]])"
@@ -83,6 +85,7 @@ def test_the_service(tmp_path):
     assert_allowed("serve", tmp_path)
 
 
+@pytest.mark.slow
 def test_a_stream_stops_cleanly_and_is_not_restarted_after_a_usage_error(shell, tmp_path):
     shell.write("stream.py", STREAM)
     shell.write("log.csv", b"a\n1\n")

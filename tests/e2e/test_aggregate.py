@@ -57,6 +57,7 @@ def test_the_same_bytes_however_it_runs(shell, table):
         assert int(line[5]) == sum(row[3] for row in group if row[3] is not None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("parts", some(["1", "3"], 1))
 def test_part_files_have_a_header_each_and_are_read_back(shell, table, parts):
     shell.write("x.csv", table[0])
@@ -146,6 +147,7 @@ def test_a_sum_that_leaves_int64_is_refused(shell):
     assert done.failed(1, "a sum left the range of int64: sum_v: read its column as floats, with --type v=float")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", some(["cp1252", "utf-16", "utf-16-le", "utf-8-sig"], 0, 1))
 def test_other_encodings(shell, encoding):
     """Tasks read the text as UTF-8, so line ends and quotes are found in it, wherever it is cut."""
@@ -175,6 +177,7 @@ def test_what_is_in_another_encoding_is_told(shell):
     assert shell.run(*what, "--encoding", "base64").failed(2, "not an encoding of text: 'base64'")
 
 
+@pytest.mark.slow
 def test_a_killed_job_is_resumed(shell):
     draw = random.Random(8)
     rows = [f"{draw.randrange(50_000)},{number}\n" for number in range(400_000)]
@@ -188,6 +191,7 @@ def test_a_killed_job_is_resumed(shell):
     assert b"".join(part.read_bytes() for part in parts) == shell.run(*job).out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", some(map(list, WAYS[:3]), 2))
 def test_a_stray_quote_costs_one_row_wherever_the_file_is_cut(shell, monkeypatch, way):
     rows = [f'a,{"5" + chr(34) + " pipe" if number in (700, 1500, 1501) else number}\n' for number in range(3000)]

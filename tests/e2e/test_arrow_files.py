@@ -56,6 +56,7 @@ def test_rows_and_groups_are_those_of_pyarrow(shell, monkeypatch, how, is_mapped
     assert (results[1].counters["map_tasks"] > 5, results[0].counters["records_in"]) == (True, 900)
 
 
+@pytest.mark.slow
 def test_the_command_knows_them_by_name_and_by_content(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     table = pa.table({"k": [1, 2, 1], "v": [0.5, 1.5, None]})
@@ -88,6 +89,7 @@ def test_rows_are_written(shell, monkeypatch, executor):
     assert list(split.read()) == table.to_pylist() and len(split.outputs) > 9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("turns", some([6, 60], 0))
 def test_damaged_files_are_named(shell, turns):
     write(shell.folder / "x.arrow", table_of(100), "file")

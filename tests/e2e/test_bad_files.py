@@ -64,6 +64,7 @@ def test_files_without_rows_and_files_with_other_columns(shell, monkeypatch, kin
     assert done.out == ANSWER or done.failed(3, f"or damaged: nothing.{kind}")
 
 
+@pytest.mark.slow
 def test_ten_thousand_members_and_what_is_behind_them(shell):
     text = b"".join([gzip.compress(b"k,v\n"), *[gzip.compress(b"%d,1\n" % (number % 3)) for number in range(10_000)]])
     shell.write("x.csv.gz", text)
@@ -72,6 +73,7 @@ def test_ten_thousand_members_and_what_is_behind_them(shell):
     assert shell.run(*WHAT, "y.csv.gz").failed(3, "gzip data", "y.csv.gz")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["csv", "jsonl"])
 def test_a_line_of_100_mb(shell, kind):
     start, end = {
@@ -83,6 +85,7 @@ def test_a_line_of_100_mb(shell, kind):
     assert shell.run(*what, "--memory", "64MiB").failed(5, f"bytes or more: x.{kind}, byte 8: ", "raise --memory")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("turns", some([6, 40], 0))
 def test_damaged_pages_are_found(shell, turns):
     """Pages of this file have checksums, as those that mrcore writes."""
@@ -101,6 +104,7 @@ def test_damaged_pages_are_found(shell, turns):
     assert found > turns // 2
 
 
+@pytest.mark.slow
 def test_parquet_of_later_versions(shell):
     how = {"version": "2.6", "data_page_version": "2.0", "use_dictionary": False, "compression": "brotli"}
     encodings = {"k": "DELTA_BINARY_PACKED", "v": "BYTE_STREAM_SPLIT"}
@@ -111,6 +115,7 @@ def test_parquet_of_later_versions(shell):
     assert shell.run(*WHAT, "y.parquet").failed(3, "not Parquet, or damaged: y.parquet")
 
 
+@pytest.mark.slow
 def test_a_row_group_of_many_times_the_share(shell, watch):
     """It has 160 MB of values, which are read in batches: beside the 96 MiB of pyarrow, the task has few."""
     count = 10_000_000
@@ -122,6 +127,7 @@ def test_a_row_group_of_many_times_the_share(shell, watch):
     assert watched.memory < 1.1 * 220 * MIB + 2 * 32 * MIB, watched.memory / MIB
 
 
+@pytest.mark.slow
 def test_a_row_group_of_long_texts(shell, watch):
     """It has 400 texts of 1 MB. As many rows in a batch as usual would be all of them."""
     table = pa.table({"k": [n % 7 for n in range(400)], "t": [f"{n} " + "x" * 1_000_000 for n in range(400)]})

@@ -151,6 +151,7 @@ def test_no_memory_is_a_budget_error(shell, workers, memory):
     assert done.failed(5, "out of memory")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("then", ["yield line, 1", "os._exit(1)"], ids=["the worker goes on", "the worker dies"])
 def test_a_job_fails_if_its_output_is_removed_while_it_runs(shell, tmp_path, then):
     out = tmp_path / "removed"

@@ -264,6 +264,7 @@ class TestDescriptors:
         assert few.out == shell.run(*args).out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1200, pytest.param(100_000, marks=pytest.mark.skipif(
     not os.environ.get("MRCORE_TEST_LARGE"), reason="takes a minute: set MRCORE_TEST_LARGE=1"))])  # fmt: skip
 def test_many_small_files(shell, count):
@@ -281,6 +282,7 @@ def test_many_small_files(shell, count):
         assert shell.run("top", *way, "1", "many", timeout=200).out == b"all\t%d\n" % count
 
 
+@pytest.mark.slow
 def test_files_of_which_their_list_alone_is_too_much(shell):
     (shell.folder / "many").mkdir()
     for index in range(3000):

@@ -50,6 +50,7 @@ def test_each_format_keeps_values_and_types(sales):
         assert Path(f"{name}.csv").read_bytes() == Path("sales.csv").read_bytes()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [["day"], ["price"], ["at"], ["paid", "n"], ["raw", "paid"]])
 def test_groups_are_those_of_functions(sales, by):
     wanted = mr.from_items(sales).group_by(*by).agg(**SUMS).collect(mr.Inline())
@@ -62,6 +63,7 @@ def test_groups_are_those_of_functions(sales, by):
     assert [tuple(row[column] for column in by) for row in wanted] == keys
 
 
+@pytest.mark.slow
 def test_sorted_and_joined(sales):
     for name, read in sources().items():
         made = read.sort_by("day", "price", descending=[True, False])
@@ -78,6 +80,7 @@ def test_sorted_and_joined(sales):
     assert '"day":"2025-12-02","price":9' in Path("best-jsonl.jsonl").read_text()
 
 
+@pytest.mark.slow
 def test_by_the_parts_of_times(sales):
     day = mr.col("day")
     made = mr.read_csv("sales.csv", types=TYPES).where((day >= datetime.date(2025, 12, 30)) & (day < "2026-01-02"))
@@ -100,6 +103,7 @@ def test_a_value_of_another_type_is_named(sales):
         mr.read_csv("sales.csv", types={"day": "dates"})
 
 
+@pytest.mark.slow
 def test_bytes_in_expressions(sales):
     raw = mr.col("raw")
     for name, read in sources().items():
@@ -115,6 +119,7 @@ def test_bytes_in_expressions(sales):
         }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_where_bytes_have_no_place(sales):
     read = mr.read_csv("sales.csv", types=TYPES)
     Path("in/k=a").mkdir(parents=True)

@@ -39,6 +39,7 @@ def files(shell):
     return texts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("way", "name"), thinned(WAYS, JOBS))
 def test_the_answer_is_that_of_the_text(shell, files, name, way):
     wanted = shell.run(*JOBS[name], "-j", "0", name)
@@ -47,6 +48,7 @@ def test_the_answer_is_that_of_the_text(shell, files, name, way):
         assert (found.status, found.out) == (0, wanted.out), packed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", some(map(list, WAYS), 0, 2))
 def test_a_fault_has_its_row_and_byte_in_the_text(shell, files, way):
     bad_rows = (("x.csv", "1,2\n", "row 25001", 3), ("x.jsonl", '{"k": "a"}\n', "line 25001", 6))
@@ -57,6 +59,7 @@ def test_a_fault_has_its_row_and_byte_in_the_text(shell, files, way):
         assert done.failed(3, f"bad-{name}.gz, {at}, byte {len(files[name].encode()) + behind}")
 
 
+@pytest.mark.slow
 def test_a_killed_job_is_resumed(shell, files):
     job = (*JOBS["x.csv"], "--split", "4KB", "-j", "1", "-R", "1", "x.csv.gz", "-o", "out")
     with shell.start(*job) as process:
@@ -76,6 +79,7 @@ def test_a_text_that_is_larger_than_the_disk_budget(shell):
     assert shell.run("wordcount", "-j", "1", "--tmp-limit", "2MiB", "x.gz").failed(5, "raise --tmp-limit")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", some(map(list, WAYS), 0, 3))
 def test_rows_from_a_pipe(shell, files, way):
     """The planner looks at its first MiB. A text of 400 KB is all there, and one of 2 MB is not."""
@@ -93,6 +97,7 @@ def test_rows_from_a_pipe(shell, files, way):
         assert found.failed(3, "gzip data that ends too early: standard input")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", [WAYS[0], WAYS[2]])
 def test_a_last_row_without_a_line_end(shell, way):
     """Nothing may stand behind the text in a file of ours that a reader takes for more of it."""
@@ -106,6 +111,7 @@ def test_a_last_row_without_a_line_end(shell, way):
         assert shell.run("wordcount", "--field", "v", *way, f"x.{form}.gz").out.split()[-2:-1] in ([b"y"], [b"x"])
 
 
+@pytest.mark.slow
 def test_a_failing_function_ends_a_job_that_has_no_room(shell):
     """The driver waits for tasks that give room back, but not forever: they may wait for it."""
     shell.write("x.xz", lzma.compress("".join(f"{n}\n" for n in range(60_000)).encode()))

@@ -31,6 +31,7 @@ def test_rows_before_the_cut_count_and_what_is_behind_is_listed(tmp_path, form, 
     assert result.skipped == ({**place, "reason": REASON, **({"text": rest.decode()} if rest else {})},)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["csv", "jsonl"])
 def test_pieces_of_a_file_and_several_files_say_it_once_each(shell, form):
     row = "%d,%d\n" if form == "csv" else '{"n":%d,"v":%d}\n'

@@ -68,6 +68,7 @@ def run_ways(shell, source, job, turn):
         remove(shell.folder / "out")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("job", "turn"), some(itertools.product(JOBS, range(3)), 3, 13, 20, 27), ids=str)
 def test_part_files_and_manifest_are_the_same_bytes_for_any_workers_splits_memory_and_hash_seed(
     shell, source, job, turn
@@ -92,6 +93,7 @@ def test_one_sorted_file_and_standard_output_are_the_same_bytes(shell, source, v
     assert len(seen.pop()) > 50_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("job", some([["wordcount"], ["ngrams", "-n", "2"], ["distinct", "--of", "lines"]], 0), ids=str)
 def test_both_paths_through_the_combiner_give_the_same_bytes(shell, source, text, job):
     """A sitecustomize of our own sets the constants, in every process of the job."""
@@ -136,6 +138,7 @@ sys.meta_path.insert(0, Finder())
 """
 
 
+@pytest.mark.slow
 def test_a_pipe_gives_the_same_parts_as_its_file(shell, text):
     shell.write("x", text)
     for verb in ("wordcount", "ngrams"):

@@ -114,6 +114,7 @@ def test_a_record_that_kills_each_time_is_named(shell, death):
     assert ran(shell) == 1
 
 
+@pytest.mark.slow
 def test_a_function_that_takes_memory_without_end(shell):
     """What a task says it needs bounds what its process may take: it is an error of its own, not of the machine's."""
     write_job(shell, "held = []\n            while True: held.append(bytes(1 << 22))")
@@ -157,6 +158,7 @@ def test_a_worker_that_is_stopped_longer_than_its_lease(shell):
     assert ran(shell) == 1
 
 
+@pytest.mark.slow
 def test_a_worker_that_is_stopped_for_a_moment(shell):
     write_job(shell, "first('stopped') and os.kill(os.getpid(), signal.SIGSTOP)")
     with started(shell, *ARGS, "-o", "out") as process:
@@ -170,6 +172,7 @@ def test_a_worker_that_is_stopped_for_a_moment(shell):
     assert ran(shell) == 0
 
 
+@pytest.mark.slow
 def test_a_function_that_hangs_is_ended(shell):
     """One that is asleep, and at the same time one that is busy."""
     busy = "for _ in iter(int, 1) if first('busy') else (): pass"
@@ -180,6 +183,7 @@ def test_a_function_that_hangs_is_ended(shell):
     assert ran(shell) == 2
 
 
+@pytest.mark.slow
 def test_a_function_that_always_hangs_is_the_end(shell):
     write_job(shell, "time.sleep(99)")
     done = shell.run(*ARGS, "-o", "out", "--task-timeout", "0.3", "--max-attempts", "1")
@@ -188,6 +192,7 @@ def test_a_function_that_always_hangs_is_the_end(shell):
     assert shell.gone()
 
 
+@pytest.mark.slow
 def test_a_slow_attempt_is_overtaken_by_a_second_one(shell):
     """The first attempt would sleep for an hour; where speculation is off nothing else would end it."""
     write_job(shell, "first('slow') and time.sleep(3600)")
@@ -198,6 +203,7 @@ def test_a_slow_attempt_is_overtaken_by_a_second_one(shell):
     assert shell.gone()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("phase", "number"), thinned(["map", "reduce", "back-off"], [signal.SIGINT, signal.SIGTERM]))
 def test_stopped_in_each_phase_within_two_seconds(shell, phase, number):
     bad = {"map": "open('here', 'w'); time.sleep(99)", "back-off": "os._exit(1)", "reduce": "pass"}[phase]
@@ -218,6 +224,7 @@ def test_stopped_in_each_phase_within_two_seconds(shell, phase, number):
     assert err.decode() == f"mrcore: {word}: out: go on with --resume\n"
 
 
+@pytest.mark.slow
 def test_cancelled_from_another_process(shell):
     write_job(shell, "open('here', 'w'); time.sleep(99)")
     with started(shell, *ARGS, "-o", "out") as process:
@@ -233,6 +240,7 @@ def test_cancelled_from_another_process(shell):
     assert b"cancelled" in shell.run("jobs", "list").out.splitlines()[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", some([1024, 128, 40], 2))
 def test_few_file_descriptors(shell, limit):
     write_job(shell, "pass")
@@ -241,6 +249,7 @@ def test_few_file_descriptors(shell, limit):
     assert lines(shell) == expected()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", some([40, 24, 16, 12], 0, 3))
 def test_far_too_few_file_descriptors_are_a_clear_error_or_enough(shell, limit):
     write_job(shell, "pass")
@@ -253,6 +262,7 @@ def test_far_too_few_file_descriptors_are_a_clear_error_or_enough(shell, limit):
     assert shell.gone()
 
 
+@pytest.mark.slow
 def test_what_functions_print_is_in_the_log(shell):
     write_job(shell, "print('from print'); sys.stderr.write('from stderr\\n'); os.system('echo from a shell'); "
               "first('died') and os._exit(3)")  # fmt: skip
@@ -265,6 +275,7 @@ def test_what_functions_print_is_in_the_log(shell):
     assert failed.count(b"from print\n") == 1, failed
 
 
+@pytest.mark.slow
 def test_children_that_outlive_their_worker(shell):
     write_job(shell, "subprocess.Popen(['sleep', '77']); first('died') and os._exit(1)")
     done = shell.run(*ARGS, "-o", "out")
@@ -273,6 +284,7 @@ def test_children_that_outlive_their_worker(shell):
     assert shell.gone()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bad", some(["os._exit(1)", "first('died') and os._exit(1)"], 1), ids=["each time", "once"])
 def test_standard_input_cannot_be_read_twice(shell, bad):
     """What the dead worker had read is gone: an error, and never a part of the counts."""
@@ -283,6 +295,7 @@ def test_standard_input_cannot_be_read_twice(shell, bad):
     assert not (shell.folder / "out").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pages", some([1, 4, 16, 64], 1))
 def test_the_disk_is_full(shell, small_disk, pages):
     """While the journal grows, or files beside it: a clear error, nothing left, and with space it runs."""

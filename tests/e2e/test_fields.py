@@ -65,6 +65,7 @@ def test_a_field_in_python(shell, files, values, monkeypatch):
         mr.read_jsonl("x.jsonl").field("t")
 
 
+@pytest.mark.slow
 def test_a_field_of_parquet(shell, files, values, monkeypatch):
     pytest.importorskip("pyarrow")
     import pyarrow as pa

@@ -78,6 +78,7 @@ def count(path):
 # ---- FUSE -------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_job_on_fuse_leaves_only_its_output_and_replaces_it(shell, fuse):
     (fuse / "tmp").mkdir()
     words = ["wordcount", str(fuse / "text"), "-o", f"{fuse}/out/", "--tmp", str(fuse / "tmp"), "-j", "2", "-R", "1"]
@@ -90,6 +91,7 @@ def test_a_job_on_fuse_leaves_only_its_output_and_replaces_it(shell, fuse):
     assert os.listdir(fuse / "tmp") == []
 
 
+@pytest.mark.slow
 def test_a_killed_job_on_fuse_is_resumed_but_a_running_one_is_not(shell, direct):
     words = ["run", shell.write("job.py", WAITING), shell.write("text", b"a\na\n"), "-o", f"{direct}/out/", "-R", "1"]
     with shell.start(*words) as job:
@@ -143,6 +145,7 @@ def test_a_stream_on_fuse_stops_and_goes_on_beside_deleted_files(direct):
     assert [(row["user"], row["n"]) for row in mr.read_csv(direct / "out").collect()] == [("ann", 1), ("bob", 2)]
 
 
+@pytest.mark.slow
 def test_the_service_on_fuse_takes_a_database_out_of_wal_mode(direct):
     state = direct.parent / "disk/state/mrcore/service"
     state.mkdir(parents=True)

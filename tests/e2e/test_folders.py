@@ -35,6 +35,7 @@ def tree(path: Path | str) -> dict[str, bytes]:
     return {str(each.relative_to(path)): each.read_bytes() for each in sorted(Path(path).rglob("part-*"))}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", some(FORMS, 0, 2))
 def test_the_same_files_however_they_are_made_and_the_same_rows_back(rows, form):
     read = mr.read_jsonl("x.jsonl")
@@ -166,6 +167,7 @@ def test_groups_joins_and_several_ends(rows, shell):
     assert os.path.exists("none/_SUCCESS")
 
 
+@pytest.mark.slow
 def test_objects_with_more_keys_than_the_sample_had(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     lines = ['{"k":"a","v":1}\n'] * 80_000 + ['{"k":"b","v":2,"late":[1]}\n', '{"v":3}\n']

@@ -46,6 +46,7 @@ def held(pid):
     return sum(1024 * int(size) for size in re.findall(r"^Rss(?:Anon|Shmem):\s+(\d+) kB", status, re.MULTILINE))
 
 
+@pytest.mark.slow
 def test_memory_of_all_processes_does_not_grow_with_the_input(shell, text):
     peaks = []
     for repeats in (60, 300):  # 18 and 90 MB, the same words

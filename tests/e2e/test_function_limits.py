@@ -26,6 +26,7 @@ def test_a_task_gets_the_memory_that_it_says_and_no_more(job_memory):
         mr.from_items([200 * MIB]).map(hold).collect(executor)
 
 
+@pytest.mark.slow
 def test_what_the_engine_maps_is_not_the_functions():
     """A shuffle's tables and buffers take some hundred MiB of addresses, in the same process."""
     executor = mr.Local(workers=1, resources={"memory": "64MiB"})
@@ -36,6 +37,7 @@ def test_what_the_engine_maps_is_not_the_functions():
         counted.map(lambda pair: hold(200 * MIB)).collect(executor)
 
 
+@pytest.mark.slow
 def test_the_next_job_of_the_process_has_its_own_limit():
     small = mr.Local(workers=1, resources={"memory": "64MiB"})
     assert mr.from_items([MIB]).map(hold).collect(small) == [MIB]
@@ -49,6 +51,7 @@ class Holds(mr.MapReduce):
         yield len(bytearray(int(record) << 20)), 1
 
 
+@pytest.mark.slow
 def test_a_class_says_it_for_the_program_and_for_the_command(shell, monkeypatch):
     shell.write("job.py", b"import mrcore as mr\nclass Job(mr.MapReduce):\n    resources = {'memory': '64MiB'}\n"
                 b"    def map(self, record, ctx):\n        yield len(bytearray(int(record) << 20)), 1\n")  # fmt: skip
@@ -86,6 +89,7 @@ BREAKERS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("breaker", BREAKERS)
 def test_a_function_that_breaks_its_workers_connection_fails_as_often_as_may_be(shell, breaker):
     shell.write("job.py", b"import contextlib, os, socket, time\nimport mrcore as mr\nclass Job(mr.MapReduce):\n"

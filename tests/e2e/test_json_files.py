@@ -66,6 +66,7 @@ def test_documents_are_rows(form):
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_an_array_comes_through_a_pipe_and_is_shared_among_workers(shell):
     text = json.dumps([{"k": number % 2, "t": "a b"} for number in range(70_000)]).encode()
     done = shell.run("aggregate", "--by", "k", "--agg", "count", "-j", "2", "--split", "300KB", stdin_bytes=text)
@@ -197,6 +198,7 @@ UNREAD = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", UNREAD, ids=lambda text: ascii(text[:12]))
 @pytest.mark.parametrize("is_late", [False, True])
 def test_a_key_that_is_not_read_stops_nothing(other, is_late, request):
@@ -244,6 +246,7 @@ def test_the_advice_for_a_value_behind_the_sample_works(first, late, option, job
     assert exactly(found[-1]) == exactly({"v": wanted})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("late", "wanted"), [("-no value", b"1"), ("2.5", b"3.5")])
 def test_the_advice_works_in_the_command(shell, late, wanted):
     job = ("aggregate", "--agg", "sum:v", write([{"v": 1}, {"v": late}]))
@@ -337,6 +340,7 @@ def test_planning_holds_only_an_outline_of_a_long_line(value):
         sums.collect(mr.Inline(memory="64MiB"))
 
 
+@pytest.mark.slow
 def test_a_row_whose_values_do_not_fit_into_memory_is_refused():
     rows = [{"a": [{}] * 500_000}]
     read = mr.read_jsonl(write(rows))
@@ -345,6 +349,7 @@ def test_a_row_whose_values_do_not_fit_into_memory_is_refused():
     assert read.collect(mr.Inline(memory="512MiB")) == rows
 
 
+@pytest.mark.slow
 def test_a_long_first_row_in_a_pipe_needs_a_schema(shell):
     text = b'{"t":"%b","k":7}\n' % (b"x" * (json_schema.PIPE_BYTES + (1 << 20)))
     assert shell.run("aggregate", "--agg", "sum:k", stdin_bytes=text).failed(3, "a first row of more than", "--schema")

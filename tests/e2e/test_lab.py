@@ -164,11 +164,13 @@ def test_an_index(lab):
     )
 
 
+@pytest.mark.slow
 def test_mappers_run_at_the_same_time(lab):
     run(lab, "MapsAtOnce", "-o", "out")
     assert lines(output(lab)) == [b"at once\t2"]
 
 
+@pytest.mark.slow
 def test_reducers_run_at_the_same_time(lab):
     run(lab, "ReducesAtOnce", "-o", "out", "-R", "8")
     assert lines(output(lab)) == [b"%d\t2" % number for number in range(8)]
@@ -180,6 +182,7 @@ def test_each_map_task_runs_once(lab):
     assert ran == [str(task) for task in range(FILES)]
 
 
+@pytest.mark.slow
 def test_outputs_are_final_when_the_command_ends(lab):
     """One reducer is late. Nothing is there before it, and nothing changes after it."""
     with lab.start("run", "lab.py:Late", "in", "--split", "file", "-j", "2", "-R", "3", "-o", "out") as process:
@@ -196,6 +199,7 @@ def test_outputs_are_final_when_the_command_ends(lab):
     assert lines(at_the_end) == sorted(b"%s\t%d" % pair for pair in found.items())
 
 
+@pytest.mark.slow
 def test_workers_that_crash_and_dawdle(lab):
     lab.env["DAWDLE_S"] = "10" if LARGE else "0.1"
     run(lab, "Sound", "-o", "sound", "-R", "4")

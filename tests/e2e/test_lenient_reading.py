@@ -20,6 +20,7 @@ def answer(rows, executor=HERE):
     return made.agg(**columns).collect(executor)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("packed", "executor"), thinned([False, True], [HERE, mr.Local(workers=2)]))
 def test_short_rows_have_nulls_at_their_end(tmp_path, packed, executor):
     short, whole = ["a,b,c\n"], ["a,b,c\n"]

@@ -27,6 +27,7 @@ def check(watched, budget=BUDGET):
     assert watched.memory <= 1.1 * budget + 32 * MIB * watched.processes, f"{watched.memory / MIB:.0f} MiB"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("job", "text_kind"), some(
     itertools.product(JOBS, ["distinct_words", "repeated_words"]), 0, 7, 12
 ))  # fmt: skip
@@ -53,11 +54,13 @@ def pipe(distinct_words):
         process.kill()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("workers", "verb"), some(itertools.product("01", ["wordcount", "index", "ngrams"]), 0, 4))
 def test_it_is_kept_for_a_pipe(watch, pipe, workers, verb):
     check(watch(verb, "--memory", "16MiB", "-j", workers, stdin=pipe))
 
 
+@pytest.mark.slow
 def test_a_long_top_of_a_pipe_is_refused_since_all_of_it_might_have_to_be_held(watch, pipe):
     watched = watch("wordcount", "--top", "1000000000", "--memory", "16MiB", "-j", "0", stdin=pipe)
     assert (watched.status, watched.err) == (
@@ -66,12 +69,14 @@ def test_a_long_top_of_a_pipe_is_refused_since_all_of_it_might_have_to_be_held(w
     check(watch("wordcount", "--top", "10000", "--memory", "16MiB", "-j", "0", stdin=pipe))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", some("02", 1))
 def test_it_is_kept_for_a_long_top_of_a_file(watch, distinct_words, workers):
     args = ("wordcount", "--top", "40000", "--memory", "50MiB", "-j", workers, "-R", "5", "--split", "8MiB")
     check(watch(*args, distinct_words), 50 * MIB)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", some(["wordcount", "index"], 1))
 def test_it_is_kept_with_thousands_of_files(shell, watch, text, verb):
     (shell.folder / "many").mkdir()
@@ -80,6 +85,7 @@ def test_it_is_kept_with_thousands_of_files(shell, watch, text, verb):
     check(watch(verb, "--memory", "16MiB", "-j", "1", "--split", "1MiB", "many"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("verb", "least"), some([("wordcount", 4097), ("index", 4097), ("ngrams", 5121)], 1))
 def test_the_least_memory_is_enough_for_five_times_as_much(watch, distinct_words, verb, least):
     check(watch(verb, "--memory", f"{least}KiB", "-j", "0", distinct_words), 5 * MIB)
@@ -88,6 +94,7 @@ def test_the_least_memory_is_enough_for_five_times_as_much(watch, distinct_words
 ROWS = {"csv": "{},{:.2f},name{}\n", "jsonl": '{{"k":{},"v":{:.2f},"s":"name{}"}}\n'}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("form", "memory", "workers"), some([("csv", 20, "2"), ("jsonl", 9, "0")], 0))
 def test_it_is_kept_for_a_million_groups(shell, watch, form, memory, workers):
     draw, line = random.Random(1), ROWS[form]

@@ -83,6 +83,7 @@ def test_functions_get_the_times_that_native_code_has(folder, kind):
     assert batch.take(1, mr.Inline()) == [{"type": "timestamp[us]"}]
 
 
+@pytest.mark.slow
 def test_files_with_ints_and_floats_in_one_column(shell, folder):
     pq.write_table(pa.table({"k": [1, 2], "v": [1, 2]}), "a.parquet")
     pq.write_table(pa.table({"v": [0.5, None], "k": [1, 2]}), "b.parquet")
@@ -148,6 +149,7 @@ def test_bytes_as_text_and_text_as_bytes(folder):
         read.map(dict).collect(mr.Inline())
 
 
+@pytest.mark.slow
 def test_damaged_files_and_values_that_do_not_fit(shell, folder):
     pq.write_table(pa.table({"k": [1] * 5000, "v": [random.Random(1).random()] * 5000}), "x.parquet")
     whole = (folder / "x.parquet").read_bytes()
@@ -254,6 +256,7 @@ worker_process.WorkerProcess.__init__ = fails
 """
 
 
+@pytest.mark.slow
 def test_a_folder_may_have_thousands_of_files(tmp_path):
     """Their names are more than a socket takes at once."""
     pq.write_table(pa.table({"k": ["a"]}), tmp_path / "first.parquet")

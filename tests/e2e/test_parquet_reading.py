@@ -67,6 +67,7 @@ def test_a_name_with_a_point_comes_before_a_path():
         assert values(some.select("meta.lang")) == [1, 2, 3, 4]
 
 
+@pytest.mark.slow
 def test_the_command_names_fields_and_takes_its_own_schema(shell):
     wide = pa.array([Decimal(20)] * 4, pa.decimal128(38, 18))
     pq.write_table(pa.table({"meta": META, "x": wide}), shell.folder / "in.parquet")

@@ -183,6 +183,7 @@ def test_what_a_line_is(shell, executor, content):
     assert grouped_lines == grouped((line, line) for line in wanted)
 
 
+@pytest.mark.slow
 def test_nothing_to_do(shell, executor):
     shell.write("empty", b"")
     for dataset in (mr.read_text("empty"), mr.from_items([]).map(lambda x: x)):
@@ -208,6 +209,7 @@ def test_many_small_files(shell, executor):
     assert dataset.group_by_key().collect(executor) == [(b"same", [b"%d" % index for index in range(400)])]
 
 
+@pytest.mark.slow
 def test_a_record_of_some_megabytes(shell, executor):
     large = bytes(range(256)).replace(b"\n", b"") + b"plain " * 350_000  # what is escaped takes long to read back
     shell.write("in", b"small\n" + large + b"\n" + large[:9] + b"\n" + large)

@@ -74,6 +74,7 @@ def test_results_are_those_of_plain_python_and_the_same_bytes_in_all_ways(jobs, 
     assert list(result.read()) == list(mr.run(job, "in", executor=mr.Inline(), split="file").read()) == wanted
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_whichever_way_pairs_take_the_bytes_are_the_same(jobs, shell, text, monkeypatch, name):
     job, spills = getattr(jobs, name), []
@@ -112,6 +113,7 @@ for name in sys.argv[2:]:
 """
 
 
+@pytest.mark.slow
 def test_any_hash_seed_gives_the_same_bytes(shell, texts):
     found = []
     shell.command = [sys.executable, "-P", "-c", ALL_JOBS]

@@ -49,6 +49,7 @@ def check(watched, processes):
     assert 8 * MIB < watched.memory <= 1.1 * BUDGET + 32 * MIB * processes, f"{watched.memory / MIB:.0f} MiB"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", some([0, 2], 1))
 def test_groups_larger_than_the_memory(shell, watch, source, workers):
     """The group of one key is 87 MB of pairs in all, more than three times the budget."""
@@ -60,6 +61,7 @@ def test_groups_larger_than_the_memory(shell, watch, source, workers):
     assert len(lines) == 1 + len({line[:1] for line in source.split(b"\n")})
 
 
+@pytest.mark.slow
 def test_many_keys(shell, watch, source):
     watched = watch(
         "run", "job.py:Words", "in", "--memory", "24MiB", "-j", "2", "--split", "1MiB", "-R", "2", "-o", "out", "-q"

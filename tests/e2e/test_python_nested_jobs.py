@@ -1,4 +1,5 @@
 """Jobs within jobs: what a worker may not start, and what a program that a function starts may."""
+import pytest
 
 UNGUARDED = b"""
 import mrcore as mr
@@ -37,6 +38,7 @@ def test_a_job_started_by_a_module_that_a_worker_imports(shell):
     assert not (shell.folder / "out").exists()
 
 
+@pytest.mark.slow
 def test_a_job_in_a_program_that_a_mapper_starts(shell):
     shell.write("in", b"a b\nb\n")
     shell.write("job.py", OUTER)

@@ -52,10 +52,12 @@ def test_a_script_without_a_guard(shell):
     assert python(shell, "script.py") == PRINTED
 
 
+@pytest.mark.slow
 def test_a_program_on_standard_input(shell):
     assert python(shell, "-", stdin=SCRIPT) == PRINTED
 
 
+@pytest.mark.slow
 def test_an_interactive_session_has_no_file(shell):
     assert python(shell, "-c", f"import code; code.InteractiveInterpreter().runcode({SCRIPT!r})") == PRINTED
     typed = SCRIPT.replace("\nclass", "\n\nclass").replace("\ndef", "\n\ndef").replace("\nworkers", "\n\nworkers")
@@ -64,6 +66,7 @@ def test_an_interactive_session_has_no_file(shell):
     assert (done.returncode, done.stdout) == (0, PRINTED)
 
 
+@pytest.mark.slow
 def test_a_module_run_by_its_name(shell):
     (shell.folder / "package").mkdir()
     shell.write("package/__init__.py", b"")
@@ -127,6 +130,7 @@ def folder(shell):
     return shell
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", ["0", "2"])
 def test_a_job_by_name_with_arguments_and_a_module_beside_it(folder, workers):
     def printed(*args):
@@ -186,6 +190,7 @@ def test_the_manifest_and_json_name_the_job(folder):
     assert folder.run("inspect", "out").out.startswith(b"output of 1 parts: 5 records, 29 bytes\nok")
 
 
+@pytest.mark.slow
 def test_the_job_file_is_read_as_it_stands_and_nothing_is_left_beside_it(folder):
     """An edit in the same second that changes no size is one that a cache of bytecode would not see."""
     for name in ("PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX"):
@@ -199,6 +204,7 @@ def test_the_job_file_is_read_as_it_stands_and_nothing_is_left_beside_it(folder)
     assert not (folder.folder / "__pycache__").exists()
 
 
+@pytest.mark.slow
 def test_a_job_file_in_a_folder_that_is_called_as_we_are_is_the_users(folder):
     (folder.folder / "mrcore").mkdir()
     folder.write("in", b"a\n")

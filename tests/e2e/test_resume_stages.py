@@ -38,6 +38,7 @@ def pipeline(inputs):
 ARGS = ("run", "job.py:pipeline", "in", "-j", "2", "-o", "out")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("edit", "again"), [
     (lambda job: "# a remark\n" + job, ""),
     (lambda job: job.replace("sorted(pair[1])", "sorted(pair[1], reverse=True)"), "2"),
@@ -79,6 +80,7 @@ def pipeline(inputs):
 '''
 
 
+@pytest.mark.slow
 def test_rows_that_stages_left_for_each_other_are_kept(shell):
     """Those of a join, which native code groups."""
     shell.write("in", b"k,v\n" + b"".join(b"%d,%d\n" % (number % 9, number) for number in range(90)))

@@ -107,6 +107,7 @@ def exact(rows: Rows) -> list[list[object]]:
             for row in rows]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("source", WRITERS)
 @given(st.sampled_from(list(READERS)), ROWS)
 def test_rows_survive(source: str, target: str, rows: Rows) -> None:

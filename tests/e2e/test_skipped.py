@@ -41,6 +41,7 @@ def listed(path) -> list[dict]:
     return [json.loads(line) for line in path.read_bytes().splitlines()]
 
 
+@pytest.mark.slow
 def test_the_list_says_what_errors_would_say(shell):
     shell.write("x.csv", rows_with_faults())
     wanted = said_of(shell, "x.csv")
@@ -101,6 +102,7 @@ def test_python_gets_the_list(shell, monkeypatch):
     assert [len(result.skipped) for result in results] == [len(FAULTS)] * 3  # each row once
 
 
+@pytest.mark.slow
 def test_records_on_which_functions_fail(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x.txt", b"1\n2\nno\n4\n")
@@ -114,6 +116,7 @@ def test_records_on_which_functions_fail(shell, monkeypatch):
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_of_very_many_rows_the_first_are_listed(shell):
     text = "x" * 500
     shell.write("x.csv", ("k,v\n" + f"{text},1\n" * 2000).encode())

@@ -49,6 +49,7 @@ def test_a_program_that_is_started_while_the_job_is_loaded_reads_nothing_either(
     assert shell.run("run", "job.py", stdin_bytes=b"1\n2\n").out == b"lines\t2\n"
 
 
+@pytest.mark.slow
 def test_a_redirected_file_is_read_whole_under_every_name(shell):
     shell.write("job.py", EATER.replace("START", READERS["subprocess"]).encode())
     shell.write("in", b"1\n2\n3\n")
@@ -63,6 +64,7 @@ def test_a_redirected_file_is_read_whole_under_every_name(shell):
     assert run("wordcount", "/dev/stdin", "-j", "1") == b"1\t1\n2\t1\n3\t1\n"
 
 
+@pytest.mark.slow
 def test_a_function_without_a_stream_has_no_terminal_and_no_pipe_of_ours(shell):
     job = EATER.replace('yield "lines", 1', "yield os.readlink('/proc/self/fd/0'), 1").replace("START", "pass")
     shell.write("job.py", job.encode())
@@ -71,6 +73,7 @@ def test_a_function_without_a_stream_has_no_terminal_and_no_pipe_of_ours(shell):
         assert shell.run("run", "job.py", "in", "-j", workers, stdin_bytes=b"not for it").out == b"/dev/null\t1\n"
 
 
+@pytest.mark.slow
 def test_inline_in_a_program_gives_its_input_back(shell):
     shell.write("script.py", b"""
 import os, sys
@@ -230,6 +233,7 @@ def test_a_daemon_of_a_worker_that_fails_ends_with_the_job(shell, how):
     assert ended(shell, 0.2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stop_worker", [False, True])
 def test_a_daemon_ends_when_the_command_is_killed(shell, stop_worker):
     """Its worker ends it, and may be in native code, or stopped."""

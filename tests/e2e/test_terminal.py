@@ -57,6 +57,7 @@ def test_results_and_log_stand_alone_whatever_the_width(shell, monkeypatch, comm
             assert not any("map" in row or "reduce" in row for row in moment.wrapped)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [
     ("wordcount", "-j", "2", "--split", "1", "x"), ("run", "-j", "1", "job.py:Count", "x")
 ])  # fmt: skip
@@ -79,6 +80,7 @@ def test_what_functions_print_in_our_process_stands_alone(shell, monkeypatch):
     assert "\rmrcore: " in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_tracebacks_and_errors_stand_alone(shell, workers):
     shell.write("x", b"a\n")

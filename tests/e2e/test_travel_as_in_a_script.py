@@ -141,6 +141,7 @@ True True 0
 """
 
 
+@pytest.mark.slow
 def test_a_program(shell):
     shell.write("program.py", (DEFINED + SCRIPT).encode())
     done = subprocess.run([sys.executable, "program.py"], cwd=shell.folder, env=shell.env, text=True,
@@ -194,6 +195,7 @@ class Job(mr.MapReduce):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("names", "status", "said"), [
     (["job.py"], 0, b""), (["beside.py"], 1, b"mrcore: a module was edited after the job had begun: %s/beside.py: run"),
 ])  # fmt: skip
@@ -208,6 +210,7 @@ def test_an_edit_during_the_job(shell, names, status, said):
     assert said.replace(b"%s", folder) in done.err and b"ZeroDivisionError" not in done.err
 
 
+@pytest.mark.slow
 def test_a_pipe_as_the_job_file_is_read_once(shell):
     shell.write("job.py", b"import mrcore as mr\nclass Job(mr.MapReduce):\n    def map(self, record, ctx):\n"
                 b"        yield record, int(record)\n")  # fmt: skip

@@ -40,6 +40,7 @@ def write(shell, visits):
     shell.write("x.jsonl", "".join(lines).encode())
 
 
+@pytest.mark.slow
 def test_the_same_bytes_however_it_runs(shell, visits):
     write(shell, visits)
     job = ("aggregate", "--by", "page", "--agg", WHAT)
@@ -146,6 +147,7 @@ def test_correlations_of_two_columns_of_one_type_without_nulls(tmp_path, kind):
     assert found == {"k": "a", "r": aggregated("corr", pairs), "none": None}
 
 
+@pytest.mark.slow
 def test_a_group_may_be_larger_than_the_memory(shell):
     rng = random.Random(2)
     values = [rng.randrange(1 << 40) for _ in range(150_000)]
@@ -162,6 +164,7 @@ def test_a_group_may_be_larger_than_the_memory(shell):
     assert json.loads(row["top_v_100"]) == ordered[:-101:-1]
 
 
+@pytest.mark.slow
 def test_long_texts_in_many_groups_stay_inside_the_memory(shell):
     """The states of these groups take three times as much as the tasks have."""
     rng = random.Random(7)

@@ -70,6 +70,7 @@ print(pids())
     assert first == second == of_words
 
 
+@pytest.mark.slow
 def test_a_job_that_failed_leaves_processes_behind_that_are_sound(program):
     (error,), result = program("""
 def fail(line):
@@ -84,6 +85,7 @@ print(sum(count for _, count in mr.run(Words, "in", executor=LOCAL, split="5K").
     assert result == 3000
 
 
+@pytest.mark.slow
 def test_two_jobs_at_once_from_two_threads(program):
     results = program("""
 found = {}
@@ -100,6 +102,7 @@ print(found[0] == found[1])
     assert results == [True, True]
 
 
+@pytest.mark.slow
 def test_a_module_that_is_edited_between_two_jobs(program, shell):
     shell.write("mine.py", b"ANSWER = 1\ndef answer(line):\n    return ANSWER\n")
     assert program("""
@@ -111,6 +114,7 @@ print(once(mine.answer))
 """) == [1, 22]
 
 
+@pytest.mark.slow
 def test_another_directory_and_other_variables(program, shell):
     (shell.folder / "deeper").mkdir()
     shell.write("deeper/one", b"two\n")
@@ -128,6 +132,7 @@ print(once(where))
 """) == [(b"one", here, None), *((b"two", here + "/deeper", mine) for mine in (None, "new", None))]
 
 
+@pytest.mark.slow
 def test_a_job_after_a_fork_has_processes_of_its_own(program):
     first, forked, again = program("""
 print(pids())
@@ -144,6 +149,7 @@ print(pids())
     assert not first & forked
 
 
+@pytest.mark.slow
 def test_processes_that_died_between_two_jobs_are_replaced(program):
     first, second = program("""
 import signal
@@ -157,6 +163,7 @@ print(pids())
     assert not first & second
 
 
+@pytest.mark.slow
 def test_a_module_that_many_warm_processes_have_loaded_is_edited(program, shell):
     """More of them than a task has attempts."""
     shell.write("mine.py", b"ANSWER = 1\ndef answer(line):\n    return ANSWER\n")
@@ -171,6 +178,7 @@ print(many())
 """) == [{(1, 1)}, {(22, 22)}]
 
 
+@pytest.mark.slow
 def test_threads_and_variables_that_functions_leave_are_not_the_next_jobs(program):
     assert program("""
 def leave(line):
@@ -185,6 +193,7 @@ print([before == once(found), before[1]])
 """) == [[True, None]]
 
 
+@pytest.mark.slow
 def test_a_umask_a_handler_and_a_priority_that_functions_leave_are_not_the_next_jobs(program):
     assert program("""
 import resource, signal

@@ -21,6 +21,7 @@ def expected(corpus, pattern):
     return [(name.encode(), line) for name, text in corpus.items() for line in matching(text, pattern)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pattern", some(PATTERNS[:2], 0))
 def test_matching_lines_stay_in_the_order_of_their_file(examples, corpus, pattern):
     result = examples.same_in_all_ways(examples.load("grep").Grep(pattern), ["books"])
@@ -37,12 +38,14 @@ def test_every_pattern_finds_what_re_finds(examples, corpus, pattern):
     assert module.matching_lines("books", pattern).collect() == [line for _, line in pairs]
 
 
+@pytest.mark.slow
 def test_the_command_prints_files_and_lines(examples, corpus):
     pairs = expected(corpus, "é|slash")
     escaped = [(name, line.replace(b"\\", b"\\\\").replace(b"\t", b"\\t")) for name, line in pairs]
     assert examples.command("grep.py:Grep", ["books"], "é|slash") == b"".join(b"%s\t%s\n" % pair for pair in escaped)
 
 
+@pytest.mark.slow
 def test_lines_alone_are_the_same_file_for_any_split_and_workers(examples, corpus, shell):
     """Without a shuffle there is a part file for each map task, so that one file is what can be compared."""
     module = examples.load("grep")

@@ -2,6 +2,8 @@
 
 import ast
 
+import pytest
+
 
 def expected(corpus):
     """Sorted files of each word."""
@@ -12,6 +14,7 @@ def expected(corpus):
     return {word: sorted(files) for word, files in index.items()}
 
 
+@pytest.mark.slow
 def test_each_word_has_its_files_once_and_sorted(examples, corpus):
     result = examples.same_in_all_ways(examples.load("inverted_index").InvertedIndex(), ["books"])
     found = dict(result.read())
@@ -26,6 +29,7 @@ def test_the_aggregate_keeps_what_it_promises(examples, corpus, shell):
     assert dict(result.read()) == expected(corpus)
 
 
+@pytest.mark.slow
 def test_the_command_prints_words_and_lists(examples, corpus):
     lines = examples.command("inverted_index.py", ["books"]).splitlines(keepends=True)
     index = expected(corpus)

@@ -30,6 +30,7 @@ def expected(left, right):
     return sorted(((key.encode(), rows) for key, rows in found), key=lambda pair: pair[0])
 
 
+@pytest.mark.slow
 def test_each_left_row_meets_each_right_row_of_its_key(examples, tables):
     result = examples.same_in_all_ways(examples.load("join").Join("left.tsv"), INPUTS)
     joined = expected(*tables)
@@ -50,11 +51,13 @@ def test_a_left_file_that_is_not_there_is_said(examples, tables):
         mr.run(examples.load("join").Join("lfet.tsv"), INPUTS, executor=mr.Inline())
 
 
+@pytest.mark.slow
 def test_the_command_prints_keys_and_rows(examples, tables):
     lines = [b"%s\t%s" % (key, repr(rows).replace("\\", "\\\\").encode()) for key, rows in expected(*tables)]
     assert examples.command("join.py", INPUTS, "left.tsv").split(b"\n") == [*lines, b""]
 
 
+@pytest.mark.slow
 def test_an_empty_side_joins_nothing(examples, shell, tables):
     shell.write("none.tsv", b"")
     assert examples.command("join.py", ["none.tsv", "right-1.tsv"], "none.tsv") == b""

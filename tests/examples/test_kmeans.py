@@ -45,18 +45,21 @@ def expected(points, centres):
     }
 
 
+@pytest.mark.slow
 def test_a_step_is_exact(examples, points):
     module = examples.load("kmeans")
     result = examples.same_in_all_ways(lambda inputs: module.means(inputs, CENTRES), INPUTS)
     assert dict(result.read()) == expected(points, CENTRES)
 
 
+@pytest.mark.slow
 def test_the_command_makes_one_step(examples, points):
     texts = [" ".join(map(repr, centre)) for centre in CENTRES]
     lines = [b"%r\t%r" % pair for pair in sorted(expected(points, CENTRES).items())]
     assert examples.command("kmeans.py:step", INPUTS, *texts).split(b"\n") == [*lines, b""]
 
 
+@pytest.mark.slow
 def test_all_steps_end_where_no_centre_moves(examples, points):
     module = examples.load("kmeans")
     centres = CENTRES
@@ -70,6 +73,7 @@ def test_all_steps_end_where_no_centre_moves(examples, points):
     assert centres[2] == CENTRES[2]
 
 
+@pytest.mark.slow
 def test_the_script_prints_a_centre_a_line(examples, shell):
     shell.write("points", b"\n0 0\n0 1\r\n\n9 9\n10 9")
     script = examples.load("kmeans").__file__

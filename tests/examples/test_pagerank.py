@@ -41,12 +41,14 @@ def expected(links, steps):
     return {page.encode(): rank for page, rank in ranks.items()}
 
 
+@pytest.mark.slow
 def test_ranks_are_exactly_those_of_the_formula(examples, links):
     module = examples.load("pagerank")
     result = examples.same_in_all_ways(lambda inputs: module.pagerank(inputs, STEPS), INPUTS)
     assert dict(result.read()) == expected(links, STEPS)
 
 
+@pytest.mark.slow
 def test_the_command_and_a_pipe_print_the_same(examples, links, shell):
     ranks = expected(links, STEPS)
     lines = [b"%s\t%s" % (page.replace(b"\\", b"\\\\"), repr(ranks[page]).encode()) for page in sorted(ranks)]

@@ -31,12 +31,14 @@ def expected(visits):
     return found
 
 
+@pytest.mark.slow
 def test_pauses_of_each_visitor(examples, visits):
     result = examples.same_in_all_ways(examples.load("secondary_sort").Pauses(), INPUTS)
     pairs = list(result.read())
     assert sorted(pairs, key=lambda pair: (pair[0][0].encode(), pair[0][1])) == expected(visits)
 
 
+@pytest.mark.slow
 def test_one_part_has_all_visits_of_a_visitor(examples, visits):
     result = mr.run(examples.load("secondary_sort").Pauses(), INPUTS, "out", reducers=3)
     of_parts = [
@@ -46,6 +48,7 @@ def test_one_part_has_all_visits_of_a_visitor(examples, visits):
     assert sum(map(len, of_parts)) == len(VISITORS) == len(set().union(*of_parts))
 
 
+@pytest.mark.slow
 def test_the_command_and_a_pipe_print_the_same(examples, visits, shell):
     lines = [f"{key!r}\t{value!r}".replace("\\", "\\\\") for key, value in expected(visits)]
     printed = examples.command("secondary_sort.py", INPUTS)

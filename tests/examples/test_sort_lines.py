@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 import mrcore as mr
 
 
@@ -12,12 +14,14 @@ def expected(texts, column):
     return sorted(keyed, key=lambda pair: pair[0])
 
 
+@pytest.mark.slow
 def test_the_parts_one_after_the_other_are_sorted(examples, corpus):
     result = examples.same_in_all_ways(examples.load("sort_lines").SortLines(2), ["books"])
     assert list(result.read()) == expected(corpus.values(), 2)
     assert len(result.outputs) == 3
 
 
+@pytest.mark.slow
 def test_one_file_is_sorted_as_a_whole(examples, corpus, shell):
     texts = []
     for split in (None, "4KiB"):
@@ -27,6 +31,7 @@ def test_one_file_is_sorted_as_a_whole(examples, corpus, shell):
     assert texts[0] == texts[1]
 
 
+@pytest.mark.slow
 def test_the_command_and_a_pipe_print_the_same(examples, corpus):
     printed = examples.command("sort_lines.py", ["books"], "2")
     assert printed.count(b"\n") == len(expected(corpus.values(), 2))
@@ -34,6 +39,7 @@ def test_the_command_and_a_pipe_print_the_same(examples, corpus):
     assert examples.piped("sort_lines.py", whole, "2") == printed
 
 
+@pytest.mark.slow
 def test_more_than_memory_holds_is_the_same_bytes(examples, shell):
     rng = random.Random(3)
     lines = [b"%08x %s" % (rng.getrandbits(20), rng.randbytes(20).hex().encode()) for _ in range(150_000)]

@@ -2,6 +2,8 @@
 
 from collections import Counter
 
+import pytest
+
 
 def test_each_word_is_counted(examples, corpus):
     counts = Counter(word for text in corpus.values() for word in text.split())
@@ -10,6 +12,7 @@ def test_each_word_is_counted(examples, corpus):
     assert result.counters["records_out"] == len(counts) > 400
 
 
+@pytest.mark.slow
 def test_the_command_prints_words_and_counts(examples, corpus):
     counts = Counter(word for text in corpus.values() for word in text.split())
     escaped = sorted((word, word.replace(b"\\", b"\\\\"), count) for word, count in counts.items())

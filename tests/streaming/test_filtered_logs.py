@@ -27,6 +27,7 @@ def quick(monkeypatch):
     monkeypatch.setattr("mrcore.streaming.worker.partition_time.FILTERED_IDLE_S", 0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "workers"), [("where", 1), ("where", 2), ("computed time", 1), ("filter", 1)])
 def test_windows_wait_for_the_times_of_dropped_rows_and_no_longer(tmp_path, name, workers):
     """So a log that lags behind loses no row, and the result is that of the batch job, also after a crash."""
@@ -94,6 +95,7 @@ def test_a_log_that_has_new_dropped_rows_at_each_read_leaves_time_for_the_others
         stream.stop()
 
 
+@pytest.mark.slow
 def test_with_idle_time_goes_on_while_only_dropped_rows_come(tmp_path):
     append(tmp_path / "a.csv", (9, "ann"), (9, "ann"))
     rows = mr.read_csv(tmp_path / "a.csv", schema=SCHEMA, follow=True).where(mr.col("user") != "dropped")

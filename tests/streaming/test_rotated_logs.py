@@ -22,6 +22,7 @@ def ids(folder):
     return sorted(int(line) for line in lines if line != "id")
 
 
+@pytest.mark.slow
 def test_an_open_log_of_a_pattern_holds_windows_and_a_finished_one_does_not(tmp_path):
     (tmp_path / "in").mkdir()
     (tmp_path / "in/done.log").write_text("ts,user\n1,done\n")
@@ -38,6 +39,7 @@ def test_an_open_log_of_a_pattern_holds_windows_and_a_finished_one_does_not(tmp_
     assert totals(tmp_path) == {"a": 4, "b": 3, "done": 1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", some([1, 2], 1))
 def test_a_renamed_log_gives_the_same_rows_after_a_crash(tmp_path, workers):
     log = tmp_path / "app.log"
@@ -65,6 +67,7 @@ def test_a_renamed_log_gives_the_same_rows_after_a_crash(tmp_path, workers):
     assert ids(tmp_path) == [1, 2, 3, 4, 5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMATS)
 def test_nul_padding_is_no_row(tmp_path, form):
     log, (read, line) = tmp_path / "app.log", FORMATS[form]

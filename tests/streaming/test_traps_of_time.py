@@ -45,6 +45,7 @@ def wait_for(folder, rows):
         time.sleep(0.01)
 
 
+@pytest.mark.slow
 def test_the_last_window_of_a_silent_stream_ends_and_what_comes_later_is_late_also_after_a_crash(tmp_path):
     write(tmp_path, (9, "ann"), (9, "bob"))
     write(tmp_path, (9, "ann"), name="b.csv")
@@ -61,6 +62,7 @@ def test_the_last_window_of_a_silent_stream_ends_and_what_comes_later_is_late_al
     assert rows_of(tmp_path) == [("00:00:00", "ann", "2"), ("00:00:00", "bob", "1"), ("00:16:40", "dan", "1")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("times", [(9,), (9, 9, 90_009)], ids=["a single row", "a row behind a quiet night"])
 def test_the_last_row_of_a_silent_stream_comes_out(tmp_path, times):
     write(tmp_path, *[(at, "ann") for at in times])
@@ -87,6 +89,7 @@ def test_a_silent_stream_that_is_drained_gives_the_rows_of_open_windows(tmp_path
     assert [row[1:] for row in rows_of(tmp_path)] == [("ann", "1")]
 
 
+@pytest.mark.slow
 def test_a_window_that_would_have_closed_while_the_stream_was_down_closes_once(tmp_path):
     write(tmp_path, (9, "ann"))
     pid = os.fork()
@@ -122,6 +125,7 @@ def test_a_session_that_two_have_become_comes_out_while_the_stream_runs(tmp_path
     running.drain()
 
 
+@pytest.mark.slow
 def test_a_stream_that_was_stopped_does_not_take_silent_files_for_idle(tmp_path):
     """Rows have come to both, and those of one are far ahead. None of the other one are late."""
     write(tmp_path, (1, "ann"), name="a.csv")
@@ -169,6 +173,7 @@ def test_times_before_1970_and_one_from_the_future_do_no_harm(tmp_path):
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_the_state_of_a_long_stream_stays_small(tmp_path):
     """Each window has other keys and comes in another file."""
     write(tmp_path, (0, "first"))

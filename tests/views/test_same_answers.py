@@ -78,6 +78,7 @@ def test_batch_stream_and_both(tmp_path, name):
         assert views[2][one[0]] == one[1] if isinstance(one, tuple) else views[2][tuple(map(one.get, key))] == one
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["counts", "groups"])
 def test_several_workers_and_reducers(tmp_path, name):
     paths = [tmp_path / "a.csv", tmp_path / "b.csv"]

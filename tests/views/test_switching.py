@@ -53,6 +53,7 @@ def files_in(folder):
     return sorted(path.name.split("-")[0] for path in folder.iterdir())
 
 
+@pytest.mark.slow
 def test_a_batch_job_is_killed_at_each_step_of_its_switch(tmp_path):
     log, folder, versions = tmp_path / "log", tmp_path / "view", set()
     log.write_text("cat\n")
@@ -82,6 +83,7 @@ def test_a_batch_job_is_killed_at_each_step_of_its_switch(tmp_path):
     assert versions == {(True, 0), (True, 1), (False, 1)}
 
 
+@pytest.mark.slow
 def test_a_stream_is_killed_at_each_step_of_a_cut_and_of_dropping_a_generation(tmp_path):
     for step in itertools.count():
         here = tmp_path / str(step)
@@ -118,6 +120,7 @@ def shouted(log):
     return mr.read_text(log, follow=True).words(lower=True).count().changes(every="1ms")
 
 
+@pytest.mark.slow
 def test_a_new_stream_is_killed_at_each_step_until_it_has_replaced_the_old_one(tmp_path):
     log, answers = tmp_path / "log", set()
     log.write_text("Cat cat\n")
@@ -143,6 +146,7 @@ def test_a_new_stream_is_killed_at_each_step_until_it_has_replaced_the_old_one(t
     assert answers == {(True, (b"Cat", 1), (b"cat", 1)), (True, (b"cat", 2)), (False, (b"cat", 2))}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_a_new_stream_replaces_one_that_runs_only_when_it_has_caught_up(tmp_path, workers):
     log, view = tmp_path / "log", mr.View("w", at=tmp_path / "view")
@@ -161,6 +165,7 @@ def test_a_new_stream_replaces_one_that_runs_only_when_it_has_caught_up(tmp_path
         words(log, follow=True).submit(view, state=tmp_path / "old").wait()
 
 
+@pytest.mark.slow
 def test_answers_never_go_back_while_versions_and_epochs_follow_each_other(tmp_path):
     log, folder, seen, is_over = tmp_path / "log", tmp_path / "view", [], threading.Event()
     log.write_text("a b\n")
@@ -290,6 +295,7 @@ def test_readers_see_nothing_of_the_epochs_that_a_start_reads_again(tmp_path, mo
     assert seen == [3, 3, 3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("before", "after"), [(2, 1), (1, 2)])
 def test_another_number_of_workers_adds_the_same_after_a_crash(tmp_path, before, after):
     paths, view = [tmp_path / "a.csv", tmp_path / "b.csv"], mr.View("t", at=tmp_path / "view")

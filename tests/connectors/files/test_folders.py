@@ -182,6 +182,7 @@ def test_what_the_system_had_no_room_to_tell_is_found_all_the_same(folder: Path)
     assert stream.run(2) == ["c: c"]
 
 
+@pytest.mark.slow
 def test_a_year_of_files_takes_a_few_kilobytes(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(known_files, "SLACK_NS", 4_000_000)  # here a day takes some milliseconds
     put(folder, *(f"{number:x}" for number in range(500)))

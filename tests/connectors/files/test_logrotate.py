@@ -279,6 +279,7 @@ def test_a_file_that_may_be_a_copy_or_new_rows_is_left_out_with_a_note(tmp_path,
     stream.followed.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("followed", "move", "loss"), some(
     itertools.product(FOLLOWED, ["create", "copytruncate"], ["rotated out", "moved far away", "one deleted"]), 0, 10, 20
 ))  # fmt: skip

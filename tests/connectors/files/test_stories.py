@@ -141,6 +141,7 @@ def play_folder(folder: Path, stage: Path) -> None:
     play(stream, writer, put, put, move_here, change_one, change_one)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", SEEDS)
 @pytest.mark.parametrize("is_copied", [False, True])
 @pytest.mark.parametrize("followed", ["app.log", ".", "*.log", "*.log*"])
@@ -150,6 +151,7 @@ def test_each_line_of_a_log_is_read_once(tmp_path: Path, followed: str, is_copie
         play_log(tmp_path / str(seed), followed, is_copied)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", SEEDS)
 def test_each_line_of_the_files_of_a_folder_is_read_once(tmp_path: Path, seeds: Iterable[int]) -> None:
     for seed in seeds:
@@ -157,6 +159,7 @@ def test_each_line_of_the_files_of_a_folder_is_read_once(tmp_path: Path, seeds: 
         play_folder(tmp_path / f"in {seed}", tmp_path / str(seed))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lacking", ["watches", "times of birth"])
 def test_a_system_that_tells_less(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lacking: str) -> None:
     """Network file systems and old kernels lack them."""

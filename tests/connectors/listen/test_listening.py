@@ -71,6 +71,7 @@ def test_lines_of_many_senders_stay_whole_and_a_kept_spool_is_a_dataset(tmp_path
     assert rows_of(tmp_path / "out") == rows_of(tmp_path / "batch") != []
 
 
+@pytest.mark.slow
 def test_a_stream_that_is_killed_counts_what_was_sent_once(tmp_path, monkeypatch):
     monkeypatch.setattr(spools, "PART_BYTES", 10_000)
     draw, breaks = random.Random(3), []
@@ -109,6 +110,7 @@ def test_a_stream_that_is_killed_counts_what_was_sent_once(tmp_path, monkeypatch
     assert rows_of(tmp_path / "out") == rows_of(tmp_path / "batch")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", ["before", "behind"])
 @pytest.mark.parametrize("step", ["_publish", "_continue", "release"])
 def test_a_stream_that_dies_at_the_end_of_a_part(tmp_path, monkeypatch, step, where):

@@ -6,6 +6,7 @@ from epoch_world import try_seed
 from tests.simulation import mutants as of
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", of.mutants(of.STREAMS), ids=lambda mutant: mutant.name)
 def test_a_mutant_is_found(mutant):
     """At the seed that ``mutants.txt`` names; where that is out of date, at any: ``mutants --write`` renews it."""

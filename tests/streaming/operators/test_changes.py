@@ -118,6 +118,7 @@ def users_in_files(folder):
     return [users(folder, follow=True).write_csv(folder / "out", run=False)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("action", "where"), thinned(
     ["Close", "WriteJournal", "Publish", "Seal", "Compact"], ["before", "behind"]
 ))  # fmt: skip

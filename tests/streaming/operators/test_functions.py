@@ -23,6 +23,7 @@ def epochs_of(folder, state, take=lambda epoch: None):
     return found
 
 
+@pytest.mark.slow
 def test_a_slow_function_holds_up_the_readers(tmp_path, monkeypatch):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     make_inputs(tmp_path, 1500)
@@ -38,6 +39,7 @@ def test_a_slow_function_holds_up_the_readers(tmp_path, monkeypatch):
     assert slow == epochs_of(tmp_path, "quick"), "and epochs do not grow"
 
 
+@pytest.mark.slow
 def test_several_workers_do_not_read_on_while_a_function_is_slow(tmp_path, small_reads):
     make_inputs(tmp_path, 15_000)
     rows, state = clicks(tmp_path, follow=True), tmp_path / "state"

@@ -55,6 +55,7 @@ SESSIONS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SESSIONS)
 def test_each_row_is_in_a_session_or_late(tmp_path, monkeypatch, name):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
@@ -86,6 +87,7 @@ def both(folder):
     return [counts.write_csv(folder / "out", run=False), rows.late().write_csv(folder / "late", run=False)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kill", "workers"), thinned(
     [("WriteJournal", "behind", 2), ("Publish", "behind", 1), ("Compact", "behind", 1)], [1, 2]
 ))  # fmt: skip

@@ -28,6 +28,7 @@ def program(windows, aggregates, grace, early="0s"):
     return made.where(mr.col("n") > 1).with_columns(twice=mr.col("n") * 2) if aggregates == "numbers" else made
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("windows", "aggregates", "grace"), thinned(WINDOWS, AGGREGATES, ["0s", "9ms"]))
 def test_both_give_the_same_rows_at_each_moment(tmp_path, windows, grace, aggregates):
     sink = program(windows, aggregates, grace).write_jsonl(tmp_path / "out", run=False)

@@ -123,6 +123,7 @@ def test_functions_stand_before_windows(tmp_path, name):
     assert made[0] == made[1] != []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 @pytest.mark.parametrize("windows", [mr.Tumbling("10s"), mr.Sessions("2s")], ids=["fixed", "sessions"])
 def test_functions_get_the_rows_of_native_groups(tmp_path, windows, workers):
@@ -145,6 +146,7 @@ def visits_in_files(folder, **how):
     return counts.agg(n=mr.count()).map(lambda row: {"shown": f"{row['user']} {row['window_end']} {row['n']}"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_functions_behind_windows_of_a_stream_that_dies(tmp_path, workers):
     make_inputs(tmp_path, 2000)
@@ -180,6 +182,7 @@ def last_in_files(folder):
     return [pairs.changes(every="1ms").write_tsv(folder / "out", run=False)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("action", "where"), [("WriteJournal", "behind"), ("Publish", "before"), ("Seal", "behind")])
 def test_pairs_of_a_stream_that_dies_at_an_action(tmp_path, action, where):
     observer = Observer(tmp_path / "out")

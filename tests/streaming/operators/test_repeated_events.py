@@ -50,6 +50,7 @@ REFUSED = {
 """Where streams cannot take a function of the user."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", ["nowhere", "before", "behind"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_what_follows_gets_each_event_once(tmp_path, monkeypatch, kind, place):
@@ -129,6 +130,7 @@ def test_a_stream_whose_ids_need_more_memory_goes_on_with_it(tmp_path, monkeypat
     assert stream("64MiB").drain().rows == 5000
 
 
+@pytest.mark.slow
 def test_late_rows_beside_the_counts_come_once_too(tmp_path, monkeypatch):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     make_files(tmp_path)

@@ -52,6 +52,7 @@ def check(folder, observer, least=6):
     assert len(observer.seen) >= least
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("point", "count"), [
     *thinned([point for point in POINTS if point[0] not in RARE], [1, 2, 7]),
     *[case for point in POINTS if point[0] in RARE for case in some([(point, 1), (point, 2), (point, 7)], 0)],
@@ -84,6 +85,7 @@ def test_a_stream_that_dies_at_an_action_and_again_while_it_recovers(tmp_path):
     assert die_twice(tmp_path / "b", ("Compact", "behind"), ("Assign", "before"), "1ms") == 2
 
 
+@pytest.mark.slow
 def test_a_stream_that_dies_between_the_end_of_its_journal_and_its_last_rows(tmp_path, observer):
     make_inputs(tmp_path, 2000)
     assert ended(start(tmp_path, kill=lambda: die_at_the_end("behind"), drains=True)) == -signal.SIGKILL
@@ -91,6 +93,7 @@ def test_a_stream_that_dies_between_the_end_of_its_journal_and_its_last_rows(tmp
     check(tmp_path, observer)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", ["before", "behind"])
 @pytest.mark.parametrize("method", ["_compact", "_sweep"])
 def test_a_stream_that_dies_while_it_removes_old_state(tmp_path, observer, method, where):
@@ -111,6 +114,7 @@ def die_before_rows_are_journaled():
     StateFolder.append = killed
 
 
+@pytest.mark.slow
 def test_an_observer_sees_rows_that_came_before_their_journal(tmp_path, observer):
     """Else it would prove nothing about the others. The input grows, so another run makes other rows."""
     make_inputs(tmp_path, 100)
@@ -141,6 +145,7 @@ def test_each_pair_of_actions_at_which_a_stream_dies(tmp_path, record_property):
     record_property("soak", f"{sum(kills)} kills of {len(kills)} streams, {places}: {SAME}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["Close", "Publish", "Compact"])
 def test_sessions_of_a_stream_that_dies(tmp_path, observer, monkeypatch, action):
     def visits(folder, **how):

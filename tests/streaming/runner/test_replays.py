@@ -17,6 +17,7 @@ def end(pid):
     return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
 
 
+@pytest.mark.slow
 def test_a_file_that_was_complete_before_a_crash_and_grew_again(tmp_path, monkeypatch):
     monkeypatch.setattr(Followed.__init__, "__defaults__", (0.05, 0.05))  # so long nobody writes to a complete file
     (tmp_path / "in").mkdir()
@@ -52,6 +53,7 @@ def wait_for(folder, rows):
         time.sleep(0.01)
 
 
+@pytest.mark.slow
 def test_a_power_failure_takes_the_end_of_the_journal_and_damages_files(tmp_path):
     make_inputs(tmp_path, 2000)
     assert end(start(tmp_path, kill=("Publish", "behind", 2))) == -signal.SIGKILL
@@ -68,6 +70,7 @@ def test_a_power_failure_takes_the_end_of_the_journal_and_damages_files(tmp_path
     assert lines_of(tmp_path / "out") == lines_of(tmp_path / "batch")
 
 
+@pytest.mark.slow
 def test_a_file_that_is_gone_after_a_crash_is_named(tmp_path):
     (tmp_path / "in").mkdir()
     write(tmp_path, 0)

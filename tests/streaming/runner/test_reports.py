@@ -18,6 +18,7 @@ def test_a_counter_is_reported_at_once_then_once_a_minute_and_at_the_end(capsys)
     assert "has no time: 4 in all: with_time(..., format=)" in untimed
 
 
+@pytest.mark.slow
 def test_a_running_stream_reports_rows_although_no_window_closes_and_counts_on_after_a_crash(
     tmp_path, capsys, monkeypatch
 ):

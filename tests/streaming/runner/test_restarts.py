@@ -117,6 +117,7 @@ def test_a_link_to_the_log_is_followed_when_rotation_points_it_elsewhere(folder)
     assert ids(folder) == [1, 2, 3, 4]
 
 
+@pytest.mark.slow
 @BOTH_ENDS
 @pytest.mark.parametrize(("first", "then"), [
     ("logs/a.log", ["logs/b.txt", "logs/a.log"]), ("logs/*.log", ["logs/*.txt", "logs/*.log", "logs/a.log"]),
@@ -142,6 +143,7 @@ def test_a_rotated_log_that_a_shell_adds_to_the_inputs_is_not_read_again(folder)
     assert ids(folder) == [1, 2, 3, 4]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["a.log", "*.log"])
 @pytest.mark.parametrize("has_snapshot", [False, True])
 def test_on_gap_skips_a_log_that_was_deleted_after_a_crash(folder, name, has_snapshot):

@@ -82,6 +82,7 @@ def test_published_epochs_stay_if_the_old_functions_could_not_be_kept(tmp_path, 
     assert "the old program could not be replayed" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_larger_disorder_reopens_no_window(tmp_path):
     first_run(counts(timed(rows(tmp_path))), tmp_path, crash, executor=mr.Local(workers=2))
     append(tmp_path / "a.csv", (3, "ann"), (45, "ann"), (16, "bob"))
@@ -122,6 +123,7 @@ def test_what_the_state_cannot_survive_is_refused_and_changes_nothing(tmp_path, 
     assert totals(tmp_path) == {"ann": 3, "bob": 3}
 
 
+@pytest.mark.slow
 def test_a_stream_that_listens_is_upgraded_with_another_spelling_of_its_spool(tmp_path):
     def run(spool, line, least, **how):
         heard = mr.listen(f"unix:{tmp_path}/in", spool=tmp_path / spool, format="csv", schema=SCHEMA)

@@ -10,7 +10,7 @@ import time
 
 import pytest
 from dying_worker import DEATH
-from each import some
+from each import some, thinned
 from killed_streams import (
     SAME,
     GrowingInputs,
@@ -54,6 +54,7 @@ def check(folder, observer, ends=files_of):
         assert last_values(folder / "out", ["user"]) == wanted != []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", some(["counts", "all rows", "lists", "sessions", "sessions of all rows"], 0, 2, 3))
 def test_each_number_of_workers_goes_on_with_the_state_of_another(tmp_path, name):
     make_files(tmp_path)
@@ -65,8 +66,10 @@ def test_each_number_of_workers_goes_on_with_the_state_of_another(tmp_path, name
     assert lines_of(tmp_path / "out") == lines_of(tmp_path / "batch") != []
 
 
-@pytest.mark.parametrize("where", ["before", "behind"])
-@pytest.mark.parametrize("message", ["Given", "Cut", "Close", "Merge", "Seal"])
+@pytest.mark.slow
+@pytest.mark.parametrize(("message", "where"), thinned(
+    ["Given", "Cut", "Close", "Merge", "Seal"], ["before", "behind"]
+))  # fmt: skip
 def test_a_worker_that_dies(tmp_path, monkeypatch, observer, message, where):
     make_inputs(tmp_path, 2000)
     count = 2 if where == "behind" and message != "Given" else 1
@@ -79,6 +82,7 @@ def test_a_worker_that_dies(tmp_path, monkeypatch, observer, message, where):
     assert result.rows == len(lines_of(tmp_path / "out"))
 
 
+@pytest.mark.slow
 def test_workers_that_die_of_the_same_row(tmp_path, monkeypatch):
     make_inputs(tmp_path, 100)
     monkeypatch.setenv(DEATH, "0 Cut before 1")
@@ -138,8 +142,10 @@ def play(folder, observer, draw, rounds, ends):
     return killer.kills
 
 
-@pytest.mark.parametrize("turns", some([1, 4], 0))
-@pytest.mark.parametrize("ends", [files_of, sessions_in_files, changes_in_files])
+@pytest.mark.slow
+@pytest.mark.parametrize(("turns", "ends"), some(
+    itertools.product([1, 4], [files_of, sessions_in_files, changes_in_files]), 0, 2
+))  # fmt: skip
 def test_workers_and_coordinators_that_are_killed_at_random(tmp_path, observer, ends, turns):
     assert play(tmp_path, observer, random.Random(15), turns * (2, 4, 1), ends) == 7 * turns
 
@@ -155,6 +161,7 @@ def test_many_that_are_killed_at_random(tmp_path, observer, record_property, end
     record_property("soak", f"{kills} kills of workers and streams while the input grew: {SAME}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rests", [False, True])
 def test_a_stopped_worker_is_not_idle(tmp_path, rests):
     """Its rows are not late, although the other partition has gone on for several idle times.
@@ -202,6 +209,7 @@ def add_words(folder, draw):
             file.writelines([f"{draw.randrange(500)} b\n" for _ in range(400)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", TOTALS)
 def test_totals_belong_to_other_workers_after_a_stop_and_after_a_crash(tmp_path, name):
     draw = random.Random(3)
@@ -267,6 +275,7 @@ def test_logs_that_are_rotated_are_read_by_the_worker_that_had_them(tmp_path):
     assert sum(json.loads(line)["n"] for line in lines_of(tmp_path / "out", head=0)) == 400
 
 
+@pytest.mark.slow
 def test_a_log_is_copied_and_emptied_while_its_reader_has_much_of_another_one(tmp_path):
     """The coordinator finds the copy, and must know how far the log was read."""
     sizes = {"a.log": 3000, "b.log": 1, "c.log": 60_000}
@@ -284,6 +293,7 @@ def test_a_log_is_copied_and_emptied_while_its_reader_has_much_of_another_one(tm
     assert sum(json.loads(line)["n"] for line in lines_of(tmp_path / "out", head=0)) == sum(sizes.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_more_files_than_may_be_open(tmp_path, workers):
     """No window closes before the rows of files that wait."""

@@ -83,6 +83,7 @@ KILLS = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", some(
     KILLS, 0, 3, 4, 7, 9, 10, 13
 ), ids=lambda how: "-".join(map(str, how.get("kill", ["function"]))))  # fmt: skip

@@ -1,12 +1,14 @@
 """Files of old epochs become larger ones, and readers see each row once, at any moment and whatever dies."""
 
 import functools
+import itertools
 import os
 import random
 import signal
 import time
 
 import pytest
+from each import some
 from killed_streams import GrowingInputs, clicks, die_in, ended, make_inputs, start
 
 import mrcore as mr
@@ -82,8 +84,8 @@ def check(folder):
 STEPS = ["_write", "_show", "_list", "_put_away"]
 
 
-@pytest.mark.parametrize("where", ["before", "behind"])
-@pytest.mark.parametrize("step", STEPS)
+@pytest.mark.slow
+@pytest.mark.parametrize(("where", "step"), some(itertools.product(["before", "behind"], STEPS), 0, 4, 5, 6, 7))
 def test_a_process_that_dies_at_a_step(tmp_path, reader, step, where):
     make_inputs(tmp_path, 300)
     writer = GrowingInputs(tmp_path)

@@ -28,6 +28,7 @@ def check(folder):
     assert sorted(found) == lines_of(folder / "batch") != []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kill", [("WriteJournal", "behind", 3), ("Publish", "before", 3), ("Publish", "behind", 3)])
 def test_the_process_dies(tmp_path, kill):
     make_inputs(tmp_path, 1500)

@@ -27,6 +27,7 @@ def restored(folder, runs):
     return totals
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("memory", [1 << 18, 1 << 24], ids=["disk", "memory"])
 def test_totals_survive_a_restart(tmp_path, memory):
     """Snapshots have only what has changed, and a run that no snapshot names any more can be removed."""

@@ -100,6 +100,7 @@ def test_a_table_answers_as_if_rows_had_come_alone(tmp_path, monkeypatch, seed):
     assert in_blocks > 20
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", some(range(12), 0, 1))
 def test_single_rows_of_windows_go_to_disk(tmp_path, monkeypatch, seed):
     """Sessions of any size, in any order, some late, and in a memory for about 20 single rows."""

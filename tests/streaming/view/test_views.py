@@ -54,6 +54,7 @@ def test_rows_of_windows(tmp_path):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("windows", "workers"), thinned([None, mr.Tumbling("1s"), mr.Sessions("1s")], [1, 2]))
 def test_rows_that_do_not_fit_in_memory(tmp_path, monkeypatch, windows, workers):
     def rows(**how):

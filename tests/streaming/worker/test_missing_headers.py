@@ -44,6 +44,7 @@ def test_stream_and_batch_job_read_them_with_the_header_of_the_log(tmp_path, upg
     assert published(tmp_path) == [tuple(row.values()) for row in rows] == expected
 
 
+@pytest.mark.slow
 def test_a_log_of_a_folder_keeps_its_header_although_its_writer_closes_it(tmp_path):
     (tmp_path / "in").mkdir()
     (log := tmp_path / "in/app.log").write_text("id,k\n1,a\n")

@@ -54,6 +54,7 @@ def test_a_folder_of_compressed_files(folder, monkeypatch, kind):
     assert lines_of(folder.parent / "out") == lines_of(folder.parent / "batch") != []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [2, 5])
 def test_a_stream_that_is_killed_within_a_compressed_file(tmp_path, count):
     make_inputs(tmp_path, 2000)

@@ -131,6 +131,7 @@ def windows_of(path, before=lambda rows: rows):
     return rows.with_columns(n=mr.col("n") * 4).window(mr.Tumbling("10s")).agg(total=mr.sum("n"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("before", [lambda rows: rows, lambda rows: rows.filter(lambda row: 1 / row["n"])])
 def test_windows_and_a_batch_job_up_to_a_cut_leave_out_the_same_rows(tmp_path, before):
     (tmp_path / "a.csv").write_text(f"ts,n\n1,1\n2,x\n3,{HUGE}\n4,0\n5,2\n11,3,3\n12,4\n")
@@ -206,6 +207,7 @@ def test_a_rate_is_a_share_of_the_last_rows(tmp_path, bad, good_rows):
     assert (rows_in(tmp_path)[-1]["n"], len(letters(tmp_path))) == (count - len(bad), len(bad))
 
 
+@pytest.mark.slow
 def test_workers_share_one_limit(tmp_path):
     (tmp_path / "in").mkdir()
     for number in range(4):
@@ -277,6 +279,7 @@ def killed(run, action, count, *, is_behind):
     assert ended(pid) == -signal.SIGKILL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("action", "is_behind"), [
     ("letters", False), ("letters", True), ("WriteJournal", True), ("Publish", True), ("Compact", True),
 ])  # fmt: skip

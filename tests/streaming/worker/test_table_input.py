@@ -71,6 +71,7 @@ def test_the_rows_are_those_of_a_batch_job(folder, monkeypatch, form, program):
     assert lines_of(folder.parent / "out") == lines_of(folder.parent / "batch") != []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("action", "form"), thinned([one for one in ACTIONS if one != "End"], FORMS[:2]))
 def test_a_stream_that_is_killed_within_a_row_group(folder, monkeypatch, action, form):
     monkeypatch.setattr(f"mrcore.formats.{'parquet' if form == 'parquet' else 'arrow_ipc'}.BATCH_ROWS", 100)
@@ -90,6 +91,7 @@ def test_a_stream_that_is_killed_within_a_row_group(folder, monkeypatch, action,
     assert lines_of(folder.parent / "out") == lines_of(folder.parent / "batch") != []
 
 
+@pytest.mark.slow
 def test_a_file_counts_when_it_is_complete_and_a_damaged_one_is_named(folder):
     put(folder, "a", "parquet")
     data = put(folder, "b", "parquet").read_bytes()
