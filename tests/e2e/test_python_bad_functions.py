@@ -106,6 +106,7 @@ def test_a_mapper_that_yields_what_is_no_pair_or_no_key(shell, made, workers):
     assert sorted(os.listdir(shell.folder)) == ["in", "job.py"]
 
 
+@pytest.mark.slow
 def test_one_record_of_a_million(shell):
     write_job(shell, "return")
     shell.write("in", b"7\n" * 700_000 + b"bad\n" + b"7\n" * 299_999)
@@ -147,6 +148,7 @@ def test_a_mapper_that_ends_its_process(shell, bad):
     assert sorted(os.listdir(shell.folder)) == ["in", "job.py"]
 
 
+@pytest.mark.slow
 def test_a_workers_own_keyboard_interrupt_is_an_error_of_its_code(shell):
     write_job(shell, "raise KeyboardInterrupt")
     assert "in map" in blamed(shell.run("run", "job.py", "in", "-j", "2"), 1, "KeyboardInterrupt", PLACE)
@@ -169,6 +171,7 @@ ENDLESS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "number"), thinned(
     [*(("2", bad) for bad in ENDLESS), ("0", "sleep"), ("0", "busy")], [signal.SIGINT, signal.SIGTERM]
 ))  # fmt: skip
@@ -192,6 +195,7 @@ def test_a_mapper_that_never_ends_is_interrupted_with_all_its_processes(shell, h
     assert not how or os.listdir(shell.folder / "out") == ["_work"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("workers", "limit"), thinned("012", [(), ("prlimit", "--data=3000000000")]))
 def test_a_fork_that_comes_back_does_no_harm(shell, workers, limit):
     write_job(shell, "os.fork()")
@@ -368,6 +372,7 @@ def test_a_value_that_memory_cannot_hold_is_a_matter_of_the_budget(shell, worker
     assert sorted(os.listdir(shell.folder)) == ["in", "job.py"]
 
 
+@pytest.mark.slow
 def test_a_value_of_40_megabytes_comes_out_where_there_is_room(shell):
     write_job(shell, "yield 1, b'x' * 40_000_000")
     done = shell.run("run", "job.py", "in", "-j", "1", "-o", "out", "--memory", "1GiB")

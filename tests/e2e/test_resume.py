@@ -50,6 +50,7 @@ def test_killed_after_some_map_tasks(job, count):
     resumed_well(job, expected, committed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("task", some(range(REDUCERS), 1))
 def test_killed_in_reduce(job, task):
     expected = job.undisturbed()
@@ -105,6 +106,7 @@ sys.exit(status)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(16) if LARGE else (3,))
 def test_killed_at_each_call_that_changes_a_file(job, part):
     """What the coordinator does to files and folders of its output, and the point before each of them as the last."""
@@ -135,6 +137,7 @@ def test_killed_at_each_call_that_changes_a_file(job, part):
         assert all(job.marks(("map", "reduce")[stage])[task] == 1 for stage, task in committed), at
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", some([signal.SIGINT, signal.SIGTERM], 0))
 def test_stopped_by_a_signal(job, number):
     expected = job.undisturbed()
@@ -160,6 +163,7 @@ def test_nothing_to_resume_begins(job):
     assert job.marks() == EACH_ONCE
 
 
+@pytest.mark.slow
 def test_an_empty_folder_is_begun_in_and_an_output_that_is_whole_stays_as_it_is(job):
     expected = job.undisturbed()
     os.mkdir(job.folder / "out")
@@ -169,6 +173,7 @@ def test_an_empty_folder_is_begun_in_and_an_output_that_is_whole_stays_as_it_is(
     assert (job.output(), job.marks()) == (expected, ran), "nothing ran"
 
 
+@pytest.mark.slow
 def test_two_coordinators_of_one_output(job):
     """The second is refused as long as the first one lives. Its lock goes with it, however it ends."""
     expected = job.undisturbed()
@@ -200,6 +205,7 @@ DAMAGES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tasks", [[(0, task) for task in range(FILES)], [(1, 0), (1, 1)]], ids=["maps", "reduces"])
 def test_outputs_that_are_damaged_are_made_again(shell, killed, tasks):
     """In each of the ways, of as many tasks at once as were done."""
@@ -213,6 +219,7 @@ def test_outputs_that_are_damaged_are_made_again(shell, killed, tasks):
         resumed_well(job, job.expected, committed, redone)
 
 
+@pytest.mark.slow
 def test_outputs_that_were_damaged_when_all_was_done(job):
     """Killed as it committed, with a part moved already: what that needs is made again, from the start."""
     expected = job.undisturbed()
@@ -237,6 +244,7 @@ sys.exit(main())
 """
 
 
+@pytest.mark.slow
 def test_killed_in_the_second_of_two_shuffles(shell):
     job = MarkedJob(shell, "job.py:pipeline")
     expected = job.undisturbed()
@@ -249,6 +257,7 @@ def test_killed_in_the_second_of_two_shuffles(shell):
     assert job.marks("first") == {}, "the first shuffle was done"
 
 
+@pytest.mark.slow
 def test_a_work_folder_that_is_deleted_under_a_job(job):
     job.hold(f"map.{FILES - 1}")
     with job.start() as process:
@@ -274,6 +283,7 @@ def test_nothing_of_a_resumed_job_depends_on_how_it_is_run(shell, killed):
     resumed_well(job, job.expected, committed)
 
 
+@pytest.mark.slow
 def test_what_is_gone_on_with_stays_where_the_new_run_does_not_begin(shell, killed):
     """A signal or an error before the new run has begun costs nothing of what the old one did."""
     job = killed.get(shell)

@@ -85,6 +85,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.slow
 def test_a_program_of_pythons_and_the_values_its_functions_hold(shell):
     job = MarkedJob(shell)
     for number in range(FILES):
@@ -117,6 +118,7 @@ def tried(job, where):
     return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", some(["journal", "identity", "disk", "program-0"], 0, 3))
 def test_files_of_the_work_folder_that_are_cut(shell, job, name):
     """At some bytes, of a journal at each one where there is time: a whole result, or a clear line."""
@@ -136,6 +138,7 @@ def test_files_of_the_work_folder_that_are_cut(shell, job, name):
     assert job.output() == job.expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", some(["journal", "identity", "disk", "program-0"], 0, 3))
 def test_files_of_the_work_folder_with_another_bit(shell, job, name):
     path = job.folder / "out" / "_work" / ("journal/journal" if name == "journal" else name)

@@ -102,6 +102,7 @@ def answer(folder):
     return b"".join(sorted(b"".join(parts).splitlines(keepends=True)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("turns", some([6, 60], 0))
 def test_a_signal_at_any_moment(shell, text, counted, turns):
     """The moments are drawn; what counts is what is left, for a job may also be through already."""
@@ -135,6 +136,7 @@ def test_a_signal_at_any_moment(shell, text, counted, turns):
             shutil.rmtree(shell.folder / "out")
 
 
+@pytest.mark.slow
 def test_a_signal_while_nobody_reads_the_output(shell, text):
     shell.write("in", text * 2)
     with shell.start("wordcount", "-j", "2", "in") as process:
@@ -146,6 +148,7 @@ def test_a_signal_while_nobody_reads_the_output(shell, text):
     assert shell.gone()
 
 
+@pytest.mark.slow
 def test_a_request_to_end_that_comes_twice_as_timeout_sends_it(shell, fifos):
     with shell.start("wordcount", *fifos, "-j", "2") as process:
         wait_for(lambda: fifos.opened())
@@ -155,6 +158,7 @@ def test_a_request_to_end_that_comes_twice_as_timeout_sends_it(shell, fifos):
         stopped(shell, process, signal.SIGTERM, fifos)
 
 
+@pytest.mark.slow
 def test_signals_that_were_ignored_stay_ignored(shell, text, counted):
     shell.write("in", text)
     os.mkfifo(shell.folder / "fifo")
@@ -165,6 +169,7 @@ def test_signals_that_were_ignored_stay_ignored(shell, text, counted):
     assert (done.status, done.out, done.err) == (0, counted, b"")
 
 
+@pytest.mark.slow
 def test_children_that_the_system_reaps(shell, text, counted):
     """A parent that ignores SIGCHLD hands that down; then nobody can wait for a worker."""
     shell.write("in", text)
@@ -172,6 +177,7 @@ def test_children_that_the_system_reaps(shell, text, counted):
     assert (done.status, done.out, done.err) == (0, counted, b"")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("args", some([[], ["-o", "out"], ["--single", "-o", "out"]], 0, 1), ids=str)
 def test_a_worker_that_is_killed_ends_the_job_with_its_name(shell, fifos, args):
     with shell.start("wordcount", "-j", "2", *fifos, *args) as process:
@@ -186,6 +192,7 @@ def test_a_worker_that_is_killed_ends_the_job_with_its_name(shell, fifos, args):
     assert sorted(os.listdir(shell.folder)) == fifos
 
 
+@pytest.mark.slow
 def test_workers_end_with_a_parent_that_is_killed_and_the_next_job_sweeps(shell, fifos):
     shell.write("x", b"a")
     for _ in range(2):
@@ -202,6 +209,7 @@ def test_workers_end_with_a_parent_that_is_killed_and_the_next_job_sweeps(shell,
     assert os.listdir(shell.tmp) == []
 
 
+@pytest.mark.slow
 def test_a_folder_that_a_killed_job_left_is_refused_and_can_be_replaced(shell, fifos):
     shell.write("x", b"a")
     with shell.start("wordcount", *fifos, "-j", "2", "-o", "out") as process:
@@ -214,6 +222,7 @@ def test_a_folder_that_a_killed_job_left_is_refused_and_can_be_replaced(shell, f
     assert sorted(os.listdir(shell.folder / "out")) == ["_SUCCESS", "_identity", "_manifest.json", "part-00000"]
 
 
+@pytest.mark.slow
 def test_a_reader_that_leaves_early_stops_the_job_quietly(shell):
     rng = random.Random(3)
     shell.write("in", b" ".join(b"%x" % rng.getrandbits(60) for _ in range(100_000)))
