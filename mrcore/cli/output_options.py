@@ -6,11 +6,13 @@ import argparse
 
 from mrcore.formats.registry import FORMATS
 
+OUTPUT_FORMATS = ("csv", "tsv", *[name for name in FORMATS if name != "csv"])
+
 
 def add_output_format(group: argparse._ActionsContainer) -> None:
     """Adds all of them."""
     group.add_argument(
-        "--to", choices=("csv", "tsv", *[name for name in FORMATS if name != "csv"]),
+        "--to", choices=OUTPUT_FORMATS,
         help="output format (default: by file name, else csv, for rows; tsv for counts and pairs)",
     )  # fmt: skip
     group.add_argument(

@@ -17,7 +17,8 @@ from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping, Lookup
 from mrcore.engine.udf.program import BatchFunction
-from mrcore.formats.row_form import Arrow, Csv, JsonLines, Parquet
+from mrcore.formats.registry import FORMATS
+from mrcore.formats.row_form import Csv, file_format
 from mrcore.plan import functions
 from mrcore.plan.functions import row_functions
 from mrcore.plan.functions.row_makers import RowMaker
@@ -97,8 +98,6 @@ STEPS_SHOWN = 12
 DEPTH_MAX = 30  # nodes below this depth are not indented further
 
 _KINDS = {"map_record": "map", "batches": "map_batches"}  # the public names of these calls
-_WRITE_METHODS = {"arrow": "ipc", "tabs": "tsv"}  # formats whose write_*() method has another name
-_FORMS = {Csv: "csv", JsonLines: "jsonl", Parquet: "parquet", Arrow: "ipc"}
 _TimeNode = Changes | EventTime | Clocked | InWindows | InSessions | LateForDays | LateForSessions
 _DISORDER, _FUTURE = 5 * UNITS["s"], UNITS["h"]  # the defaults of with_time()
 _LATER_OPTIONS = (
@@ -148,15 +147,22 @@ def show_tree(plan: Node) -> str:
     return "\n".join(lines)
 
 
+def _show_io(verb: str, name: str, arguments: str) -> str:
+    """Returns the call that reads or writes a format: of its own function, if it has one."""
+    if method := FORMATS[name].method if name in FORMATS else name:
+        return f"{verb}_{method}({arguments})"
+    return f"{verb}_files({arguments}{', ' if arguments else ''}format={name!r})"
+
+
 def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     """Returns the call that built a node, with at most ``most`` characters of each expression."""
     if isinstance(node, Scan) and node.form is not None and node.column is not None:
-        return f"read_{_FORMS[type(node.form)]}({_show_paths(node.paths)}).field({node.column.name!r})"
+        return f"{_show_io('read', file_format(node.form).name, _show_paths(node.paths))}.field({node.column.name!r})"
     if isinstance(node, Scan):
         return f"read_text({_show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
     if isinstance(node, Table):
         given = _show_read_options(node) if isinstance(node, FollowedTable) else ""
-        return f"read_{_FORMS[type(node.form)]}({_show_paths(node.paths)}{given})"
+        return _show_io("read", file_format(node.form).name, _show_paths(node.paths) + given)
     if isinstance(node, Where):
         return f"where({show(node.condition, most)})"
     if isinstance(node, Order):
@@ -278,7 +284,7 @@ def _show_deduplication(clock: Clock) -> str:
 
 def _show_sink(node: Node) -> str:
     if isinstance(node, Write):
-        return f"write_{_WRITE_METHODS.get(node.format, node.format)}({'single=True' if node.single else ''})"
+        return _show_io("write", node.format.replace("tabs", "tsv"), "single=True" if node.single else "")
     if isinstance(node, Collect):
         return "collect()" if node.limit is None else f"take({node.limit})"
     return "sum()" if isinstance(node, Total) else f"{type(node).__name__.lower()}()"
@@ -393,7 +399,7 @@ def _show_read(read: Text | Rows | Objects | Output | LeftRows | Stored) -> str:
     if isinstance(read, Rows):
         some = "" if read.sample is None else f" ▸ sample {read.sample.fraction}"
         columns = ", ".join(f"{column.name.lstrip(HIDDEN)} {column.type}" for column in read.columns) or "no column"
-        return f"{_FORMS[type(read.form)]} ▸ {columns}{some}"
+        return f"{file_format(read.form).method or file_format(read.form).name} ▸ {columns}{some}"
     if isinstance(read, Text):
         return f"text ▸ {_show_tokens(read.keys)}"
     if isinstance(read, Stored):

@@ -14,6 +14,7 @@ import msgspec
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Grouping, columns_after, columns_used, prune
 from mrcore.errors import UsageError
+from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, Csv
 from mrcore.plan.nodes import (
     Apply,
@@ -422,7 +423,7 @@ class _Lowering:
 
                 code = line_of(node.format, node.columns)
                 stage = self._finish(stage, ordered=ordered) if stage.native else stage
-                is_table = node.single and node.format in ("arrow", "parquet") and can_be_left(node.columns)
+                is_table = node.single and node.format in COLUMNAR and can_be_left(node.columns)
                 if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
                     stage = self._materialize(stage, node.columns, ordered=ordered)
                 if node.folders:
