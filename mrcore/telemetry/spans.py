@@ -14,16 +14,16 @@ from typing import NamedTuple
 
 from xxhash import xxh3_64_hexdigest, xxh3_128_hexdigest
 
+from mrcore.storage.history_timeline import NUMBERS, RUNNING, TIME_MAX, UNKNOWN, Timeline, count_in, text_in
 from mrcore.telemetry.sampling import TaskSampler
-from mrcore.telemetry.timeline import NUMBERS, RUNNING, TIME_MAX, UNKNOWN, Timeline, count_in, text_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
     from typing import Any
 
+    from mrcore.storage.history_timeline import Attempt
     from mrcore.telemetry.sampling import Task
-    from mrcore.telemetry.timeline import Attempt
 
 Attributes = dict[str, str | int]
 ERROR_LETTERS = 1024

@@ -9,12 +9,12 @@ import itertools
 from datetime import datetime
 
 from mrcore.storage.history_reader import RUNNING
+from mrcore.storage.history_timeline import Timeline, count_in, text_in
 from mrcore.telemetry.chrome import encode_chrome
 from mrcore.telemetry.otlp_json import JsonRequests
 from mrcore.telemetry.perfetto import encode_perfetto
 from mrcore.telemetry.spans import SpanTree, origin_of
 from mrcore.telemetry.stamped_log import StampedLog
-from mrcore.telemetry.timeline import Timeline, count_in, text_in
 from mrcore.telemetry.tracks import Tracks
 
 TYPE_CHECKING = False

@@ -12,13 +12,13 @@ from typing import NamedTuple
 
 from xxhash import xxh3_64_hexdigest
 
-from mrcore.telemetry.timeline import NUMBERS, TimelineReader, count_in, text_in
+from mrcore.storage.history_timeline import NUMBERS, TimelineReader, count_in, text_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from mrcore.telemetry.timeline import Attempt, Stage
+    from mrcore.storage.history_timeline import Attempt, Stage
 
 Arguments = dict[str, str | int]
 NAME_LETTERS = 80  # of an instant

@@ -4,7 +4,8 @@ import sys
 
 import pytest
 
-from mrcore.telemetry import sampling, timeline
+from mrcore.storage import history_timeline as timeline
+from mrcore.telemetry import sampling
 from mrcore.telemetry.otlp_json import JsonRequests
 from mrcore.telemetry.otlp_protobuf import ProtobufRequests
 from mrcore.telemetry.spans import SpanTree, origin_of
