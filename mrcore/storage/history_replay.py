@@ -1,8 +1,7 @@
-"""Makes the phases, workers and attempts of a job, with their times, from the events of its record.
+"""Loads all phases, workers and attempts of a job from its history.
 
-``mrcore jobs show``, ``mrcore jobs logs`` and ``mrcore trace`` begin with this pass over the events. If no event says
-how an attempt ended, it lasts until now if the job still runs, and until the last event if the job crashed. Cost: about
-1 KB for each attempt.
+``mrcore jobs show`` and ``mrcore jobs logs`` use it. An attempt without an end event lasts until now if the job is
+running, and until the last event if the job crashed. Cost: about 1 KB for each attempt.
 """
 
 from __future__ import annotations
@@ -10,8 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from mrcore.ids import parse_attempt, parse_step
-from mrcore.storage.history_reader import RUNNING, text_of
+from mrcore.storage import history_timeline
+from mrcore.storage.history_reader import RUNNING
+from mrcore.storage.history_timeline import Timeline, TimelineReader, count_in, text_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from typing import Any
 
     from mrcore.storage.history_reader import Event, StoredJob
+    from mrcore.storage.history_timeline import Stage
 
-NUMBERS = ("bytes_in", "bytes_out", "records_in", "records_out")
-COMMITTED, UNKNOWN = "committed", "unknown"
+NUMBERS, COMMITTED = history_timeline.NUMBERS, history_timeline.COMMITTED
 OPEN = ""
 """The outcome of an attempt if no event says how it ended."""
 
@@ -93,8 +93,8 @@ def replay_of(job: StoredJob) -> Replay:
     return Replay(job.events(), now_ns)
 
 
-class Replay:
-    """The state after all events.
+class Replay(TimelineReader):
+    """The phases, workers and attempts of a job after its last event.
 
     Args:
         now_ns: the time since the job began, if it still runs.
@@ -106,22 +106,18 @@ class Replay:
         self.attempts: list[Attempt] = []  # in the order in which they started
         self.notes: list[Note] = []  # notes without a known attempt
         self.counters: dict[str, Any] = {}
-        self.last_ns = 0
         self.left_out = False  # whether events past the limit of the record are missing
-        self._open: dict[str, Attempt] = {}
         self._latest: dict[str, Attempt] = {}
         self._by_stage: dict[tuple[int, int, int], Phase] = {}
-        take = {
-            "phase": self._phase, "worker": self._worker, "worker_ended": self._worker_ended, "start": self._start,
-            "end": self._end, "note": self._note, "counters": self._counters, "left_out": self._left_out,
-        }  # fmt: skip
+        self._timeline = Timeline(self)
         for t_ns, name, fields in events:
-            self.last_ns = max(self.last_ns, t_ns)  # events are in order, but a forged record may have others
-            if name in take:
-                take[name](self.last_ns, fields)
-        self.last_ns = max(self.last_ns, now_ns)
-        for attempt in self._open.values():
-            attempt.end_ns = self.last_ns
+            self._timeline.take(t_ns, name, fields)
+            self.left_out |= name == "left_out"
+            if name == "counters":
+                counters = fields.get("counters", fields)
+                self.counters = counters if isinstance(counters, dict) else {}
+        self._timeline.finish(now_ns, OPEN)
+        self.last_ns = self._timeline.last_ns
         self._end_phases()
 
     def label(self, attempt: Attempt) -> str:
@@ -141,83 +137,54 @@ class Replay:
         """How many steps had a phase."""
         return len({phase.step for phase in self.phases})
 
-    def _phase(self, t_ns: int, fields: dict[str, Any]) -> None:
-        step, repeat = parse_step(text_of(fields.get("step"))) or (0, 0)
-        stage = _number(fields.get("stage"))
-        phase = Phase(text_of(fields.get("name")), step, repeat, stage, _number(fields.get("tasks")), t_ns)
-        self.phases.append(phase)
-        self._by_stage[step, repeat, stage] = phase
+    def on_stage(self, stage: Stage) -> None:
+        """Adds a phase."""
+        place = stage.step, stage.repeat, stage.number
+        self._by_stage[place] = Phase(stage.name, *place, stage.tasks, self._timeline.last_ns)
+        self.phases.append(self._by_stage[place])
 
-    def _worker(self, t_ns: int, fields: dict[str, Any]) -> None:
-        self.workers.append(Worker(text_of(fields.get("worker")), _number(fields.get("pid")), t_ns))
+    def on_worker(self, worker: str) -> None:
+        """Adds a worker."""
+        self.workers.append(Worker(worker, self._timeline.workers[worker][0], self._timeline.last_ns))
 
-    def _worker_ended(self, t_ns: int, fields: dict[str, Any]) -> None:
-        name = text_of(fields.get("worker"))
-        lives = [worker for worker in self.workers if worker.name == name and worker.end_ns < 0]
-        if not lives:
-            self.workers.append(worker := Worker(name, 0, t_ns))
-            lives = [worker]
-        lives[-1].end_ns, lives[-1].how = t_ns, text_of(fields.get("how"))
+    def on_worker_end(self, t_ns: int, worker: str, how: str, stamp: int) -> None:
+        """Ends the latest incarnation of a worker."""
+        alive = [one for one in self.workers if one.name == worker and one.end_ns < 0]
+        if alive:
+            alive[-1].end_ns, alive[-1].how = t_ns, how
+        else:
+            self.workers.append(Worker(worker, 0, t_ns, t_ns, how))
 
-    def _start(self, t_ns: int, fields: dict[str, Any]) -> None:
-        key = text_of(fields.get("attempt"))
-        try:
-            name = parse_attempt(key)
-        except ValueError:
-            return
-        if (found := parse_step(name.job)) is None:
-            return
-        if key in self._open:
-            self._close(key, t_ns, UNKNOWN)
-        attempt = Attempt(key, *found, *name[1:], text_of(fields.get("worker")), t_ns, t_ns)
-        attempt.speculative, attempt.stamp = fields.get("speculative") is True, _stamp(fields.get("at"))
-        self.attempts.append(attempt)
-        self._open[key] = self._latest[key] = attempt
-        if phase := self.phase_of(attempt):
-            phase.attempts.append(attempt)
+    def on_start(self, attempt: history_timeline.Attempt) -> None:
+        """Adds an attempt."""
+        stage = attempt.stage
+        kept = self._latest[attempt.key] = Attempt(
+            attempt.key, stage.step, stage.repeat, stage.number, attempt.task, attempt.number, attempt.worker,
+            attempt.start_ns, speculative=attempt.speculative, stamp=attempt.stamp,
+        )  # fmt: skip
+        self.attempts.append(kept)
+        if phase := self.phase_of(kept):
+            phase.attempts.append(kept)
 
-    def _end(self, t_ns: int, fields: dict[str, Any]) -> None:
-        key = text_of(fields.get("attempt"))
-        if key not in self._open:  # its start is in a line that does not parse
-            return
-        attempt = self._close(key, t_ns, text_of(fields.get("outcome")) or UNKNOWN)
-        attempt.error = text_of(fields.get("error"))
-        attempt.numbers = {name: _number(fields[name]) for name in NUMBERS if name in fields}
+    def on_end(self, attempt: history_timeline.Attempt) -> None:
+        """Stores the result of an attempt."""
+        kept, fields = self._latest[attempt.key], attempt.ending
+        kept.end_ns, kept.outcome, kept.error = attempt.end_ns, attempt.outcome, text_in(fields.get("error"))
+        kept.numbers = {name: count_in(fields[name]) for name in NUMBERS if name in fields}
         log = fields.get("log")
         if isinstance(log, list) and len(log) == 2 and all(type(at) is int for at in log) and 0 <= log[0] <= log[1]:
-            attempt.log = (log[0], log[1])
+            kept.log = (log[0], log[1])
 
-    def _close(self, key: str, t_ns: int, outcome: str) -> Attempt:
-        attempt = self._open.pop(key)
-        attempt.end_ns, attempt.outcome = t_ns, outcome
-        return attempt
+    def on_note(self, t_ns: int, attempt: history_timeline.Attempt | None, kind: str, text: str, stamp: int) -> None:
+        """Adds a note to its attempt."""
+        self.on_late_note(t_ns, "" if attempt is None else attempt.key, kind, text, stamp)
 
-    def _note(self, t_ns: int, fields: dict[str, Any]) -> None:
-        note = Note(t_ns, text_of(fields.get("kind")), text_of(fields.get("text")), _stamp(fields.get("at")))
-        attempt = self._latest.get(text_of(fields.get("attempt")))
-        (self.notes if attempt is None else attempt.notes).append(note)
-
-    def _counters(self, t_ns: int, fields: dict[str, Any]) -> None:
-        counters = fields.get("counters", fields)
-        self.counters = counters if isinstance(counters, dict) else {}
-
-    def _left_out(self, t_ns: int, fields: dict[str, Any]) -> None:
-        self.left_out = True
+    def on_late_note(self, t_ns: int, key: str, kind: str, text: str, stamp: int) -> None:
+        """Adds a note to the latest attempt of that name, or else to the job."""
+        self._latest.get(key, self).notes.append(Note(t_ns, kind, text, stamp))
 
     def _end_phases(self) -> None:
         """Ends each phase with its last attempt, and a phase without attempts where the next one begins."""
         starts = [phase.start_ns for phase in self.phases[1:]] + [self.last_ns]
         for phase, next_ns in zip(self.phases, starts, strict=False):
             phase.end_ns = max((attempt.end_ns for attempt in phase.attempts), default=next_ns)
-
-
-def _stamp(value: object) -> int:
-    """Returns a stamp, or 0 if there is none that could be the time of an event."""
-    return value if type(value) is int and 0 <= value < 1 << 63 else 0
-
-
-def _number(value: object) -> int:
-    """Returns a value of a record as a whole number; 0 if it is none."""
-    if isinstance(value, str):
-        return int(value) if value.isdecimal() and value.isascii() and len(value) < 10 else 0
-    return value if type(value) is int else 0

@@ -1,8 +1,8 @@
-"""Follows the events of a job's history, and tells a reader of attempts as they start and end.
+"""Parses the events of a job's history, and reports stages, workers and attempts to a reader.
 
-All kinds of traces begin here, those of a running job and those of its record, so they cannot disagree. Unlike
-:mod:`mrcore.storage.history_replay`, it keeps only the attempts that run: its memory does not grow with the tasks of a
-job. It trusts no event (``docs/reference/formats/history.md``), and time never goes back in what it tells.
+Traces of running and finished jobs, and :mod:`mrcore.storage.history_replay`, share this parser, so they cannot
+disagree. It keeps only the running attempts: each reader stores what it needs. It validates every field
+(``docs/reference/formats/history.md``), and the times that it reports never decrease.
 """
 
 from __future__ import annotations
@@ -91,7 +91,10 @@ class Attempt:
 
 
 class TimelineReader:
-    """Hears what a timeline finds. This base class does nothing."""
+    """The callbacks of a :class:`Timeline`. By default they do nothing."""
+
+    def on_stage(self, stage: Stage) -> None:
+        """A stage starts."""
 
     def on_worker(self, worker: str) -> None:
         """A worker begins to work for the job."""
@@ -106,18 +109,23 @@ class TimelineReader:
         """An attempt has ended, or the events have. Nothing changes it any more."""
 
     def on_late_commit(self, task: str) -> None:
-        """A task is committed by an attempt that had ended, as one does that others have checked."""
+        """A task is committed by an attempt that had ended, which happens when results are verified."""
 
     def on_note(self, t_ns: int, attempt: Attempt | None, kind: str, text: str, stamp: int) -> None:
-        """A function has said something; without an attempt if that does not run."""
+        """A user function has logged a text. ``attempt`` is None if it is not running."""
+
+    def on_late_note(self, t_ns: int, key: str, kind: str, text: str, stamp: int) -> None:
+        """A text arrives for an attempt that is not running."""
+        self.on_note(t_ns, None, kind, text, stamp)
 
 
 class Timeline:
-    """See the module.
+    """Matches the start and end events of attempts, and calls a :class:`TimelineReader`.
 
     Attributes:
         stages: in the order in which they began.
         trace, ending: the fields of the events ``trace`` and ``ended``, unchecked; none as long as there is none.
+        workers: process ID and host, by name.
         last_ns: the time of the last event.
     """
 
@@ -126,11 +134,11 @@ class Timeline:
         self.stages: dict[str, Stage] = {}
         self.trace: Mapping[str, Any] = {}
         self.ending: Mapping[str, Any] = {}
+        self.workers: dict[str, tuple[int, str]] = {}
         self.last_ns = 0
         self._named: dict[str, Stage] = {}  # by the beginning of the names of attempts, which has several spellings
-        self._workers: dict[str, tuple[int, str]] = {}  # process and host
         self._open: OrderedDict[str, Attempt] = OrderedDict()
-        self._takers: dict[str, Callable[[Mapping[str, Any]], None]] = {
+        self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
             "start": self._start, "end": self._end, "phase": self._phase, "worker": self._worker, "note": self._note,
             "worker_ended": self._worker_ended, "trace": self._trace, "ended": self._ended,
         }  # fmt: skip
@@ -139,8 +147,8 @@ class Timeline:
         """Takes the next event."""
         if self.last_ns < t_ns < TIME_MAX:
             self.last_ns = t_ns
-        if (take := self._takers.get(name)) is not None:
-            take(fields)
+        if (handle := self._handlers.get(name)) is not None:
+            handle(fields)
 
     def finish(self, t_ns: int, outcome: str) -> None:
         """Ends the attempts without an end, at a time and with an outcome."""
@@ -163,10 +171,11 @@ class Timeline:
     def _phase(self, fields: Mapping[str, Any]) -> None:
         if (stage := self._stage(text_in(fields.get("step", "0")), count_in(fields.get("stage")))) is not None:
             stage.name, stage.tasks = stage.name or text_in(fields.get("name")), count_in(fields.get("tasks"))
+            self._reader.on_stage(stage)
 
     def _worker(self, fields: Mapping[str, Any]) -> None:
         name = text_in(fields.get("worker"))
-        self._workers[name] = count_in(fields.get("pid")), text_in(fields.get("host"))
+        self.workers[name] = count_in(fields.get("pid")), text_in(fields.get("host"))
         self._reader.on_worker(name)
 
     def _worker_ended(self, fields: Mapping[str, Any]) -> None:
@@ -189,7 +198,7 @@ class Timeline:
             self._close(self._open.popitem(last=False)[1], UNKNOWN)
         attempt = Attempt(key, stage, int(words[1]) % TIME_MAX, int(words[2]) % TIME_MAX, self.last_ns)
         attempt.worker, attempt.stamp = text_in(fields.get("worker")), count_in(fields.get("at"))
-        attempt.pid, attempt.host = self._workers.get(attempt.worker, (0, ""))
+        attempt.pid, attempt.host = self.workers.get(attempt.worker, (0, ""))
         attempt.speculative = fields.get("speculative") is True
         self._open[key] = attempt
         self._reader.on_start(attempt)
@@ -208,8 +217,12 @@ class Timeline:
         self._reader.on_end(attempt)
 
     def _note(self, fields: Mapping[str, Any]) -> None:
-        attempt, kind = self._open.get(text_in(fields.get("attempt"))), text_in(fields.get("kind"))
-        self._reader.on_note(self.last_ns, attempt, kind, text_in(fields.get("text")), count_in(fields.get("at")))
+        key = text_in(fields.get("attempt"))
+        note = text_in(fields.get("kind")), text_in(fields.get("text")), count_in(fields.get("at"))
+        if key in self._open:
+            self._reader.on_note(self.last_ns, self._open[key], *note)
+        else:
+            self._reader.on_late_note(self.last_ns, key, *note)
 
 
 def text_in(value: object) -> str:
