@@ -74,41 +74,22 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _result_of(text: str) -> tuple[str, Any]:
-    """Returns the name and the aggregate of ``NAME=FUNCTION:COLUMN``; name and column may be missing."""
-    from mrcore.engine.row_spec import FUNCTIONS
+    """Returns the name and the aggregate of ``[NAME=]FUNCTION[:COLUMN[:ARGUMENT]]``."""
+    from mrcore.engine.aggregates.registry import AGGREGATES
 
     name, _, what = text.rpartition("=")
     function, _, column = what.partition(":")
-    if function not in FUNCTIONS:
-        near = did_you_mean(function, FUNCTIONS)
-        raise UsageError(f"no aggregate {function!r}{near}: there are {', '.join(FUNCTIONS)}")
-    return name or what.replace(":", "_"), _aggregate_of(function, column)
-
-
-def _aggregate_of(function: str, column: str) -> Any:
-    """Returns the aggregate of a function, whose column may be followed by an argument."""
-    from mrcore.engine.aggregates import column_aggregates as made
-
-    if function not in _WITH_ARGUMENT:
-        how = {"approx": True} if function == "approx_distinct" else {}
-        return getattr(made, function.removeprefix("approx_"))(column or None, **how)
+    if function not in AGGREGATES:
+        near = did_you_mean(function, AGGREGATES)
+        raise UsageError(f"no aggregate {function!r}{near}: there are {', '.join(AGGREGATES)}")
+    name, definition = name or what.replace(":", "_"), AGGREGATES[function]
+    if (wanted := definition.argument) is None:
+        return name, definition.build(column or None)
     column, _, argument = column.rpartition(":")
-    if column and function == "corr":
-        return made.corr(column, argument)
     try:
-        number = float(argument) if column and function != "top" else int(column and argument)
+        wanted.parse(argument)
     except ValueError:
-        raise UsageError(f"{function} without its column or {_WITH_ARGUMENT[function]}") from None
-    if function == "top":
-        return made.top_k(column, int(number))
-    is_between, is_estimate = function == "quantile_cont", function == "approx_quantile"
-    return made.quantile(column, number, interpolate=is_between, approx=is_estimate)
-
-
-_WITH_ARGUMENT = {
-    "corr": "the other column: write corr:COLUMN:COLUMN",
-    "top": "a number: write top:COLUMN:20",
-    "quantile": "its place: write quantile:COLUMN:0.95",
-    "quantile_cont": "its place: write quantile_cont:COLUMN:0.95",
-    "approx_quantile": "its place: write approx_quantile:COLUMN:0.95",
-}
+        column = ""
+    if not column:
+        raise UsageError(f"{function} needs a column and {wanted.what}: write {function}:COLUMN:{wanted.example}")
+    return name, definition.build(column, argument)

@@ -1,18 +1,17 @@
-"""Groups of rows, which wait for aggregates."""
+"""Grouped rows, and the checks of grouping, sorting and aggregated columns."""
 
 from __future__ import annotations
 
 from typing import Any, Generic, TypeVar
 
-from mrcore.engine import aggregates
-from mrcore.engine.aggregates import list_aggregates, moments, value_aggregates
+from mrcore.engine.aggregates.registry import identify
 from mrcore.engine.row_spec import HIDDEN, RowAggregate
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import fields_of, schema_of
-from mrcore.plan.text_numbers import NO_COLUMNS, OF_NUMBERS, PARSED, fit_aggregates, fit_order, tell_of_keys, why_text
+from mrcore.plan.text_numbers import NO_COLUMNS, PARSED, fit_aggregates, fit_order, tell_of_keys, why_text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,26 +23,12 @@ if TYPE_CHECKING:
 
 DatasetT = TypeVar("DatasetT")
 
-AGGREGATES: dict[type, str] = {
-    aggregates.Count: "count", aggregates.Sum: "sum", aggregates.Mean: "mean", aggregates.Min: "min",
-    aggregates.Max: "max", aggregates.First: "first", aggregates.Last: "last", moments.Var: "var", moments.Std: "std",
-    moments.Corr: "corr", value_aggregates.Quantile: "quantile", value_aggregates.Distinct: "distinct",
-    list_aggregates.TopK: "top", list_aggregates.Collect: "collect",
-}  # fmt: skip
-"""The aggregates of columns, and the functions that they name."""
-
-_REMEDIES = {
-    "corr": "mr.corr('column', 'another')", "quantile": "mr.quantile('column', 0.95)", "top": "mr.top_k('column', 10)",
-    "approx_distinct": "mr.distinct('column', approx=True)",
-    "approx_quantile": "mr.quantile('column', 0.95, approx=True)",
-}  # fmt: skip
-_OF_ANY_TYPE = ("count", "distinct", "approx_distinct", "first", "last")  # these do not need to know it
 UNSEEN = "unseen"
 _NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 
 
 class Grouped(Generic[DatasetT]):
-    """What :meth:`mrcore.Dataset.group_by` returns: :meth:`agg` makes a dataset of it."""
+    """The result of :meth:`mrcore.Dataset.group_by`. :meth:`agg` or :meth:`top` turns it into a dataset."""
 
     __slots__ = ("_by", "_make", "_plan")
 
@@ -51,16 +36,16 @@ class Grouped(Generic[DatasetT]):
         self._plan, self._by, self._make = plan, by, make
 
     def agg(self, **results: Any) -> Dataset[dict[str, Any]]:
-        """Returns a row for each group: the columns of its key, then one column for each aggregate.
+        """Returns one row per group: the key columns, then one column for each aggregate.
 
-        Nulls count as rows, and for nothing else: ``mr.count()`` is the number of rows, ``mr.count("v")`` that of the
-        values of ``v``. The sum of no values is null. A sum or mean of floats is the float nearest to the exact one.
+        Aggregates ignore nulls: ``mr.count()`` is the number of rows, and ``mr.count("v")`` the number of non-null
+        values of ``v``. The sum of no values is null. A sum or mean of floats is the float nearest to the exact result.
 
         Args:
-            results: the aggregates by the names of their columns: ``agg(n=mr.count(), total=mr.sum("v"))``.
+            results: the aggregates by output column: ``agg(n=mr.count(), total=mr.sum("v"))``.
 
         Raises:
-            UsageError: something is no aggregate of a column, there is no such column, or the column has another type.
+            UsageError: an argument is not a column aggregate, or a column does not exist or has the wrong type.
         """
         for name in results:
             if name in self._by:
@@ -70,20 +55,20 @@ class Grouped(Generic[DatasetT]):
         return self._make(GroupBy(rows, self._by, aggregates))
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> Dataset[dict[str, Any]]:
-        """Returns whole rows: of each group those with the largest values, largest first. Groups are sorted by key.
+        """Returns the top-N rows of each group, largest first. Groups are sorted by key.
 
         >>> mr.read_csv("sales.csv").group_by("country").top(3, "amount").collect()
 
-        Equal rows stay in their order, so ``top(1, "time")`` gives the first one of the latest. Null is less than all
-        values, and NaN is the largest number. The ``count`` rows of one group are in memory at a time.
+        Ties keep their input order, so ``top(1, "time")`` gives the first of the latest rows. Null is less than all
+        values, and NaN is the largest number. The ``count`` rows of one group must fit in memory.
 
         Args:
-            count: how many rows of a group.
-            columns: the first one decides, then the next.
-            descending: False for the smallest values first; or one truth value for each column.
+            count: the number of rows per group.
+            columns: the sort key, most significant first.
+            descending: False for the smallest values first; or one value for each column.
 
         Raises:
-            UsageError: there is no such column, or it has values of several types.
+            UsageError: a column does not exist, or has values of several types.
         """
         from mrcore.dataflow.arguments import whole_number
         from mrcore.plan.nodes import Best
@@ -94,19 +79,19 @@ class Grouped(Generic[DatasetT]):
 
 
 def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
-    """Returns the rows to aggregate, and the aggregates that a user names; errors are those of :meth:`Grouped.agg`."""
+    """Returns the input node and the checked aggregates. Errors are those of :meth:`Grouped.agg`."""
     plan, aggregates = fit_aggregates(plan, [_checked(name, aggregate) for name, aggregate in results.items()])
     columns = fields_of(plan)
     types = None if columns is None else types_of(columns)
     for made, given in zip(aggregates, results.values(), strict=True):
         for column in [name for name in made.columns if not name.startswith(PARSED)]:
-            is_counted, is_key = made.function == "count", made.function in _OF_ANY_TYPE
+            is_counted, is_key = made.function == "count", made.definition.takes == "any"
             if not is_counted:
                 _refuse_arrow_value(plan, column)
             check_column(column, types, is_counted=is_counted, is_key=is_key)
-            if types is not None and types[column] == UNSEEN and made.function not in _OF_ANY_TYPE:
+            if types is not None and types[column] == UNSEEN and not is_key:
                 raise UsageError(f"no value of {column!r} in the first MiB: state its type, {_as_floats(column)}")
-            if types is not None and made.function in OF_NUMBERS and types[column] not in _NUMERIC:
+            if types is not None and made.definition.takes == "numbers" and types[column] not in _NUMERIC:
                 why = why_text((schema_of(plan) or NO_COLUMNS)[column])
                 remedy = why or f"read them as numbers, {_as_floats(column)}"
                 raise UsageError(f"{made.name}={given!r} of values that are no numbers: {remedy}")
@@ -114,15 +99,15 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
 
 
 def _checked(name: str, aggregate: Any) -> RowAggregate:
-    function = AGGREGATES.get(type(aggregate))
-    if function is None:
+    found = identify(aggregate)
+    if found is None:
         raise UsageError(f"{name}={aggregate!r} is no aggregate of a column: write mr.count(), mr.sum('column') or so")
     if aggregate.column is not None and not isinstance(aggregate.column, str):
         remedy = f"name a column; to compute one, write with_columns({name}=...) before group_by()"
         raise UsageError(f"{name}: an aggregate of {aggregate.column!r}: {remedy}")
-    made = _named(name, aggregate, function)
-    if not made.column and function != "count":
-        remedy = _REMEDIES.get(made.function, f"mr.{made.function}('column')")
+    made = RowAggregate(name, found[0], aggregate.column or "", found[1])
+    if not made.column and made.function != "count":
+        remedy = made.definition.usage or f"mr.{made.function}('column')"
         raise UsageError(f"{name}={aggregate!r} of no column: write {remedy}")
     for column in made.columns:
         check_column(column, None)
@@ -133,26 +118,8 @@ def _as_floats(column: str) -> str:
     return f"with types={{{column!r}: 'float'}}, or --type {column}=float"
 
 
-def _named(name: str, aggregate: Any, function: str) -> RowAggregate:
-    """Returns the aggregate as plain data."""
-    argument = ""
-    if function == "quantile":
-        argument = str(aggregate.quantile)
-        if aggregate.approx:
-            function = "approx_quantile"
-        elif aggregate.interpolate:
-            function, argument = ("median", "") if aggregate.quantile == 0.5 else ("quantile_cont", argument)
-    elif function == "distinct" and aggregate.approx:
-        function = "approx_distinct"
-    elif function == "top":
-        argument = str(aggregate.k)
-    elif function == "corr":
-        argument = aggregate.other or ""
-    return RowAggregate(name, function, aggregate.column or "", argument)
-
-
 def types_of(columns: Iterable[Column]) -> dict[str, str]:
-    """Returns the types of columns by name; :data:`UNSEEN` for one whose type nobody knows."""
+    """Returns the types of columns by name; :data:`UNSEEN` where schema inference saw no value."""
     return {one.name: UNSEEN if one.unseen else one.type for one in columns if not one.name.startswith(HIDDEN)}
 
 
@@ -208,10 +175,10 @@ def _refuse_arrow_value(plan: Node, name: str) -> None:
 def order_of(
     name: str, plan: Node, columns: Sequence[str], descending: bool | Sequence[bool]
 ) -> tuple[tuple[str, bool], ...]:
-    """Returns the columns by which a step sorts rows, each with whether it descends.
+    """Returns a sort key: pairs of a column and whether it is descending.
 
     Raises:
-        UsageError: there is no such column, or ``descending`` does not fit.
+        UsageError: a column does not exist, or ``descending`` has the wrong length.
     """
     known = fields_of(plan)
     descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)

@@ -19,13 +19,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
+    from mrcore.engine.aggregates.registry import Definition
+
 
 class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
     """An aggregate of a column.
 
     Attributes:
         name: of the column that it makes.
-        function: one of :data:`FUNCTIONS`.
+        function: a key of :data:`mrcore.engine.aggregates.registry.AGGREGATES`.
         column: the column that it reads; empty for ``count``, which then counts rows instead of values.
         argument: of a quantile its place, as ``0.95``; of ``top`` how many values; of ``corr`` the other column.
     """
@@ -36,9 +38,18 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
     argument: str = ""
 
     @property
+    def definition(self) -> Definition:
+        """Its entry in the table of aggregates, which jobs on text do not import."""
+        from mrcore.engine.aggregates.registry import AGGREGATES
+
+        return AGGREGATES[self.function]
+
+    @property
     def columns(self) -> tuple[str, ...]:
         """The columns that it reads."""
-        return (self.column, self.argument) if self.function == "corr" else (self.column,) if self.column else ()
+        if self.definition.takes_two_columns:
+            return self.column, self.argument
+        return (self.column,) if self.column else ()
 
     @property
     def buckets(self) -> str:
@@ -50,16 +61,7 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
         return f"{self.name}={self.function}({', '.join(shown)})"
 
 
-FUNCTIONS = (
-    "count", "sum", "mean", "min", "max", "first", "last", "var", "std", "corr", "median", "quantile", "quantile_cont",
-    "approx_quantile", "distinct", "approx_distinct", "top", "collect",
-)  # fmt: skip
 OF_ORDER = ("first", "last", "collect")  # whose results depend on the order of rows
-_TYPES = {
-    **dict.fromkeys(("count", "distinct", "approx_distinct"), "int"),
-    **dict.fromkeys(("mean", "var", "std", "corr", "median", "quantile_cont", "approx_quantile"), "float"),
-    **dict.fromkeys(("top", "collect"), "json"),
-}
 
 
 def columns_used(by: tuple[str, ...], aggregates: tuple[RowAggregate, ...]) -> dict[str, None]:
@@ -106,9 +108,11 @@ class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
 
     def _result_of(self, aggregate: RowAggregate) -> Column:
         """Returns the column of a result; if the function does not decide its type, that of the values."""
-        if aggregate.function in ("first", "last"):
-            return _copy_of(self.columns[self.index_of(aggregate.column)], aggregate.name)
-        return Column(aggregate.name, _TYPES.get(aggregate.function) or self.type_of(aggregate.column))
+        definition = aggregate.definition
+        if fixed := {"int": "int", "float": "float", "list": "json"}.get(definition.returns):
+            return Column(aggregate.name, fixed)
+        column = self.columns[self.index_of(aggregate.column)]
+        return _copy_of(column, aggregate.name) if definition.takes == "any" else Column(aggregate.name, column.type)
 
 
 def _copy_of(column: Column, name: str) -> Column:

@@ -38,13 +38,9 @@ if TYPE_CHECKING:
 
     Order = tuple[tuple[str, bool], ...]
 
-OF_NUMBERS = ("sum", "mean", "var", "std", "corr", "median", "quantile_cont", "approx_quantile")
-"""The aggregates that take only numbers."""
 PARSED = f"{HIDDEN}parsed "
 """Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
 NO_COLUMNS: Mapping[str, Column] = {}
-_OF_ORDER = ("min", "max", "quantile", "top")
-_COUNTS = ("count", "distinct", "approx_distinct")
 _NUMERIC = (*NUMBERS, *DECIMALS)
 
 
@@ -214,22 +210,24 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
     """Returns rows with a parsed column for each text column that aggregates read as numbers, and these aggregates."""
     schema, made = schema_of(rows) or NO_COLUMNS, dict[str, "Expression"]()
 
-    def column_for(function: str, name: str) -> str:
-        column = schema.get(name)
+    def column_for(aggregate: RowAggregate, name: str) -> str:
+        column, definition = schema.get(name), aggregate.definition
+        compares = definition.takes == "ordered"
         if column is None:
-            if function in _OF_ORDER:
+            if compares:
                 _tell_of_text(rows, name, None)
             return name
-        if function in _OF_ORDER and not column.numbers and (times := as_time(rows, name)) is not None:
+        if compares and not column.numbers and (times := as_time(rows, name)) is not None:
             made[new := f"{PARSED}time{HIDDEN}{name}"] = times
             return new
-        needs_numbers = function in OF_NUMBERS and _may_be_numbers(column)
-        if not needs_numbers and not (column.numbers and (function in _OF_ORDER or column.markers)):
-            if function in _OF_ORDER:
+        needs_numbers = definition.takes == "numbers" and _may_be_numbers(column)
+        if not needs_numbers and not (column.numbers and (compares or column.markers)):
+            if compares:
                 _tell_of_text(rows, name, column)
             return name
         value, new = as_number(rows, column), f"{PARSED}number{HIDDEN}{name}"
-        if function in _COUNTS and (column.type, function) != ("json", "count"):  # texts that differ stay apart
+        is_count = (definition.takes, definition.returns) == ("any", "int")
+        if is_count and (column.type, aggregate.function) != ("json", "count"):  # texts that differ stay apart
             text = Call("json_key", (Col(name),)) if column.type == "json" else Col(name)
             value = Call("choose", (Call("is_null", (value,)), Lit(None), text))
             new = f"{PARSED}text{HIDDEN}{name}"
@@ -238,8 +236,8 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
 
     fitted = [
         msgspec.structs.replace(
-            one, column=column_for(one.function, one.column),
-            argument=column_for("corr", one.argument) if one.function == "corr" else one.argument,
+            one, column=column_for(one, one.column),
+            argument=column_for(one, one.argument) if one.definition.takes_two_columns else one.argument,
         )
         for one in aggregates
     ]  # fmt: skip

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.plan.functions.other_keys import unused_name
-from mrcore.plan.functions.row_functions import result_of_nothing
 from mrcore.plan.functions.row_makers import Named
 from mrcore.plan.nodes import Apply, GroupBy, Items, Limit, Node, Select, Union
 from mrcore.plan.properties import columns_of, fields_of
@@ -21,7 +20,7 @@ def aggregate_all(rows: Node, aggregates: tuple[RowAggregate, ...]) -> Node:
     group = GroupBy(Select(rows, ((key, Lit(1)),), True), (key,), aggregates)
     found = Select(group, tuple([(name, Col(name)) for name in names]))
     # No rows make no group. Then the row that stands behind it is the first one.
-    nothing: Node = Items(({one.name: result_of_nothing(one.function) for one in aggregates},))
+    nothing: Node = Items(({one.name: one.definition.empty_result() for one in aggregates},))
     if (columns := columns_of(found)) is not None:
         nothing = Apply(nothing, "map", Named(columns))
     return Limit(Union((found, nothing)), 1)

@@ -46,12 +46,12 @@ class Layout(NamedTuple):
 
 def has_series(aggregates: tuple[RowAggregate, ...]) -> bool:
     """Whether one of the aggregates needs the values of each group in an order (``csrc/mr_series.h``)."""
-    return any(one.function in _QUANTILES or one.function in _SERIES or _is_long(one) for one in aggregates)
+    return any(one.definition.native.series or _is_long(one) for one in aggregates)
 
 
 def _is_long(aggregate: RowAggregate) -> bool:
     """Whether so many of the largest values are wanted that a state cannot have them."""
-    return aggregate.function == "top" and int(aggregate.argument) > TOP_MAX
+    return aggregate.definition.native.result == "top" and int(aggregate.argument) > TOP_MAX
 
 
 def layout_of(grouping: Grouping) -> Layout:
@@ -92,37 +92,25 @@ class _Planner:
         return Result(kind, series, nulls, (), values, part, whole)
 
     def _result(self, aggregate: RowAggregate) -> Result:
-        function, argument = aggregate.function, aggregate.argument
+        native, argument = aggregate.definition.native, aggregate.argument
         if not aggregate.column:
             return Result("rows")
         column = self._grouping.index_of(aggregate.buckets or aggregate.column)
-        if function == "corr":
-            return self._correlation(column, self._grouping.index_of(argument))
-        if function in _QUANTILES:
+        if aggregate.definition.takes_two_columns:
+            return self._of_pairs(native.result, column, self._grouping.index_of(argument))
+        if native.result in ("at", "between"):
             at = fraction_of(argument or "0.5")
-            kind = "at" if function in ("quantile", "approx_quantile") else "between"
-            return self._from_series(kind, "sorted", column, at.numerator, at.denominator)
+            return self._from_series(native.result, native.series, column, at.numerator, at.denominator)
         if _is_long(aggregate):
             return self._from_series("largest", "sorted", column, int(argument))
-        if function in _SERIES:
-            return self._from_series(*_SERIES[function], column)
-        nulls = self._state("nulls", column)
-        if function == "count":
-            return Result("values", 0, nulls)
-        if function in ("var", "std"):
-            kind = "variance" if function == "var" else "deviation"
-            return Result(kind, self._state("sum", column), nulls, (self._state("squares", column),))
-        if function == "mean":
-            return Result("mean", self._state("sum", column), nulls)
-        limit = int(argument) if function == "top" else 0
-        return Result("top" if limit else "state", self._state(function, column, limit=limit), nulls)
+        if native.series:
+            return self._from_series(native.result, native.series, column)
+        nulls, limit = self._state("nulls", column), int(argument) if native.result == "top" else 0
+        source, *more = [self._state(kind, column, limit=limit) for kind in native.states] or [0]
+        return Result(native.result, source, nulls, tuple(more))
 
-    def _correlation(self, x: int, y: int) -> Result:
-        """Returns the correlation of the rows in which neither column is null."""
+    def _of_pairs(self, kind: str, x: int, y: int) -> Result:
+        """Returns a result of the co-moments of the rows in which neither column is null."""
         more = (self._state("sum", y, x), self._state("squares", x, y), self._state("squares", y, x))
         products = self._state("products", x, y)
-        return Result("correlation", self._state("sum", x, y), self._state("nulls", x, y), (*more, products))
-
-
-_QUANTILES = ("median", "quantile", "quantile_cont", "approx_quantile")
-_SERIES = {"distinct": ("different", "sorted"), "approx_distinct": ("about", "sketch"), "collect": ("all", "input")}
+        return Result(kind, self._state("sum", x, y), self._state("nulls", x, y), (*more, products))

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 import datetime
 import functools
-import heapq
 import itertools
 import json
 import pickle
-from decimal import Context, Decimal, localcontext
-from fractions import Fraction
+from decimal import Decimal
 from typing import Any
 
-from mrcore.engine.aggregates import Count, First, Last, Mean, Several, Sum
-from mrcore.engine.aggregates.list_aggregates import Collect
-from mrcore.engine.aggregates.moments import Corr, Std, Var
-from mrcore.engine.aggregates.value_aggregates import Distinct, Quantile, plain, rank
+from mrcore.engine.aggregates import Several
+from mrcore.engine.aggregates.value_aggregates import plain
 from mrcore.engine.expr.expressions import INT_MAX, Expression, function_of
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.python_output import literal
@@ -38,17 +34,6 @@ if TYPE_CHECKING:
     from mrcore.engine.row_spec import RowAggregate
     from mrcore.formats.row_form import Column
 
-_MAKERS: dict[str, Callable[[str], Any]] = {  # each takes the argument of the aggregate
-    "count": lambda _: Count(), "sum": lambda _: Total(Sum()), "mean": lambda _: Total(Mean()),
-    "first": lambda _: First(), "last": lambda _: Last(), "min": lambda _: Extreme(min), "max": lambda _: Extreme(max),
-    "var": lambda _: Var(), "std": lambda _: Std(), "corr": lambda _: Corr(),
-    "median": lambda _: Quantile(0.5, interpolate=True),
-    "quantile": lambda at: Quantile(float(at)), "quantile_cont": lambda at: Quantile(float(at), interpolate=True),
-    "approx_quantile": lambda at: Quantile(float(at), approx=True),
-    "distinct": lambda _: Distinct(), "approx_distinct": lambda _: Distinct(approx=True),
-    "top": lambda many: Largest(int(many)), "collect": lambda _: Collect(),
-}  # fmt: skip
-_NUMBERS_OF_VALUES, _LISTS = ("count", "distinct", "approx_distinct"), ("top", "collect")
 ROWS_A_STATE = 8192
 SHOWN_MAX = 60  # bytes of a value in a message
 
@@ -240,86 +225,9 @@ def _text_of(of_bytes: Callable[[bytes], str], value: Any) -> str:
 _json_text, _row_text = [json_encoder(functools.partial(_text_of, one)) for one in (_decoded, text_in_json)]
 
 
-class Total(Several):
-    """The sum or mean of a column, whose values may be decimals. These are stored as their sum and their number.
-
-    Args:
-        numbers: does it for ints and floats.
-    """
-
-    def __init__(self, numbers: Sum | Mean) -> None:
-        self._numbers = numbers
-
-    def fold(self, values: Iterable[Any]) -> Iterable[Any]:
-        """Returns the state of some values."""
-        held = list(values)
-        return [(_sum(held), len(held))] if type(held[0]) is Decimal else self._numbers.fold(held)
-
-    def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns the state of the values of both."""
-        held = [*state, *later]
-        if held and type(held[0]) is tuple:
-            return [(_sum([one for one, _ in held]), sum(count for _, count in held))]
-        return _merged(self._numbers, held)
-
-    def result(self, states: Iterable[Any]) -> Any:
-        """Returns the sum of decimals as a decimal, and their mean as the nearest float."""
-        held = list(states)
-        if type(held[0]) is not tuple:
-            return self._numbers.result(held)
-        total = _sum([one for one, _ in held])
-        return total if isinstance(self._numbers, Sum) else float(Fraction(total) / sum(count for _, count in held))
-
-
 def _merged(aggregate: Any, stored: list[Any]) -> list[Any]:
     """Returns what an aggregate stores in the place of several stored values."""
     return decode_values(aggregate.encode(aggregate.decode(encode_values(stored, dumps))), loads) if stored else stored
-
-
-def _sum(values: list[Decimal]) -> Decimal:
-    with localcontext(Context(prec=60)):  # more digits than such a sum can have
-        return sum(values[1:], values[0])
-
-
-class Extreme(Several):
-    """The least or the largest value of a column; NaN is above all others, as native code has it."""
-
-    def __init__(self, choose: Callable[..., Any]) -> None:
-        self._choose = choose
-
-    def fold(self, values: Iterable[Any]) -> list[Any]:
-        """Returns one value."""
-        return [self._choose(values, key=rank)]
-
-    def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns the value of both."""
-        return self.fold([*state, *later])
-
-    def result(self, states: Iterable[Any]) -> Any:
-        """Returns the value of all states."""
-        return plain(self.fold(states)[0])
-
-
-class Largest(Several):
-    """The largest values of a column; NaN is above all others."""
-
-    def __init__(self, limit: int) -> None:
-        self._limit = limit
-
-    def fold(self, values: Iterable[Any]) -> list[Any]:
-        """Returns them, largest first."""
-        return [plain(value) for value in heapq.nlargest(self._limit, values, rank)]
-
-    def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns the largest values of both."""
-        return self.fold([*state, *later])
-
-    result = fold
-
-
-def result_of_nothing(function: str) -> Any:
-    """Returns what an aggregate of a column makes of no value."""
-    return 0 if function in _NUMBERS_OF_VALUES else [] if function in _LISTS else None
 
 
 class RowOfGroup(Several):
@@ -334,8 +242,9 @@ class RowOfGroup(Several):
         wide: tuple[str, ...] = (),
     ) -> None:  # fmt: skip
         self.by, self.aggregates, self.shown, self.wide = by, aggregates, shown, wide
-        self._makers = [_MAKERS[one.function](one.argument) for one in aggregates]
-        self._keeps_values = has_series(tuple([one for one in aggregates if not one.function.startswith("approx_")]))
+        self._makers = [one.definition.in_python(one.argument) for one in aggregates]
+        self._keeps_values = has_series(tuple([one for one in aggregates if "approx" not in one.definition.options]))
+        self._takes_pairs = [len(one.columns) == 2 for one in aggregates]
 
     def __reduce__(self) -> tuple[type[RowOfGroup], tuple[Any, ...]]:
         return RowOfGroup, (self.by, self.aggregates, self.shown, *[self.wide] * bool(self.wide))
@@ -351,9 +260,9 @@ class RowOfGroup(Several):
 
     def _state_of(self, held: list[dict[str, Any]]) -> tuple[Any, ...]:
         states = []
-        for one, maker in zip(self.aggregates, self._makers, strict=True):
+        for one, maker, takes_pairs in zip(self.aggregates, self._makers, self._takes_pairs, strict=True):
             values: list[Any] = [value_of_column(row, one.column) for row in held] if one.column else [1] * len(held)
-            if one.function == "corr":
+            if takes_pairs:
                 others = [value_of_column(row, one.argument) for row in held]
                 values = [None if None in pair else pair for pair in zip(values, others, strict=True)]
             values = [value for value in values if value is not None]
@@ -376,7 +285,7 @@ class RowOfGroup(Several):
         made = {name: key[name] for name in self.shown or self.by}
         for index, (one, maker) in enumerate(zip(self.aggregates, self._makers, strict=True), 1):
             stored = [value for state in held for value in state[index]]
-            made[one.name] = found = maker.result(stored) if stored else result_of_nothing(one.function)
+            made[one.name] = found = maker.result(stored) if stored else one.definition.empty_result()
             is_large = (type(found) is int and abs(found) > INT_MAX) or (type(found) is Decimal and not counted(found))
             if is_large and one.column not in self.wide:
                 raise OverflowError(f"a sum left the range of int64: {one.name}: read its column as floats")

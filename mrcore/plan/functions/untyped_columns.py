@@ -55,7 +55,7 @@ class UntypedGroups:
 
     def __init__(self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], wide: tuple[str, ...]) -> None:
         self._by, self._single = by, by[0] if len(by) == 1 else KEY
-        self._parts = [_KINDS[one.function](one, str(at), wide) for at, one in enumerate(aggregates)]
+        self._parts = [_ENCODINGS[one.definition.untyped](one, str(at), wide) for at, one in enumerate(aggregates)]
         self.by = (KEY,) if by else ()
         # Keys such as 1 and True have the same bytes. A group shows the key of its first row.
         keys = [Column(KEY, "binary"), Column(f"{KEY} values", "binary")] if by else []
@@ -103,7 +103,8 @@ class _Part:
         types = self.TYPES if wanted.column else ()
         self.columns = [Column(f"{HIDDEN}value {name}.{at}", kind) for at, kind in enumerate(types)]
         self._nulls = (None,) * len(types)
-        argument = self.columns[1].name if wanted.function == "corr" else wanted.argument
+        self._inputs, self._descends = wanted.columns, wanted.definition.untyped == "descending"
+        argument = self.columns[1].name if wanted.definition.takes_two_columns else wanted.argument
         self.aggregates = [
             RowAggregate(
                 f"{HIDDEN}result {name}.{at}", function or wanted.function, self.columns[column].name if types else "",
@@ -152,7 +153,7 @@ class _Floats(_Part):
     TYPES = ("float", "float")
 
     def encode(self, row: Row, number: int) -> tuple[Any, ...]:
-        values = [value_of_column(row, name) for name in self.wanted.columns]
+        values = [value_of_column(row, name) for name in self._inputs]
         return (*[None if one is None else self._float(one) for one in values], None)[:2]
 
 
@@ -193,7 +194,7 @@ class _Ordered(_Part):
         key, pickled = _sort_key(value), pickle.dumps(value, _PROTOCOL)
         if key is None:
             return None, pickled
-        place = encode_key([-number if self.wanted.function in ("max", "top") else number])  # 1 or 1.0: the first one
+        place = encode_key([-number if self._descends else number])  # 1 or 1.0: the first one
         return key + place + pickled + len(pickled).to_bytes(_SIZE_BYTES), None
 
     def result(self, *results: Any) -> Any:
@@ -242,11 +243,9 @@ class _Sketches(_Part):
         return sum(results)
 
 
-_KINDS: dict[str, type[_Part]] = {
-    "count": _Part, "distinct": _Distinct, "approx_distinct": _Sketches, "corr": _Floats, "approx_quantile": _Floats,
-    **dict.fromkeys(("first", "last", "collect"), _Pickled),
-    **dict.fromkeys(("sum", "mean", "var", "std", "median", "quantile_cont"), _Numbers),
-    **dict.fromkeys(("min", "max", "top", "quantile"), _Ordered),
+_ENCODINGS: dict[str, type[_Part]] = {
+    "presence": _Part, "pickled": _Pickled, "floats": _Floats, "numbers": _Numbers, "ascending": _Ordered,
+    "descending": _Ordered, "distinct": _Distinct, "sketches": _Sketches,
 }  # fmt: skip
 
 

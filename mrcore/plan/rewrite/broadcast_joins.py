@@ -12,7 +12,6 @@ import msgspec
 
 from mrcore import resources
 from mrcore.engine.expr.expressions import is_native
-from mrcore.engine.row_spec import OF_ORDER
 from mrcore.formats import parquet
 from mrcore.kernels.lookup import HOWS
 from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, Write, cached_in_nodes, walk
@@ -67,7 +66,7 @@ def _limits(nodes: Sequence[Node], most: int, written: int) -> dict[bytes, int]:
     for node in reversed(nodes):
         allowed = 0
         if isinstance(node, GroupBy):
-            allowed = 0 if any(one.function in OF_ORDER for one in node.aggregates) else most
+            allowed = 0 if any(one.definition.is_order_sensitive for one in node.aggregates) else most
         elif isinstance(node, Write):
             allowed = written if node.columns and not node.single and node.partitions is None else 0
         elif isinstance(node, Join) or (isinstance(node, Where | Select) and _is_native(node)):

@@ -35,9 +35,6 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.row_form import Column
 
-OF_ANY_VALUES = ("distinct", "approx_distinct", "first", "last")
-"""The aggregates that take values of type ``json``, beside ``count``."""
-
 
 def key_json_values(plan: Node) -> Node:
     """Returns the plan with strings in place of the keys of type ``json``, whose readers parse numbers for groups."""
@@ -124,8 +121,8 @@ def _parsed_by_reader(groups: GroupBy) -> GroupBy:
 
 
 def _groups(node: GroupBy) -> Node:
-    compared = [one.column for one in node.aggregates if one.function in OF_ANY_VALUES]
-    names = _of_json(node.input, (*node.by, *compared))
+    keyed = [one for one in node.aggregates if one.definition.takes == "any" and one.function != "count"]
+    names = _of_json(node.input, (*node.by, *[one.column for one in keyed]))
     if not names:
         return node
     from mrcore.plan.functions.other_keys import unused_name
@@ -138,7 +135,7 @@ def _groups(node: GroupBy) -> Node:
         return tuple([keys.get(name, name) for name in some])
 
     aggregates = tuple([
-        msgspec.structs.replace(one, column=keys.get(one.column, one.column)) if one.function in OF_ANY_VALUES else one
+        msgspec.structs.replace(one, column=keys.get(one.column, one.column)) if one in keyed else one
         for one in node.aggregates
     ])  # fmt: skip
     windows = node.input if isinstance(node.input, InWindows | InSessions) else None
@@ -152,7 +149,7 @@ def _groups(node: GroupBy) -> Node:
     rows = rows if windows is None else windows.reading((rows,))
     results = [(name, _value(keys[name]) if name in keys else Col(name)) for name in node.shown or node.by]
     for one in node.aggregates:
-        is_key = one.function in ("first", "last") and one.column in keys
+        is_key = one in keyed and one.definition.returns == "value" and one.column in keys
         results.append((one.name, _value(one.name) if is_key else Col(one.name)))
     return Select(GroupBy(rows, renamed(node.by), aggregates, shown=renamed(node.shown)), tuple(results))
 

@@ -67,7 +67,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 _CARRIERS = Where | Order | Best | Limit | Sample | EventTime | Clocked | LateForDays  # take hidden columns along
-_CHOOSING = ("min", "max", "first", "last", "quantile")  # aggregates whose result is one of the values
 
 
 class _Origin(NamedTuple):
@@ -191,9 +190,9 @@ def _passed_on(node: Node, origins: _Origins) -> _Origins:
     if isinstance(node, GroupBy):
         made = {name: origins[name] for name in node.by if name in origins}
         for one in node.aggregates:
-            if one.function in _CHOOSING:
+            if one.definition.returns == "value":
                 made[one.name] = origins.get(one.column, ())
-            elif one.function in ("collect", "top"):
+            elif one.definition.returns == "list":
                 plain = [_Origin(column) for column in columns_of(node.input) or () if column.name == one.column]
                 made[one.name] = tuple([origin._replace(is_list=True) for origin in origins.get(one.column) or plain])
         return made

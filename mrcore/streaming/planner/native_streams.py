@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import BOUNDS, NUMBER, OF_ORDER, Pieces, Select, Windows
+from mrcore.engine.row_spec import BOUNDS, NUMBER, Pieces, Select, Windows
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import Column
 from mrcore.plan.physical.lower import graph_of
@@ -57,7 +57,7 @@ def native_program(
 
 def _with_numbers(grouping: Grouping) -> Grouping:
     """Returns a grouping that knows the order of rows, although those of several files are read by turns."""
-    if not any(one.function in OF_ORDER for one in grouping.aggregates):
+    if not any(one.definition.is_order_sensitive for one in grouping.aggregates):
         return grouping
     columns = (*grouping.columns[:-2], Column(NUMBER, "int"), *grouping.columns[-2:])
     return msgspec.structs.replace(grouping, columns=columns)

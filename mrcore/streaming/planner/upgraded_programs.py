@@ -11,7 +11,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from mrcore.engine.row_spec import BOUNDS, HIDDEN, OF_ORDER, columns_used
+from mrcore.engine.row_spec import BOUNDS, HIDDEN, columns_used
 from mrcore.formats.row_form import Column
 from mrcore.plan.functions.row_functions import value_of_column
 from mrcore.plan.nodes import Apply, Clocked, Scan, Table, rebuild
@@ -79,7 +79,9 @@ def _needs_python(stored: StreamProgram | None, program: StreamProgram) -> bool:
     if not isinstance(stored, PythonProgram) or not isinstance(program, NativeProgram | SessionProgram):
         return False
     native = stored.native  # with first, last or collect, it has numbered the rows that the functions made
-    return native is None or _is_untyped(native) or any(one.function in OF_ORDER for one in native.grouping.aggregates)
+    if native is None or _is_untyped(native):
+        return True
+    return any(one.definition.is_order_sensitive for one in native.grouping.aggregates)
 
 
 def _with_filter(node: Node) -> Node:

@@ -1,0 +1,160 @@
+"""The table of column aggregates: the functions of ``group_by().agg()`` and of ``mrcore aggregate --agg``.
+
+A plan names an aggregate by its key in :data:`AGGREGATES`, and reaches the entry through
+:attr:`mrcore.engine.row_spec.RowAggregate.definition`. Names and native layouts are part of the stored state of streams
+and views, so existing entries must not change.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Literal, NamedTuple
+
+from mrcore.engine.aggregates import Count, First, Last, Max, Mean, Min, Sum
+from mrcore.engine.aggregates.column_fallbacks import Extreme, Largest, Total
+from mrcore.engine.aggregates.list_aggregates import Collect, TopK
+from mrcore.engine.aggregates.moments import Corr, Std, Var
+from mrcore.engine.aggregates.value_aggregates import Distinct, Quantile
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+
+class Argument(NamedTuple):
+    """The argument that follows an aggregate's column. Plans store it as text.
+
+    Attributes:
+        keyword: its name in the constructor of the class, and as an attribute.
+        parse: converts the text.
+        what, example: for error messages.
+    """
+
+    keyword: str
+    parse: Callable[[str], Any]
+    what: str
+    example: str
+
+
+FRACTION = Argument("quantile", float, "a fraction", "0.95")
+LIMIT = Argument("k", int, "a count", "20")
+SECOND_COLUMN = Argument("other", str, "a second column", "COLUMN")
+
+
+class Native(NamedTuple):
+    """How the kernels compute an aggregate; :mod:`mrcore.engine.rows.group_layout` applies it.
+
+    Attributes:
+        result: the final step, one of ``RESULTS`` in :mod:`mrcore.kernels.gather`.
+        states: the accumulators that it reads, as :mod:`mrcore.kernels.grouping` names them. An aggregate of two
+            columns lists none: it gets their sums, squares and products.
+        series: instead of states, a holistic aggregate reads a group's values: ``sorted``, in ``input`` order, or as a
+            ``sketch``.
+    """
+
+    result: str
+    states: tuple[str, ...] = ()
+    series: str = ""
+
+
+class Definition(NamedTuple):
+    """Everything that the planner, the engine and the command need to know about one aggregate.
+
+    Attributes:
+        cls: the public class, whose first argument is the column.
+        takes: ``numbers``; ``ordered`` values; other ``scalar`` values; or ``any``, which includes JSON of mixed types.
+        returns: ``int``, a count; ``float``; ``same``, the type of the column; one ``value`` of the column; or a
+            ``list`` of its values.
+        native: the layout in the kernels.
+        untyped: how streams encode values of undeclared types; see :mod:`mrcore.plan.functions.untyped_columns`.
+        argument: what follows the column, if anything.
+        options: the constructor arguments that select this entry among those of the same class.
+        fallback: builds the Python implementation from the argument, where ``cls`` would treat a column differently
+            than the kernels do.
+        is_order_sensitive: the result depends on the order of the rows.
+        usage: the call for error messages, if it is not ``mr.NAME('column')``.
+    """
+
+    cls: type[Any]
+    takes: Literal["numbers", "ordered", "scalar", "any"]
+    returns: Literal["int", "float", "same", "value", "list"]
+    native: Native
+    untyped: str
+    argument: Argument | None = None
+    options: Mapping[str, Any] = {}
+    fallback: Callable[[str], Any] | None = None
+    is_order_sensitive: bool = False
+    usage: str = ""
+
+    @property
+    def takes_two_columns(self) -> bool:
+        """Whether the argument is another column."""
+        return self.argument is SECOND_COLUMN
+
+    def build(self, column: str | None, argument: str = "") -> Any:
+        """Returns the public object."""
+        given = {self.argument.keyword: self.argument.parse(argument)} if self.argument else {}
+        return self.cls(column, **self.options, **given)
+
+    def in_python(self, argument: str) -> Any:
+        """Returns the object that aggregates a column's non-null values, or pairs of them, in the Python tier."""
+        if self.fallback is not None:
+            return self.fallback(argument)
+        return self.cls(**self.options) if self.takes_two_columns else self.build(None, argument)
+
+    def empty_result(self) -> Any:
+        """Returns the result for a group without values."""
+        return {"int": 0, "list": []}.get(self.returns)
+
+
+AGGREGATES: dict[str, Definition] = {
+    "count": Definition(Count, "any", "int", Native("values"), "presence"),
+    "sum": Definition(Sum, "numbers", "same", Native("state", ("sum",)), "numbers", fallback=lambda _: Total(Sum())),
+    "mean": Definition(Mean, "numbers", "float", Native("mean", ("sum",)), "numbers", fallback=lambda _: Total(Mean())),
+    "min": Definition(Min, "ordered", "value", Native("state", ("min",)), "ascending", fallback=lambda _: Extreme(min)),
+    "max": Definition(
+        Max, "ordered", "value", Native("state", ("max",)), "descending", fallback=lambda _: Extreme(max)),
+    "first": Definition(First, "any", "value", Native("state", ("first",)), "pickled", is_order_sensitive=True),
+    "last": Definition(Last, "any", "value", Native("state", ("last",)), "pickled", is_order_sensitive=True),
+    "var": Definition(Var, "numbers", "float", Native("variance", ("sum", "squares")), "numbers"),
+    "std": Definition(Std, "numbers", "float", Native("deviation", ("sum", "squares")), "numbers"),
+    "corr": Definition(
+        Corr, "numbers", "float", Native("correlation"), "floats", SECOND_COLUMN, usage="mr.corr('column', 'another')"),
+    "median": Definition(
+        Quantile, "numbers", "float", Native("between", series="sorted"), "numbers",
+        options={"quantile": 0.5, "interpolate": True}),
+    "quantile": Definition(
+        Quantile, "ordered", "value", Native("at", series="sorted"), "ascending", FRACTION,
+        usage="mr.quantile('column', 0.95)"),
+    "quantile_cont": Definition(
+        Quantile, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"interpolate": True},
+        usage="mr.quantile('column', 0.95, interpolate=True)"),
+    "approx_quantile": Definition(
+        Quantile, "numbers", "float", Native("at", series="sorted"), "floats", FRACTION, {"approx": True},
+        usage="mr.quantile('column', 0.95, approx=True)"),
+    "distinct": Definition(Distinct, "any", "int", Native("different", series="sorted"), "distinct"),
+    "approx_distinct": Definition(
+        Distinct, "any", "int", Native("about", series="sketch"), "sketches", options={"approx": True},
+        usage="mr.distinct('column', approx=True)"),
+    "top": Definition(
+        TopK, "ordered", "list", Native("top", ("top",)), "descending", LIMIT, fallback=lambda k: Largest(int(k)),
+        usage="mr.top_k('column', 10)"),
+    "collect": Definition(Collect, "scalar", "list", Native("all", series="input"), "pickled", is_order_sensitive=True),
+}  # fmt: skip
+
+
+def identify(aggregate: object) -> tuple[str, str] | None:
+    """Returns the name and the argument of a public object; None if it is not a column aggregate.
+
+    Among the entries of its class, the one with the most matching options wins.
+    """
+    matches = [
+        name for name, one in AGGREGATES.items()
+        if type(aggregate) is one.cls
+        and all(type(value)(getattr(aggregate, option)) == value for option, value in one.options.items())
+    ]  # fmt: skip
+    if not matches:
+        return None
+    name = max(matches, key=lambda name: len(AGGREGATES[name].options))
+    argument = AGGREGATES[name].argument
+    value = None if argument is None else getattr(aggregate, argument.keyword)
+    return name, "" if value is None else str(value)
