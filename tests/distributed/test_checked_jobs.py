@@ -7,6 +7,7 @@ import random
 import pytest
 from compared_jobs import JOBS, digests, write_jobs
 
+from mrcore.distributed.driver import opening
 from mrcore.distributed.driver.checked_jobs import CHECKED_BYTES, check_targets, told_cost
 from mrcore.distributed.worker.worker import Worker
 from mrcore.engine.spec import PartWrite
@@ -101,7 +102,8 @@ def test_a_coordinator_that_begins_anew_goes_on_with_the_answers_that_it_has(tmp
         assert not cluster.server.coordinator.scheduler.ledger.evicted
 
 
-def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_refused(tmp_path):
+def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(opening, "SETTLE_S", 0.3)  # how long a driver waits for more workers
     assert told_cost(2, 3).startswith("each task runs 3 times, on different workers: the job takes about 3 times")
     work, notes = Work(tmp_path / "job"), Notes()
     with contextlib.closing(SmallCluster(tmp_path, workers=1)) as cluster:

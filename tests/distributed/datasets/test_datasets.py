@@ -136,7 +136,8 @@ def test_without_workers_nobody_keeps_a_dataset(cluster, tmp_path, say, monkeypa
     assert "no worker is there" in say("put", "logs", tmp_path / "a")[2]
 
 
-def test_there_are_no_more_copies_than_hosts_and_one_line_says_so(cluster, tmp_path, say):
+def test_there_are_no_more_copies_than_hosts_and_one_line_says_so(cluster, tmp_path, say, monkeypatch):
+    monkeypatch.setattr(part_upkeep, "SETTLED_S", 0.0)  # all workers have registered
     (tmp_path / "a").write_bytes(b"a")
     status, out, err = say("put", "logs", tmp_path / "a", "--replicas", 4)
     assert (status, out) == (0, "cluster:logs: 1 part, 1 bytes\n")

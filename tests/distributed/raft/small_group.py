@@ -3,6 +3,7 @@
 import contextlib
 import os
 import random
+import time
 
 from mrcore.distributed.coordinator.server import ServerOptions
 from mrcore.distributed.raft.peer_links import Group
@@ -32,6 +33,22 @@ class SmallGroup(SmallCluster):
     def __init__(self, folder, workers=1, size=3):
         self.addresses, self.seats = free_addresses(size), dict.fromkeys(range(1, size + 1))
         super().__init__(folder, workers)
+        self._hold_first_election()
+
+    def _hold_first_election(self):
+        """Lets one election timeout of the new group expire at once, which saves each test more than a second.
+
+        The timeout itself stays as it is: with a shorter one, a busy machine would depose leaders.
+        """
+        wait_for(lambda: all(seat.runner.has_begun for seat in self.seats.values()))
+        seat = random.SystemRandom().choice(list(self.seats.values()))
+
+        def expire():
+            node = seat.runner.node
+            if not node.term:
+                node._election_ns = node.due_ns = time.monotonic_ns()
+
+        seat.loop.soon(expire)
 
     def start_server(self, addresses=()):
         for number in self.seats:
@@ -60,6 +77,15 @@ class SmallGroup(SmallCluster):
     def server(self):
         """What the leader runs."""
         return self.seats[self.leader].server
+
+    def await_all_voting(self):
+        """Waits until every running coordinator is a voter in the log of each one.
+
+        The leader's log is not enough: while it is short, the leader promotes a new coordinator that has none of it.
+        """
+        runners = [seat.runner for seat in self.seats.values() if seat is not None]
+        names = {runner.node.me for runner in runners}
+        wait_for(lambda: all(names <= set(runner.node.log.group.voters) for runner in runners))
 
     def path(self, number, name):
         """Returns a path in the state directory of a coordinator."""

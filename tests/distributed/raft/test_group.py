@@ -7,10 +7,12 @@ import os
 import shutil
 import threading
 import time
+from unittest import mock
 
 import pytest
 
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
+from mrcore.distributed.driver import opening
 from mrcore.distributed.raft import raft_coordinator
 from mrcore.distributed.raft.peer_links import Group
 from mrcore.distributed.raft.raft_home import RaftHome
@@ -36,7 +38,7 @@ def run_job(group, folder, watcher=None):
 def run_checked_job(group, folder, stop):
     """Starts two workers that check each other's results in a job, and calls ``stop`` when the first one is there."""
     work, notes = Work(folder), Notes()
-    with group.executor(work.folder, verify_tasks=1) as executor:
+    with mock.patch.object(opening, "SETTLE_S", 0), group.executor(work.folder, verify_tasks=1) as executor:
         group.workers = [group.start_worker(number) for number in range(2)]  # only now: one alone would be too few
         results = executor.run(work.count_step(6), notes)
         found = [next(results)]
@@ -172,6 +174,7 @@ def test_a_coordinator_that_has_lost_its_disk_joins_anew(group, tmp_path):
 
     wait_for(lambda: any(name.startswith(f"{number}.") for name in voters()))
     assert len(voters()) == 3 and str(number) not in voters()
+    group.await_all_voting()
     group.stop_seat(number)
     group.start_seat(number)  # it knows its name
     group.stop_seat(next(other for other in group.seats if other not in (number, group.leader)))
@@ -192,7 +195,7 @@ def test_a_group_of_one_grows(tmp_path):
         group.start_seat(1)
         for number in (2, 3):
             group.start_seat(number, joins=True)
-        wait_for(lambda: len(group.seats[1].runner.node.log.group.voters) == 3)
+        group.await_all_voting()
         group.workers = [group.start_worker(0)]
         group.stop_seat(1)
         run_job(group, tmp_path / "job")

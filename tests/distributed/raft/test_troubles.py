@@ -83,7 +83,7 @@ def test_who_was_away_gets_the_files_of_jobs(group, tmp_path):
     group.stop_seat(two)
     shutil.rmtree(group.path(two, b""))
     group.start_seat(two, joins=True)
-    wait_for(lambda: f"{two}." in "".join(group.seats[leader].runner.node.log.group.voters))
+    group.await_all_voting()
     group.stop_seat(leader)
     for step in list(group.server._ledger.jobs):
         group.server.loop.soon(lambda step=step: group.server.end_step(step))
