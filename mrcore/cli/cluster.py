@@ -126,7 +126,8 @@ def _log_lines(log: SeenLog) -> list[str]:
     def state(one: SeenCoordinator) -> str:
         if one.leads:
             return f"leads in {_term_of(log)} {log.term}"
-        return "does not answer" if one.behind is None else f"lacks {one.behind:,} entries" if one.behind else "has all"
+        lag = f"{one.behind:,} entries behind" if one.behind else "up to date"
+        return "does not answer" if one.behind is None else lag
 
     rows = [[one.address, state(one)] for one in log.coordinators]
     return table(["coordinator", f"of {log.final:,} entries"], rows)
@@ -141,7 +142,7 @@ def run_metrics(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     view = ask(cluster_at(place_of(arguments)), AskView(wants_metrics=True), View, ANSWER_S)
     if not view.metrics:
-        raise MrcoreError("no metrics: the coordinator runs a release before 0.9.0: install this one there")
+        raise MrcoreError("no metrics: the coordinator runs a release before 0.9.0: upgrade it")
     write_out(view.metrics.removesuffix("\n"))
     return 0
 
@@ -174,6 +175,6 @@ def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.distributed.driver.opening import end_job
 
     if not end_job(cluster_at(place_of(arguments)), arguments.name):
-        raise UsageError(f"no job {arguments.name} runs or waits: 'mrcore cluster show' lists them")
+        raise UsageError(f"no job {arguments.name} is running or waiting: 'mrcore cluster show' lists them")
     write_out(f"job {arguments.name}: cancelled")
     return 0

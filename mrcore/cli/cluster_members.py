@@ -71,7 +71,7 @@ def show_members(arguments: argparse.Namespace) -> int:
             ]
             for one in view.members
         ]  # fmt: skip
-        write_out("\n".join(table(["member", "host", "status", "since", "in ring", "data port"], rows) or ["nobody"]))
+        write_out("\n".join(table(["member", "host", "status", "since", "in ring", "data port"], rows) or ["none"]))
     return 0
 
 
@@ -81,13 +81,13 @@ def show_ring(arguments: argparse.Namespace) -> int:
     if view is None:
         return 0
     if not view.seats:
-        few = f"there are workers on {view.hosts} hosts, and it takes {view.hosts_min}"
-        why = few if view.hosts < view.hosts_min else "it begins soon"
-        write_out(f"no ring: {why}. The coordinator alone knows who has what.")
+        few = f"there are workers on {view.hosts} hosts, and a ring needs {view.hosts_min}"
+        why = few if view.hosts < view.hosts_min else "it is being formed"
+        write_out(f"no ring: {why}. Only the coordinator tracks file locations.")
         return 0
     rows = [[f"{one.place:016x}", one.host, one.predecessor, ", ".join(one.successors)] for one in view.seats]
-    write_out("\n".join(table(["place", "host", "before it", "behind it"], rows)))
-    write_out(f"the ring is not in order: {view.fault}" if view.fault else "the ring is in order")
+    write_out("\n".join(table(["position", "host", "predecessor", "successors"], rows)))
+    write_out(f"the ring is inconsistent: {view.fault}" if view.fault else "the ring is consistent")
     return 0
 
 
@@ -96,12 +96,12 @@ def show_holders(arguments: argparse.Namespace) -> int:
     view = _ask(arguments, AskHolders(arguments.key), HoldersView)
     if view is None:
         return 0
-    rest = f"{', '.join(view.replicas)}; {view.hops} asked"
-    late = f", {view.timeouts} did not answer" if view.timeouts else ""
+    rest = f"{', '.join(view.replicas)}; {view.hops} hops"
+    late = f", {view.timeouts} timed out" if view.timeouts else ""
     write_out(
-        f"place {view.place:016x}: its entry would be at {view.owner}, then at {rest}{late}" if view.owner
-        else "no ring: 'mrcore cluster ring' says why; the coordinator alone knows who has what"
+        f"position {view.place:016x}: owner {view.owner}, replicas {rest}{late}" if view.owner
+        else "no ring: 'mrcore cluster ring' says why; only the coordinator tracks file locations"
     )  # fmt: skip
     rows = [[key, ", ".join(some)] for key, some in view.holders.items()]
-    write_out("\n".join(table(["what", "who has it"], rows)) if rows else "nobody has that")
+    write_out("\n".join(table(["key", "holders"], rows)) if rows else "not found on any worker")
     return 0

@@ -89,7 +89,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.net.tokens import TokenSource
 
     if not arguments.state:
-        raise UsageError("a coordinator without a directory: name one with --state DIR")
+        raise UsageError("a coordinator requires a state directory: add --state DIR")
     group = _group_of(arguments)
     own = group.addresses[group.me] if group is not None else None
     addresses = (own,) if own and not arguments.listen else parse_addresses(
@@ -132,10 +132,10 @@ def _with_metrics(
         UsageError, InputError: the options do not fit together, or their files cannot be used.
     """
     if arguments.metrics_key and not arguments.metrics_cert:
-        raise UsageError("--metrics-key without a certificate: add --metrics-cert FILE")
+        raise UsageError("--metrics-key requires a certificate: add --metrics-cert FILE")
     if not arguments.metrics:
         if arguments.metrics_cert:
-            raise UsageError("--metrics-cert without a port: add --metrics HOST[:PORT]")
+            raise UsageError("--metrics-cert requires a metrics address: add --metrics HOST[:PORT]")
         return start
     from mrcore.distributed.coordinator.metrics_port import METRICS_PORT, MetricsPort, check_reach
     from mrcore.net.addresses import parse_addresses
@@ -162,11 +162,11 @@ def _group_of(arguments: argparse.Namespace) -> Group | None:
     """
     if arguments.log == "file":
         if arguments.peers or arguments.id is not None or arguments.join:
-            raise UsageError("--peers, --id and --join are for coordinators that share a log: add --log raft")
+            raise UsageError("--peers, --id and --join require a replicated log: add --log raft")
         return None
     if arguments.log == "pbft":
         if arguments.join:
-            raise UsageError("--join is for --log raft: the token file of a pbft cluster says who belongs to it")
+            raise UsageError("--join requires --log raft: a PBFT cluster's token files list its members: remove --join")
         return None
     from mrcore.distributed.raft.peer_links import Group
     from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses

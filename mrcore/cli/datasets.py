@@ -86,19 +86,19 @@ def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
     for given in paths if all_files else map(os.fsdecode, without_extras([*map(os.fsencode, paths)])):
         for one in find_inputs(copied_paths([given], all_files=all_files), look=True):
             if one.is_stream:
-                raise InputError(f"a stream cannot be a part of a dataset: {given}: save it as a file first")
+                raise InputError(f"a stream cannot be stored in a dataset: {given}: save it as a file first")
             inside = os.path.isdir(given)
             name = os.fsdecode(os.path.relpath(one.path, os.fsencode(given)) if inside else os.path.basename(one.path))
             if name in found:
-                raise UsageError(f"two files with the name {name}: put their folder, or one after the other")
+                raise UsageError(f"duplicate file name {name}: pass their parent directory, or rename one")
             if not name.isprintable():  # also with bytes that are no UTF-8
-                raise UsageError(f"a name that cannot be shown: {shown(one.path)}: give the file another one")
+                raise UsageError(f"file name is not printable: {shown(one.path)}: rename the file")
             found[name] = PartSource(name, one.path, one.packing)
     for name in found:
         if folder := next((one for one in _folders_of(name) if one in found), None):
-            raise UsageError(f"{folder} is a file and the folder of {name}: give one of them another name")
+            raise UsageError(f"{folder} is both a file and the directory of {name}: rename one of them")
     if not found:
-        raise InputError(f"no files in {', '.join(paths)}: a dataset has at least one")
+        raise InputError(f"no files in {', '.join(paths)}: a dataset needs at least one")
     return list(found.values())
 
 
@@ -163,7 +163,7 @@ def _list_parts(arguments: argparse.Namespace) -> int:
     from mrcore.cli.tables import table
 
     rows = [
-        [part.name, f"{part.size_bytes:,}", ", ".join(some) or "nobody now"]
+        [part.name, f"{part.size_bytes:,}", ", ".join(some) or "unavailable"]
         for part, some in zip(found.parts, hosts, strict=True)
     ]
     write_out("\n".join(table(["part", "bytes", "hosts"], rows) if rows else ["no part"]))

@@ -36,6 +36,6 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     keys = keys_of(arguments)
     if arguments.of == "lines":
         if arguments.tokenizer != "whitespace":
-            raise UsageError("--of lines has no words: leave --tokenizer away")
+            raise UsageError("--tokenizer does not apply to --of lines: remove it")
         keys = KeyExtraction("lines", arguments.lower)
     return run_native(Size(Distinct(Tokens(text_of(arguments), keys), arguments.approx)), arguments, closed)

@@ -145,7 +145,7 @@ def _system_calls() -> tuple[str, list[str]]:
 
     warnings = []
     for fd, warning in (
-        (pidfd_open(os.getpid()), "no pidfd_open: mrcore polls for the end of processes"),
+        (pidfd_open(os.getpid()), "no pidfd_open: mrcore polls for process exits"),
         (open_watches(), "no inotify: streams poll their files; see the sysctl fs.inotify.max_user_instances"),
     ):
         if fd < 0:
@@ -187,14 +187,14 @@ def _history() -> tuple[str, list[str]]:
     try:
         return _folder(os.path.dirname(jobs_folder()))
     except (OSError, MrcoreError) as error:
-        return "none is kept", [f"{error}; set XDG_STATE_HOME to another folder, or jobs run without a record"]
+        return "disabled", [f"{error}; set XDG_STATE_HOME to another directory, or jobs are not recorded"]
 
 
 def _count(workers: int) -> str:
     from mrcore.plan.options import Options
 
     where = f"a worker started by {sys.executable}" if workers else "this process"
-    return f"right, {1000 * count_words(Options(workers=workers)):.0f} ms in {where}"
+    return f"correct, {1000 * count_words(Options(workers=workers)):.0f} ms in {where}"
 
 
 def count_words(options: Options) -> float:

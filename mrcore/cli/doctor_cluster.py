@@ -51,9 +51,9 @@ def _reach(place: ClusterPlace) -> str:
         took = time.monotonic() - start
     if not executor.slots:
         raise WorkerLostError(
-            f"it answers, but has no worker with {own_build()}: start 'mrcore worker' there, with these versions"
+            f"reachable, but no worker has {own_build()}: start 'mrcore worker' with these versions"
         )
-    return f"answers after {1000 * took:.0f} ms, and takes the token; {executor.slots} tasks can run at a time"
+    return f"answers in {1000 * took:.0f} ms and accepts the token; {executor.slots} tasks can run at a time"
 
 
 def _meet(place: ClusterPlace) -> str:
@@ -65,14 +65,14 @@ def _meet(place: ClusterPlace) -> str:
 
     cluster, silence = cluster_at(place), WorkerLostError("the coordinator does not answer: see its log")
     if cluster.proves:
-        return "not asked: coordinators that check each other take no part in gossip"
+        return "skipped: PBFT coordinators do not take part in gossip"
     members = ask(cluster, AskMembers(), MembersView, _ANSWER_S, silence).members
     heard = [one.name for one in members if one.status != "dead"]
     own = next((", ".join(one.addresses) for one in members if one.name.startswith("~")), "its data port")
     workers = [one for one in ask(cluster, AskView(), View, _ANSWER_S, silence).workers if one.addresses]
     if lost := [one.name for one in workers if one.name not in heard]:
         raise WorkerLostError(
-            f"the coordinator does not hear {', '.join(lost[:5])}: let workers connect to {own}, or "
+            f"the coordinator gets no gossip from {', '.join(lost[:5])}: let workers connect to {own}, or "
             "tasks cannot find outputs while it is down"
         )  # fmt: skip
     give_up = time.monotonic() + _RING_S
@@ -82,16 +82,16 @@ def _meet(place: ClusterPlace) -> str:
         if not wrong:
             break
         if time.monotonic() >= give_up:
-            raise WorkerLostError(f"the ring of workers is not in order: {wrong}: see 'mrcore cluster ring'")
+            raise WorkerLostError(f"the ring of workers is inconsistent: {wrong}: see 'mrcore cluster ring'")
         time.sleep(1)
-    few = f"no ring, which takes {ring.hosts_min} hosts"
+    few = f"no ring, which needs {ring.hosts_min} hosts"
     return f"{len(workers)} workers know each other; {f'a ring of {len(ring.seats)}' if ring.seats else few}"
 
 
 def _count(place: ClusterPlace, count_words: Callable[[Options], float]) -> str:
     from mrcore.plan.options import Options
 
-    return f"right, {1000 * count_words(Options(workers=1, cluster=place)):.0f} ms"
+    return f"correct, {1000 * count_words(Options(workers=1, cluster=place)):.0f} ms"
 
 
 def _fetch(place: ClusterPlace) -> str:
@@ -105,7 +105,7 @@ def _fetch(place: ClusterPlace) -> str:
     size = sum(map(len, found))
     if size != _OUTPUTS * _FETCHED_BYTES:
         raise ValueError(f"wrong answer: {size} bytes")
-    return f"{size >> 20} MiB made and fetched in {1000 * took:.0f} ms"
+    return f"{size >> 20} MiB written and fetched in {1000 * took:.0f} ms"
 
 
 def _noise(number: int) -> bytes:

@@ -46,7 +46,7 @@ def _warnings(folder: bytes) -> list[str]:
         (probe.deletes_open_files(folder),
          "deleted files stay while they are open: a folder with one waits in .mrcore-trash-UID"),
         (has_mappings,
-         "no mmap: input is read instead; views, cluster workers and large stream states need another place"),
+         "no mmap: input is read instead; views, cluster workers and large stream states need another file system"),
         (not has_mappings or probe.has_mappings(folder, shared=True),
          "no shared mmap: the size of intermediate files is counted under a lock instead"),
         (probe.has_hard_links(folder), "no hard links: files are copied instead"),

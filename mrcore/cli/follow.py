@@ -51,18 +51,18 @@ def check_follows(arguments: argparse.Namespace) -> bool:
     if not arguments.follow:
         for name in ("every", "state", *stream_options_of(arguments)):
             if getattr(arguments, name) is not None and name not in _OF_JOBS:
-                remedy = "add --follow, or leave it out"
-                raise UsageError(f"{flag_of(name)} without --follow: a job ends with its files: {remedy}")
+                remedy = "add --follow, or remove it"
+                raise UsageError(f"{flag_of(name)} applies only to streams: {remedy}")
         return False
     for name, default in USELESS.items():
         if getattr(arguments, name) != default:
-            raise UsageError(f"--{name.replace('_', '-')} with --follow: a stream has no such thing: leave it out")
+            raise UsageError(f"--{name.replace('_', '-')} cannot be used with --follow: remove it")
     if arguments.output is not None and arguments.state is None:
-        raise UsageError("-o with --follow: the stream needs its state to go on there: name a directory with --state")
+        raise UsageError("-o with --follow requires a checkpoint directory: add --state DIR")
     if arguments.tmp is not None and arguments.state is not None:
-        note("--tmp has no effect with --state, which holds all files of the stream: leave it out")
+        note("--tmp has no effect with --state, which holds all files of the stream: remove it")
     if arguments.progress == "on":
-        note("--progress has no effect with --follow: 'mrcore stream show STATE' says how far a stream is")
+        note("--progress has no effect with --follow: 'mrcore stream show STATE' shows a stream's progress")
     return True
 
 
@@ -96,7 +96,7 @@ def _text_of(arguments: argparse.Namespace, spool: bytes) -> Scan:
     if "-" not in (paths or ("-",)):
         return FollowedScan(paths, raw=scan.raw)
     if len(paths) > 1 or not spool:
-        raise UsageError("standard input with other files or with --state: leave one of them out")
+        raise UsageError("--follow cannot combine standard input with other files or with --state: remove one of them")
     text = listen("-", spool=os.fsdecode(spool), format="text").plan
     assert isinstance(text, FollowedScan)
     return text
@@ -117,7 +117,7 @@ def _sink_of(keys: KeyExtraction, text: Scan, arguments: argparse.Namespace) -> 
     if arguments.output is not None:
         return Sink(end, place_at(arguments.output, single=False, overwrite=False, resume=False))
     if target.compression:
-        raise UsageError("--output-compression with --follow: it is for part files: name a directory with -o")
+        raise UsageError("--output-compression with --follow requires part files: add -o DIR")
     check_open()
     return Sink(end, in_memory, PrintedEnd(is_raw=arguments.raw_control_chars))
 

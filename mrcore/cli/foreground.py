@@ -66,7 +66,7 @@ def attend(
         write_note(closing_line(arguments.output, result.counters, seconds))
     if (skipped := result.counters.get("records_skipped", 0)) and not arguments.quiet:
         what = "1 record was" if skipped == 1 else f"{skipped:,} records were"
-        write_note(f"mrcore: {what} left out: {_list_of(arguments)}")
+        write_note(f"mrcore: {what} skipped: {_list_of(arguments)}")
     return result
 
 

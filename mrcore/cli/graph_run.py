@@ -35,7 +35,7 @@ def text_of(arguments: argparse.Namespace) -> Scan:
     if arguments.field is not None:
         return column_of(arguments)
     if arguments.format or csv_options_in(arguments) or arguments.duplicates != "error":
-        raise UsageError("how files hold rows, but no column: name the one that holds the text with --field")
+        raise UsageError("table options require a text column: add --field COLUMN")
     return Scan(input_paths(arguments, is_table=False), raw=arguments.compression == "none")
 
 
@@ -48,8 +48,8 @@ def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) 
     settle_output(arguments)
     is_short = isinstance(elements, Size | Sort)
     if arguments.json and arguments.output is None and not is_short:
-        inside = ", or --top K to have it inside" if "top" in arguments else ""
-        raise UsageError(f"--json without a place for the result: add -o PATH{inside}")
+        inside = ", or --top K to include the result in the report" if "top" in arguments else ""
+        raise UsageError(f"--json requires an output path: add -o PATH{inside}")
     check_streams(arguments, closed)
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
@@ -75,14 +75,14 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
 
     if isinstance(elements, Size):
         if arguments.to is not None:
-            raise UsageError(f"--to {arguments.to} of a single number: leave it out")
+            raise UsageError(f"--to {arguments.to} does not apply to a single number: remove it")
         return elements
     if sink is None:
         return Collect(elements)
     target: Target = arguments.target
     form, by = arguments.to, tuple(getattr(arguments, "partition_by", ()))
     if by and sink.ordered:
-        raise UsageError("--partition-by without a directory: name it with -o, without --single")
+        raise UsageError("--partition-by requires an output directory: use -o DIR without --single")
     if columns_of(elements) is None:
         elements, form = _of_pairs(elements, arguments, target)
     columns = columns_of(elements)
@@ -107,8 +107,8 @@ def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tup
     if form in ("", "tsv") or (key is None and form == "jsonl"):
         return pairs, form or "tsv"
     if key is None:
-        remedy = "write --to tsv or --to jsonl" + ", or return rows, as named() makes them" * (arguments.verb == "run")
-        raise UsageError(f"--to {form} of pairs, which have no columns: {remedy}")
+        remedy = "write --to tsv or --to jsonl" + ", or return rows by calling named()" * (arguments.verb == "run")
+        raise UsageError(f"--to {form} requires rows, but the result is pairs: {remedy}")
     from mrcore.plan.count_rows import CountRow
 
     return Apply(pairs, "map", CountRow(key)), form
@@ -118,7 +118,7 @@ def _refuse_terminal(sink: Sink, what: str) -> None:
     from mrcore.runtime.sinks.single import DescriptorSink
 
     if isinstance(sink, DescriptorSink) and os.isatty(sink.fd):
-        raise UsageError(f"{what} is no text: standard output is a terminal: name a file with -o")
+        raise UsageError(f"{what} is binary, and standard output is a terminal: name a file with -o")
 
 
 def perform(
@@ -133,7 +133,7 @@ def perform(
     result: JobResult = attend(arguments, paths, sink, work, may_log=may_log)
     if result.seconds["total"] > LONG_S and not arguments.quiet:
         for path in [path for splits in result.plan.splits.values() for path in splits.slow]:
-            write_note(f"mrcore: one process unpacked {shown(path)}: all workers unpack what bgzip writes")
+            write_note(f"mrcore: {shown(path)} was decompressed by one process: use bgzip for parallel decompression")
     return result
 
 
@@ -217,7 +217,7 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
 
 def _say(result: JobResult) -> None:
     if result.was_complete:
-        write_note("mrcore: it was complete already: nothing was run")
+        write_note("mrcore: the job is already complete: nothing was run")
         return
     counters, seconds = result.counters, result.seconds
     what = f"{counters['tokens']:,} words" if "tokens" in counters else f"{counters['records_in']:,} records"

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 _EXAMPLES = """\
 mrcore head events.jsonl.gz
-mrcore head -n 3 --type year=string sales.parquet
+mrcore head -n 3 --type year=string sales.csv
 """
 
 
@@ -38,7 +38,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.formats.csv_header import encode_row
 
     if arguments.rows < 0:
-        raise UsageError(f"{arguments.rows} rows: write 0 or more")
+        raise UsageError(f"invalid --rows {arguments.rows}: write 0 or more")
     check_streams(arguments, closed)
     table = rows_of(arguments)
     names = [column.name for column in table.columns]

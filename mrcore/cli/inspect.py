@@ -41,7 +41,7 @@ def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
         verbs, "inspect [options] FILE", "show and verify a file that mrcore wrote",
-        "mrcore inspect counts/\nmrcore inspect counts/_work/map-00000.run --blocks --records 5", _NOTES,
+        "mrcore inspect counts/\nmrcore inspect counts/_work/p0.0.0.0 --records 5  # unfinished job", _NOTES,
     )
     parser.set_defaults(run=run)
     parser.add_argument("file", metavar="FILE", help="a run file, a journal, an output directory or its _manifest.json")
@@ -68,7 +68,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     elif magic == b"mrcrun":
         _write_lines(run_lines(path, blocks=arguments.blocks, records=arguments.records))
     else:
-        raise InputError(f"not a file of mrcore's: {shown(path)}: {KNOWN}")
+        raise InputError(f"not an mrcore file: {shown(path)}: {KNOWN}")
     return 0
 
 
@@ -256,7 +256,7 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
     from mrcore.storage.mapped import sample
 
     if os.path.exists(path) and not os.path.isfile(path):
-        raise InputError(f"not a file of mrcore's: {shown(path)}: {KNOWN}")
+        raise InputError(f"not an mrcore file: {shown(path)}: {KNOWN}")
     try:
         manifest = json.loads(sample(path, 0, MANIFEST_BYTES_MAX))
         if manifest["format"] != "mrcore-output":
@@ -285,18 +285,18 @@ def _wrong_with(part: object) -> str:
         return "not an object"
     name = part.get("file")
     if not isinstance(name, str) or ("/" in name and not PART.fullmatch(name)):
-        return "file is not the name of one"
+        return "file is not a valid file name"
     if "\0" in name or name in ("", ".", ".."):
-        return "file is not the name of one"
+        return "file is not a valid file name"
     try:
         os.fsencode(name)
     except UnicodeEncodeError:
-        return "file is not the name of one"
+        return "file is not a valid file name"
     if not isinstance(part.get("xxh3"), str):
-        return "xxh3 is not a text"
+        return "xxh3 is not a string"
     numbers = ("records", "bytes")
     wrong = [number for number in numbers if type(part.get(number)) is not int or not 0 <= part[number] < 1 << 63]
-    return f"{wrong[0]} is not a number of them" if wrong else ""
+    return f"{wrong[0]} is not a valid count" if wrong else ""
 
 
 def _check_part(path: bytes, part: dict[str, Any]) -> str:
@@ -314,4 +314,4 @@ def _check_part(path: bytes, part: dict[str, Any]) -> str:
             size += len(data)
     if size != part["bytes"]:
         return f"it has {size} bytes"
-    return "" if check.hexdigest() == part["xxh3"] else "its checksum is another"
+    return "" if check.hexdigest() == part["xxh3"] else "checksum mismatch"

@@ -47,7 +47,7 @@ def journal_lines(path: bytes, records: int | None) -> Iterator[str]:
         yield f"  {first + number}\t{_shown_record(found.records[number], record)}"
     if found.dropped_bytes:
         tail = f"{found.dropped_bytes:,} bytes at byte {found.position.offset}"
-        yield f"a torn tail of {tail}: whoever opens the journal drops it"
+        yield f"a torn tail of {tail}: it is discarded when the journal is opened"
 
 
 def _snapshot_lines(snapshot: bytes) -> Iterator[str]:
@@ -59,9 +59,9 @@ def _snapshot_lines(snapshot: bytes) -> Iterator[str]:
     try:
         ledger = decode_ledger(snapshot)
     except (msgspec.MsgspecError, ValueError, OverflowError, MemoryError):  # the last two: forged numbers of tasks
-        yield "  the snapshot is not a scheduler's"
+        yield "  not a scheduler snapshot"
         return
-    yield f"  life {ledger.life}, {len(ledger.jobs):,} jobs"
+    yield f"  incarnation {ledger.life}, {len(ledger.jobs):,} jobs"
     for job in ledger.jobs.values():
         if job.outcome:
             yield f"  {shown(job.name)}: {job.outcome}{f': {job.error}' if job.error else ''}"

@@ -87,9 +87,9 @@ def add_parser(verbs: Commands) -> None:
 def _here_or_served(here: Callable[[argparse.Namespace, set[int]], int]) -> Callable[..., int]:
     def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         if not 0 <= getattr(arguments, "wait", 0) < 1e9:  # this also refuses NaN
-            raise UsageError(f"wait out of range: {arguments.wait}: write seconds from 0 on")
+            raise UsageError(f"wait out of range: {arguments.wait}: write 0 or more seconds")
         if getattr(arguments, "limit", 1) < 1:
-            raise UsageError(f"--limit {arguments.limit}: write a number from 1 on")
+            raise UsageError(f"--limit {arguments.limit}: write 1 or more")
         needs_service = arguments.token_file or getattr(arguments, "keep", False) or getattr(arguments, "output", None)
         is_served = arguments.server or os.environ.get("MRCORE_SERVER") or needs_service
         return (_run_served if is_served or _may_wait(getattr(arguments, "job", "")) else here)(arguments, closed)
@@ -161,7 +161,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     elif words or arguments.state:
         write_note("mrcore: no such job")
     else:
-        write_note(f"mrcore: no job left a record in {shown(jobs_folder())} yet")
+        write_note(f"mrcore: no jobs are recorded in {shown(jobs_folder())}")
     return 0
 
 
@@ -206,7 +206,7 @@ def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
     while (state := job.state) == RUNNING and time.monotonic() < deadline:
         time.sleep(POLL_S)
     if state == RUNNING:
-        write_note(f"mrcore: job {job.id} still runs after {arguments.wait:g} s; it knows that it is to end")
+        write_note(f"mrcore: job {job.id} is still running after {arguments.wait:g} s; cancellation is pending")
         return 1
     write_out(f"job {job.id}: {state}")
     return 0
@@ -225,7 +225,7 @@ def _cancel_detached(job: StoredJob) -> int:
         str(status.get("pin", "")),
     )  # fmt: skip
     if not end_job(cluster_at(place), str(status.get("cluster_job"))):
-        raise UsageError(f"not running: job {job.id}: the cluster has nothing of it any more")
+        raise UsageError(f"not running: job {job.id}: the cluster no longer has it")
     job.request_cancel()
     write_out(f"job {job.id}: {job.state}")
     return 0

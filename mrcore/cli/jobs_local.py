@@ -41,11 +41,11 @@ def watch(record: StoredJob) -> None:
 def print_output(record: StoredJob) -> None:
     """Prints the parts of a job's output, one after the other."""
     if (state := record.state) != "succeeded":
-        raise UsageError(f"no output: job {record.id} is {state}: only one that succeeded has some")
+        raise UsageError(f"no output: job {record.id} is {state}: only a successful job has output")
     named = output_of(record)
     path = os.path.join(record.folder, RESULT.encode()) if named is None else os.fsencode(named)
     if named is None and not os.path.exists(path):
-        raise UsageError(f"no output was kept: job {record.id} has printed it: run it again with -o")
+        raise UsageError(f"no output was kept: job {record.id} wrote to standard output: run it again with -o")
     parts = read_parts(os.path.join(path, b"_manifest.json"))
     if parts is None and not os.path.isfile(path):
         raise InputError(f"the output is gone: {shown(path)}: run the job again")

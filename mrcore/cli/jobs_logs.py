@@ -129,7 +129,7 @@ def _print_section(job: StoredJob, section: Section, replay: Replay, *, always: 
     notes = attempt.notes if attempt else []
     if section.start == section.stop and not notes and not always:
         return
-    where = f"on {section.worker}" if section.worker else "on a worker without name"
+    where = f"on {section.worker}" if section.worker else "on an unnamed worker"
     if attempt is None:
         write_note(f"==> {shown(where[3:])}, outside of tasks <==")
     else:

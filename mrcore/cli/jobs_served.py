@@ -68,7 +68,7 @@ def watch(handle: ServedHandle, *, shows: bool, always: bool) -> None:
     try:
         show_states(handle.states(), shows=shows and (always or os.isatty(2)))
     except KeyboardInterrupt as interrupt:
-        interrupt.add_note(f": job {handle.id} goes on: end it with 'mrcore jobs cancel'")
+        interrupt.add_note(f": job {handle.id} is still running: cancel it with 'mrcore jobs cancel'")
         raise
     if (job := handle.detail()).state != "succeeded":
         raise error_of(job)
@@ -140,7 +140,7 @@ def _cancel(handle: ServedHandle, arguments: argparse.Namespace) -> int:
     for _ in handle.states(arguments.wait):
         pass
     if (state := handle.status) in LIVE:
-        write_note(f"mrcore: job {handle.id} still runs after {arguments.wait:g} s; it knows that it is to end")
+        write_note(f"mrcore: job {handle.id} is still running after {arguments.wait:g} s; cancellation is pending")
         return 1
     write_out(f"job {handle.id}: {state}")
     return 0

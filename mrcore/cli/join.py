@@ -50,13 +50,13 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.dataflow.dataset import Dataset
 
     if len(arguments.paths) != 2:
-        remedy = "name two, as in mrcore join --on id a.csv b.csv; several files are a folder or a pattern"
-        raise UsageError(f"join of {len(arguments.paths)} paths: {remedy}")
+        remedy = "write mrcore join --on id a.csv b.csv; for several files, use a directory or a quoted pattern"
+        raise UsageError(f"join requires two paths, got {len(arguments.paths)}: {remedy}")
     apart = bool(arguments.left_on) or bool(arguments.right_on)
     if bool(arguments.on) == apart or len(arguments.left_on) != len(arguments.right_on):
-        raise UsageError("join needs a key: write --on COLUMN, or --left-on COLUMN --right-on COLUMN as often")
+        raise UsageError("join needs a key: write --on COLUMN, or equally many --left-on and --right-on")
     if arguments.schema:
-        raise UsageError("join takes no --schema, which has the columns of one file: write --type COLUMN=TYPE")
+        raise UsageError("join does not accept --schema, which describes one input: write --type COLUMN=TYPE")
     left, right = _tables(arguments)
     joined = Dataset(left).join(
         Dataset(right), arguments.on or None, arguments.how, left_on=arguments.left_on, right_on=arguments.right_on,

@@ -44,7 +44,7 @@ def main(argv: list[str] | None = None, requests: Requests | None = None, instea
         requests.hold()
     except JobDetached as left:
         requests.hold()
-        status = _fail("".join(["the cluster goes on with this job", *getattr(left, "__notes__", ())]), 0)
+        status = _fail("".join(["the job continues on the cluster", *getattr(left, "__notes__", ())]), 0)
     except KeyboardInterrupt as interrupt:
         requests.hold()
         number = interrupt.number if isinstance(interrupt, Stopped) else int(signal.SIGINT)
@@ -105,7 +105,7 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
         if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
             return _fail("too many open files: raise the limit (ulimit -n), or lower -j", 1, error if verbose else None)
         if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
-            text = f"no space left: {error.filename or 'on a disk that the command writes to'}: free some"
+            text = f"no space left: {error.filename or 'on a disk that the command writes to'}: free some space"
             return _fail(text, DiskFullError.exit_code, error if verbose else None)
         text = f"defect: {type(error).__name__}: {error}: run again with -v and report it"
         return _fail(text, 1, error if verbose else None)

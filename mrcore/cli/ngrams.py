@@ -33,7 +33,7 @@ def parse_range(text: str) -> tuple[int, int]:
     """
     first, dash, last = text.partition("-")
     if not first.isdecimal() or (dash and not last.isdecimal()):
-        raise UsageError(f"not a number of words: {text!r}: write N or N-M, such as 2 or 1-3")
+        raise UsageError(f"invalid n-gram length: {text!r}: write N or N-M, such as 2 or 1-3")
     return int(first), int(last if dash else first)
 
 

@@ -194,25 +194,25 @@ def _number_or_text(text: str) -> int | str:
 def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | None:
     """Returns the cluster that the arguments name; None if the job runs here."""
     if arguments.detach and arguments.executor != "cluster":
-        raise UsageError("--detach without --executor cluster: nobody would go on: add that, or leave it out")
+        raise UsageError("--detach requires --executor cluster: a local job ends with this process")
     if arguments.executor == "local":
         if arguments.coordinator:
-            raise UsageError("--coordinator without --executor cluster: add that, or leave out both")
+            raise UsageError("--coordinator requires --executor cluster: add that, or remove --coordinator")
         if arguments.replicas is not None or arguments.hedge is not None:
             name = "--hedge" if arguments.replicas is None else "--replicas"
-            raise UsageError(f"{name} without --executor cluster: one machine has each file once: leave it out")
+            raise UsageError(f"{name} requires --executor cluster: a local job has no replicas: remove it")
         if arguments.verify_tasks is not None:
-            raise UsageError("--verify-tasks without --executor cluster: one machine cannot check itself: leave it out")
+            raise UsageError("--verify-tasks requires --executor cluster: one machine cannot check itself: remove it")
         return None
     if arguments.workers is not None:
-        raise UsageError("--workers on a cluster: its workers have their own -j: leave it out")
+        raise UsageError("--workers does not apply to a cluster, whose workers set their own -j: remove it")
     if arguments.executor != "cluster":
         return _engine_of(arguments)
     from mrcore.storage.remote_files import dataset_of
 
     is_folder = arguments.output is not None and dataset_of(os.fsencode(arguments.output)) is None
     if arguments.detach and (not is_folder or getattr(arguments, "single", False)):
-        raise UsageError("--detach without a directory for the output: --resume could not go on: add -o DIR")
+        raise UsageError("--detach requires an output directory for a later --resume: add -o DIR")
     replicas = 1 if arguments.replicas is None else arguments.replicas
     return place_of(arguments)._replace(
         detaches=arguments.detach, replicas=replicas, hedge=arguments.hedge != "off",
@@ -226,11 +226,11 @@ def _engine_of(arguments: argparse.Namespace) -> EnginePlace:
 
     engine, address = arguments.executor, arguments.coordinator
     if arguments.token_file is not None:
-        raise UsageError(f"--token-file with --executor {engine}: it is for --executor cluster: leave it out")
+        raise UsageError(f"--token-file requires --executor cluster, not {engine}: remove it")
     if arguments.verify_tasks is not None:
-        raise UsageError(f"--verify-tasks with --executor {engine}: only --executor cluster can do that: leave it out")
+        raise UsageError(f"--verify-tasks requires --executor cluster, not {engine}: remove it")
     if engine == "dask" and not address:
-        raise UsageError("Dask without an address: name its scheduler with --coordinator tcp://HOST:8786")
+        raise UsageError("--executor dask requires the scheduler's address: add --coordinator tcp://HOST:8786")
     return EnginePlace(engine, address or "auto")
 
 
@@ -244,7 +244,7 @@ def place_of(arguments: argparse.Namespace) -> ClusterPlace:
 
     coordinator = arguments.coordinator or os.environ.get("MRCORE_COORDINATOR", "")
     if not coordinator:
-        raise UsageError("a cluster without a coordinator: name it with --coordinator HOST")
+        raise UsageError("no coordinator address: add --coordinator HOST, or set MRCORE_COORDINATOR")
     return ClusterPlace(coordinator, None if arguments.token_file is None else os.fsencode(arguments.token_file))
 
 
@@ -252,16 +252,16 @@ def settle_output(arguments: argparse.Namespace) -> None:
     """Makes ``-o -`` mean standard output, as ``-`` means standard input."""
     if arguments.output == "-":
         if getattr(arguments, "resume", False):
-            raise UsageError("--resume of standard output: name a directory with -o")
+            raise UsageError("--resume cannot be used with standard output: name a directory with -o")
         arguments.output, arguments.single = None, False
 
 
 def check_streams(arguments: argparse.Namespace, closed: set[int]) -> None:
     """Refuses outputs that make no sense, and a standard input that is closed."""
     if getattr(arguments, "single", False) and arguments.output is None:
-        raise UsageError("--single without -o: name the file with -o")
+        raise UsageError("--single requires an output file: add -o FILE")
     if getattr(arguments, "resume", False) and (arguments.output is None or arguments.single):
-        raise UsageError("--resume without a directory to go on with: name it with -o, without --single")
+        raise UsageError("--resume requires an output directory: use -o DIR without --single")
     if arguments.output == "":
         raise UsageError("empty output path: name a directory with -o")
     if 0 in closed and "-" in arguments.paths:

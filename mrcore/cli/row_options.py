@@ -68,9 +68,9 @@ def rows_of(arguments: argparse.Namespace) -> Table:
     form = arguments.format or format_of(paths, raw=raw)
     given = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
     if form != "csv" and given:
-        raise UsageError(f"{given[0]} is for CSV, which these files are not")
+        raise UsageError(f"{given[0]} applies only to CSV, but the input is {form}: remove it, or add --format csv")
     if form != "jsonl" and arguments.duplicates != "error":
-        raise UsageError("--duplicates is for JSON lines, which these files are not")
+        raise UsageError(f"--duplicates applies only to JSON Lines, but the input is {form}: remove it")
     if form == "jsonl":
         return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates, nulls=nulls)
     if form in COLUMNAR:
@@ -78,7 +78,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
 
         return columnar_table(paths, columnar_form(form), find_columns, arguments.schema, types=types)
     if arguments.no_header and arguments.header is not None:
-        raise UsageError("--no-header beside --header: that option says so already: leave one out")
+        raise UsageError("--header already implies --no-header: remove one of them")
     header = False if arguments.no_header else None if arguments.header is None else tuple(arguments.header.split(","))
     options = CsvOptions(
         header, "\t" if arguments.delimiter in ("tab", "\\t") else arguments.delimiter, arguments.quote,
@@ -111,5 +111,5 @@ def column_of(arguments: argparse.Namespace) -> Scan:
     elif found.type in ("int", "binary", "uuid", "uint64"):
         found = msgspec.structs.replace(found, type="string")
     elif found.type != "string":
-        raise UsageError(f"column {found.name} holds no text, but {found.type}: write it as text first")
+        raise UsageError(f"column {found.name} has type {found.type}, but --field needs text: convert it first")
     return Scan(table.paths, None, table.raw, table.form, found)

@@ -68,7 +68,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.storage.attachments import attachments_of, variables_set
 
     if arguments.json and arguments.output is None:
-        raise UsageError("--json without a place for the result: add -o PATH")
+        raise UsageError("--json requires an output path: add -o PATH")
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
     attachments = attachments_of(arguments.env, arguments.file)
@@ -158,7 +158,9 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
     paths = input_paths(arguments, is_table=False)
     job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, paths))
     if (kind := element_type(job.plan)) in ("bytes", "str"):
-        raise UsageError(f"{job.name} makes {kind}, and pairs are written: return a dataset of pairs (key, value)")
+        raise UsageError(
+            f"{job.name} produces {kind}, but 'mrcore run' writes pairs: return a dataset of pairs (key, value)"
+        )
     plan = raw(job.plan) if arguments.compression == "none" else job.plan
     plan = all_files(plan) if getattr(arguments, "all_files", False) else plan
     if arguments.combiner == "off":  # then there is nothing to verify
@@ -177,7 +179,7 @@ def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...]) -> LoadedJ
         return LoadedJob(plan_of(made, inputs), type(made).__name__, resources_of(made))
     if isinstance(made, Dataset):
         return LoadedJob(made.plan, name, TaskResources())
-    raise UsageError(f"{name} returned {type(made).__name__}: return a dataset not yet run")
+    raise UsageError(f"{name} returned {type(made).__name__}: return a dataset that has not been run")
 
 
 def make_job(
@@ -210,7 +212,7 @@ def make_job(
     found = _find(module, name, path, is_default)
     is_job = not name or name in _names(module) or (isinstance(found, type) and is_default(found))
     if getattr(arguments, "is_distrusted", False) and not is_job:
-        raise UsageError(f"{name} is no job: {shown(path)} has {', '.join(_names(module)) or 'none'}: name one")
+        raise UsageError(f"{name} is not a job: {shown(path)} has {', '.join(_names(module)) or 'none'}: name one")
     name = getattr(found, "__name__", name)
     with UserCode(lambda: f"while {name} of {shown(path)} was made"):
         try:
@@ -218,7 +220,7 @@ def make_job(
             made = found(*arguments.job_arguments) if is_class else found([*arguments.paths], *arguments.job_arguments)
         except TypeError as error:
             if error.__traceback__ is not None and error.__traceback__.tb_next is None:  # the call itself failed
-                raise UsageError(f"{name} does not take these arguments: {error}: see behind --") from error
+                raise UsageError(f"{name} does not take these arguments: {error}: check what follows --") from error
             raise
         return take(made, name)
 
@@ -257,7 +259,7 @@ def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object
         some = ", ".join(_names(module)) if not jobs else ", ".join(job.__name__ for job in jobs)
         if not some:
             raise UsageError(f"no job: {shown(path)} has no class or function: write one, as 'mrcore help run' says")
-        raise UsageError(f"which job: {shown(path)} has {some}: write {shown(path)}:NAME")
+        raise UsageError(f"ambiguous job: {shown(path)} has {some}: write {shown(path)}:NAME")
     return jobs[0]
 
 

@@ -95,11 +95,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     except ModuleNotFoundError as error:
         if (error.name or "").startswith("mrcore"):
             raise
-        raise UsageError(f"the service needs {error.name}: pip install 'mrcore[service]'") from error
+        raise UsageError(f"the service needs {error.name}: pip install '.[service]' in mrcore's checkout") from error
     use_state(arguments)
     address, *more = parse_addresses(arguments.listen, PORT)
     if more or (arguments.tls_cert is None) != (arguments.tls_key is None):
-        raise UsageError("several addresses, or half of --tls-cert and --tls-key: name one address, and both or none")
+        raise UsageError("give one --listen address, and both or neither of --tls-cert and --tls-key")
     endpoint, settings = resolve(address)[0], _settings(arguments, address)
     if not endpoint.is_loopback and not settings.is_secure:
         remedy = "add --tls-cert FILE --tls-key FILE, or --behind-proxy NAME if a proxy speaks HTTPS"
@@ -149,7 +149,7 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
             raise UsageError(f"{flag} {number}: write a number above 0, or 0 for none")
     for name in (*arguments.host, *arguments.behind_proxy):
         if "/" in name or "*" in name or not name:
-            raise UsageError(f"no name of a host: {shown(name)}: write one such as jobs.example.org")
+            raise UsageError(f"invalid host name: {shown(name)}: write one such as jobs.example.org")
     own = f"[{address.host}]" if ":" in address.host else address.host
     hosts = [*arguments.host, *([] if address.host in ("0.0.0.0", "::") else [own])]
     return Settings(
@@ -188,14 +188,14 @@ def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
 def _folder(given: str, option: str) -> str:
     path = os.path.realpath(given)
     if not os.path.isdir(path) or shown(path) != path:
-        raise InputError(f"no folder, or one whose name is no plain text: {shown(given)}: name another with {option}")
+        raise InputError(f"not a directory, or its name is not printable: {shown(given)}: name another with {option}")
     return path
 
 
 def _cluster(arguments: argparse.Namespace) -> tuple[str, ...]:
     if arguments.coordinator is None:
         if arguments.token_file is not None:
-            raise UsageError("--token-file without --coordinator: it is for a cluster: see 'mrcore token new --help'")
+            raise UsageError("--token-file requires --coordinator: for service tokens, see 'mrcore token new --help'")
         return ()
     from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
     from mrcore.net.tokens import TokenSource

@@ -53,7 +53,7 @@ def serve(
     except KeyboardInterrupt:
         arguments.requests.hold()  # the request was heard, and must not come again while the service ends
         finish(service)
-        write_line("stops")
+        write_line("stopping")
         return 0
     finally:
         service.close()

@@ -41,7 +41,7 @@ def _seed(text: str) -> int:
 def _seeds(text: str) -> range:
     first, colon, last = text.partition(":")
     if not colon:
-        raise argparse.ArgumentTypeError(f"not a range of seeds: {text!r}: write first and end, as in 0:300")
+        raise argparse.ArgumentTypeError(f"not a range of seeds: {text!r}: write FIRST:END, as in 0:300")
     return range(_seed(first), _seed(last))
 
 
@@ -52,7 +52,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.testing.world.trace import Trace
 
     if arguments.verbose and arguments.seed is None:
-        raise UsageError("--verbose tells one story: add --seed N")
+        raise UsageError("--verbose prints a single run: use --seed N")
     seeds = [arguments.seed] if arguments.seed is not None else arguments.seeds
     if not seeds:
         raise UsageError("no seeds: write --seeds A:B with A below B")
@@ -66,7 +66,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             trace.flush()
             if not arguments.verbose:
                 write_note(trace.text().rstrip("\n"))
-            write_note(f"seed {seed} breaks the law {error.law}: {error.text}")
+            write_note(f"seed {seed} violates the invariant {error.law}: {error.text}")
             write_note(f"mrcore simulate --seed {seed} --verbose")
             return 1
         coverage.merge(story.coverage)
@@ -77,7 +77,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         write_out(_ending(story))
     else:
         seconds = time.monotonic() - started
-        write_out(f"{len(seeds)} stories of {told_ns / 3.6e12:.1f} hours in {seconds:.1f} s: no law was broken")
+        write_out(
+            f"{len(seeds)} runs, {told_ns / 3.6e12:.1f} simulated hours in {seconds:.1f} s: no invariant violated"
+        )
     return 0
 
 

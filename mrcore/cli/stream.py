@@ -72,7 +72,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
         ]
         write_out(*table(("STATUS", "STARTED", "PROCESS", "STATE", "OUTPUT"), rows))
     else:
-        write_note("mrcore: no stream was started here yet, or their states are gone")
+        write_note("mrcore: no streams: none was started here, or their state directories were deleted")
     return 0
 
 
@@ -117,13 +117,13 @@ def _end(arguments: argparse.Namespace, *, drains: bool) -> int:
     if ended is not None:
         write_out(f"{shown(state)}: {_checked(ended, state, drains=drains)}")
     elif StoredStream(state).is_drained:
-        write_out(f"{shown(state)}: it was drained before: nothing to do")
+        write_out(f"{shown(state)}: already drained: nothing to do")
     elif not drains:
-        write_out(f"{shown(state)}: it does not run: nothing to do")
+        write_out(f"{shown(state)}: not running: nothing to do")
     else:
         raise UsageError(
-            f"the stream does not run, and only its program can drain it: {shown(state)}: start it again as it was "
-            "started, with --drain"
+            f"cannot drain a stream that is not running: {shown(state)}: repeat the command that "
+            "started it, with --drain"
         )
     return 0
 
@@ -169,5 +169,5 @@ def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
         for output in [one for one in outputs if not one.name.endswith(ADDED)]:  # which are no text
             print_file(os.path.join(os.fsencode(folder), b"0", output.name.encode()), 1)
     rows = counted(sum([output.rows for output in outputs]), "row")
-    write_note(f"mrcore: epoch {arguments.epoch}: {rows}, the same as were published")
+    write_note(f"mrcore: epoch {arguments.epoch}: {rows}, identical to the published output")
     return 0

@@ -68,7 +68,7 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
         ]
         lines += ["", *table(("partition", "state", "watermark", "rows", "offset", "lag"), rows)]
     left_out = status.partition_count - len(status.partitions)
-    return lines + ([f"and {left_out:,} more, which are further on"] if left_out else [])
+    return lines + ([f"and {left_out:,} more, which are further ahead"] if left_out else [])
 
 
 def _lag(lag_bytes: int | None) -> str:

@@ -70,7 +70,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         how = {"state": arguments.state, **stream_options_of(arguments)}
         handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), how, is_command=True)
         if handle.workers < (arguments.workers or 1) and not arguments.quiet:
-            write_note("mrcore: one process reads all: several cannot share this kind of stream")
+            write_note("mrcore: using one worker: this kind of stream cannot run in parallel")
         result = _attend(handle, arguments)
     if not arguments.quiet:
         from mrcore.cli.stream_lines import counted
@@ -102,17 +102,17 @@ def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
 
     if isinstance(made, Sink):
         if arguments.output is not None:
-            raise UsageError(f"{name} says itself where its rows go: leave -o away, or return a dataset")
+            raise UsageError(f"{name} returns a sink with its own output: remove -o, or return a dataset")
         if arguments.escape_formulas or arguments.output_compression != "auto":
-            remedy = "leave out the option, and pass escape_formulas= or compression= there"
-            raise UsageError(f"{name} says itself how its rows are written: {remedy}")
+            remedy = "remove the flag, and pass escape_formulas= or compression= to the sink"
+            raise UsageError(f"{name} returns a sink with its own output options: {remedy}")
         if arguments.format is not None and arguments.format != getattr(made.end, "format", "").replace("tabs", "tsv"):
-            write_note(f"mrcore: note: --format has no effect, because {name} says how its rows are written")
+            write_note(f"mrcore: note: --format has no effect, because {name} returns a sink with its own format")
     elif not isinstance(made, Dataset):
         what = f"{name} returned {type(made).__name__}"
-        raise UsageError(f"{what}: return a dataset, or an end of one that was called with run=False")
+        raise UsageError(f"{what}: return a dataset, or a sink created with run=False")
     elif arguments.output in (None, "", "-"):
-        raise UsageError("no place for the rows: name a directory with -o")
+        raise UsageError("the stream has no output: name a directory with -o")
     else:
         form = arguments.format or ("tsv" if columns_of(made.plan) is None else "csv")
         compression, escapes = arguments.output_compression, arguments.escape_formulas
@@ -120,11 +120,11 @@ def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
             write = made.write_csv if form == "csv" else made.write_tsv
             made = write(arguments.output, run=False, compression=compression, escape_formulas=escapes)
         elif escapes:
-            raise UsageError("--escape-formulas with jsonl: it is for CSV and TSV: leave it out")
+            raise UsageError("--escape-formulas applies only to CSV and TSV, not jsonl: remove it")
         else:
             made = made.write_jsonl(arguments.output, run=False, compression=compression)
     if made.end.is_bounded:
-        raise UsageError(f"{name} reads files that end: read them with follow=True, or use 'mrcore run'")
+        raise UsageError(f"{name} has only bounded input: read it with follow=True, or use 'mrcore run'")
     return made
 
 
@@ -141,7 +141,7 @@ def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> StreamResult
         return handle.wait()
     except KeyboardInterrupt as interrupt:
         handle.stop()
-        interrupt.add_note(f": {shown(arguments.state)}: the same command goes on")
+        interrupt.add_note(f": {shown(arguments.state)}: run the same command to resume")
         raise
 
 

@@ -69,7 +69,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     check_open()
     if "-" in arguments.paths and (arguments.action != "run" or len(arguments.paths) > 1):
-        raise UsageError("no input, or standard input: a service cannot read that: name files on its machine")
+        raise UsageError("a service cannot read standard input: name files on its machine")
     client = client_of(arguments)
     output = None if arguments.output == "-" else arguments.output
     handle = client.submit(
@@ -114,7 +114,7 @@ def _options_of(arguments: argparse.Namespace, *, is_local: bool) -> dict[str, o
         if value == action.default or name in (*FIELDS, *_OURS, *_ADDED):
             continue
         if name in NOT_SUBMITTED:
-            raise UsageError(f"--{name} for a job of a service: leave it out")
+            raise UsageError(f"--{name} cannot be used with a submitted job: remove it")
         is_path = is_local and action.metavar in ("PATH", "DIR", "FILE") and not is_text(name, str(value), str(value))
         options[name] = os.path.abspath(str(value)) if is_path else value
     return options

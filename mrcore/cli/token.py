@@ -87,7 +87,7 @@ def run_new(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.scope is not None:
         return run_served(arguments, closed)
     if (arguments.name, arguments.expires, arguments.state) != (None, None, None):
-        raise UsageError("--name, --expires or --state without --scope: they are for a token of the service: add that")
+        raise UsageError("--name, --expires and --state apply only to service tokens: add --scope SCOPE")
     path = file_to_write(os.fsencode(arguments.token_file or ""))
     make_file(path, replace=arguments.replace)
     write_note(f"mrcore: the tokens are in {shown(path)}; 'mrcore token show --join' prints what workers need")

@@ -45,12 +45,12 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     form, output = arguments.format or FORMATS[0], arguments.output
     if arguments.otlp is not None:
         if output is not None or arguments.format not in (None, "otlp"):
-            raise UsageError("--otlp names both the format and the file: leave out --format and -o")
+            raise UsageError("--otlp sets both the format and the file: remove --format and -o")
         form, output = "otlp", arguments.otlp
     if output is not None:
         _check_target(os.fsencode(output), overwrite=arguments.overwrite)
     elif form == "perfetto" and os.isatty(1):
-        raise UsageError("a trace of Perfetto is no text: standard output is a terminal: name a file with -o")
+        raise UsageError("a Perfetto trace is binary, and standard output is a terminal: name a file with -o")
     else:
         check_open()
     pieces = trace_file(find_job(arguments.job), form, stamp_text)

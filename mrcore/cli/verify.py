@@ -35,7 +35,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     found = check_receipt(os.fsencode(arguments.receipt), os.fsencode(arguments.output))
     fingerprint = found.members.fingerprint
     if arguments.fingerprint not in (None, fingerprint):
-        raise CorruptionError(f"another cluster has signed this: {arguments.receipt}: its fingerprint is {fingerprint}")
+        raise CorruptionError(f"signed by another cluster: {arguments.receipt}: its fingerprint is {fingerprint}")
     size = len(found.members.coordinators)
     write_out(
         f"{found.parts:,} parts, {found.bytes:,} bytes: signed by {found.signed} of {size} coordinators, "

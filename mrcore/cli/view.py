@@ -73,7 +73,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
         ]
         write_out(*table(("NAME", "VERSION", "BATCH", "LIVE", "STREAM", "FOLDER"), rows))
     elif not status:
-        write_note("mrcore: no view is there: name a folder that write_view() or mr.View(NAME, at=...) has written")
+        write_note("mrcore: no views found: name a directory written by write_view() or mr.View(NAME, at=...)")
     return status
 
 
@@ -121,7 +121,7 @@ def _lines_of(facts: ViewFacts) -> list[tuple[str, str]]:
         ("view", facts.name), ("as of", _as_of(facts.as_of)), ("switched", facts.switched),
         ("columns", ", ".join([f"{name} {kind}" for name, kind in facts.columns.items()])),
         ("key", ", ".join(facts.key)),
-        ("merged", "by adding states" if facts.kind in ("counts", "groups") else "the newest row of a key counts"),
+        ("merged", "by combining states" if facts.kind in ("counts", "groups") else "newest row per key"),
         ("batch", _parts(facts.batch)), ("live", _parts(facts.live)), ("stream", facts.stream or "none"),
     ]  # fmt: skip
     return lines + [("cut", f"{size:,} bytes of {path}") for path, size in facts.cut_files.items()]

@@ -70,10 +70,10 @@ def find_view(arguments: argparse.Namespace, *, may_be_new: bool = False) -> byt
     known = folders_by_name(map(os.fsencode, arguments.views or PLACES))
     found = known.get(arguments.view, [path] if may_be_new else [])
     if not found:
-        remedy = did_you_mean(arguments.view, known) or ": name its folder, or say with --views where it is"
+        remedy = did_you_mean(arguments.view, known) or ": name its directory, or add --views DIR"
         raise InputError(f"no view: {shown(arguments.view)}{remedy}")
     if len(found) > 1:
-        raise UsageError(f"several views of one name: {', '.join(map(shown, found))}: name one of these folders")
+        raise UsageError(f"ambiguous view name: {', '.join(map(shown, found))}: name one of these directories")
     return found[0]
 
 
@@ -98,7 +98,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             try:
                 rebuild()
             except MrcoreError as error:  # the stream may be starting again, or somebody makes room on the disk
-                write_note(f"mrcore: the view stays as it is: {shown(str(error))}")
+                write_note(f"mrcore: rebuild failed, the view is unchanged: {shown(str(error))}")
     return 0
 
 

@@ -70,15 +70,15 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     coordinator = arguments.coordinator or os.environ.get("MRCORE_COORDINATOR", "")
     if not coordinator:
-        raise UsageError("a worker without a coordinator: name it with --coordinator HOST")
+        raise UsageError("no coordinator address: add --coordinator HOST, or set MRCORE_COORDINATOR")
     slots = resources.cores() if arguments.workers is None else arguments.workers
     check_number("workers", slots, 1, WORKERS_MAX)
     check_number("patience", arguments.patience, 0, _PATIENCE_S_MAX)
     memory = resources.available_memory() // 2 if arguments.memory is None else parse_size(arguments.memory)
     if memory < _TASK_BYTES_MIN * slots:
         least = f"it needs {_TASK_BYTES_MIN >> 20} MiB for each task"
-        how = "give it more with --memory, or fewer tasks with -j"
-        raise UsageError(f"a worker with {memory:,} bytes of memory: {least}: {how}")
+        how = "raise --memory, or lower -j"
+        raise UsageError(f"not enough memory for a worker: {memory:,} bytes: {least}: {how}")
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
     plan = WorkerPlan(
         os.fsencode(arguments.dir or os.path.join(state, "mrcore", "worker")),
@@ -105,9 +105,9 @@ def _drain(worker: RunningWorker, requests: Requests, patience_s: int) -> None:
         return
     give_up = time.monotonic() + patience_s
     worker.drain(patience_s)
-    write_line(f"drains: takes no new tasks, and stays while jobs need it, for {patience_s} s at most")
+    write_line(f"draining: accepting no new tasks, and serving outputs for up to {patience_s} s")
     while requests.count == 1 and worker.is_awaited():
         if time.monotonic() >= give_up:
-            write_line("its patience is over: jobs have to do again what they still need of this worker")
+            write_line("drain timed out: jobs must recompute the outputs that they need from this worker")
             return
         time.sleep(_LOOK_S)

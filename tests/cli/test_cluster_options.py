@@ -11,19 +11,19 @@ from mrcore.plan.options import ClusterPlace, EnginePlace, check_options
 
 
 @pytest.mark.parametrize(("line", "said"), [
-    ("--executor cluster", "without a coordinator: name it with --coordinator HOST"),
-    ("--coordinator h", "--coordinator without --executor cluster"),
-    ("--detach", "--detach without --executor cluster"),
-    ("--replicas 2", "--replicas without --executor cluster"),
-    ("--hedge off", "--hedge without --executor cluster"),
-    ("--verify-tasks 1", "--verify-tasks without --executor cluster: one machine cannot check itself"),
-    ("--executor ray --verify-tasks 1", "--verify-tasks with --executor ray"),
-    ("--executor cluster --coordinator h -j 2", "--workers on a cluster"),
-    ("--executor cluster --coordinator h --detach", "--detach without a directory"),
-    ("--executor dask", "Dask without an address: name its scheduler with --coordinator tcp://HOST:8786"),
-    ("--executor dask --coordinator h:1 -j 2", "--workers on a cluster"),
-    ("--executor ray --token-file t", "--token-file with --executor ray"),
-    ("--executor ray -o out --detach", "--detach without --executor cluster"),
+    ("--executor cluster", "no coordinator address: add --coordinator HOST"),
+    ("--coordinator h", "--coordinator requires --executor cluster"),
+    ("--detach", "--detach requires --executor cluster"),
+    ("--replicas 2", "--replicas requires --executor cluster"),
+    ("--hedge off", "--hedge requires --executor cluster"),
+    ("--verify-tasks 1", "--verify-tasks requires --executor cluster: one machine cannot check itself"),
+    ("--executor ray --verify-tasks 1", "--verify-tasks requires --executor cluster, not ray"),
+    ("--executor cluster --coordinator h -j 2", "--workers does not apply to a cluster"),
+    ("--executor cluster --coordinator h --detach", "--detach requires an output directory"),
+    ("--executor dask", "--executor dask requires the scheduler's address: add --coordinator tcp://HOST:8786"),
+    ("--executor dask --coordinator h:1 -j 2", "--workers does not apply to a cluster"),
+    ("--executor ray --token-file t", "--token-file requires --executor cluster, not ray"),
+    ("--executor ray -o out --detach", "--detach requires --executor cluster"),
 ])  # fmt: skip
 def test_what_does_not_fit_together_is_refused(monkeypatch, line, said):
     monkeypatch.delenv("MRCORE_COORDINATOR", raising=False)
@@ -82,5 +82,5 @@ def test_a_cluster_in_python_may_be_that_of_the_environment(monkeypatch):
 
 def test_a_worker_has_enough_memory_for_its_tasks():
     arguments = parse(["worker", "--coordinator", "h", "-j", "3", "--memory", "47MiB"])
-    with pytest.raises(UsageError, match="it needs 16 MiB for each task: give it more with --memory"):
+    with pytest.raises(UsageError, match="it needs 16 MiB for each task: raise --memory"):
         arguments.run(arguments, set())

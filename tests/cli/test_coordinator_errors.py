@@ -25,4 +25,4 @@ def test_a_full_disk_is_met_with_an_option_that_a_coordinator_has(tmp_path, monk
     monkeypatch.setattr(coordinator, "serve", lambda arguments, make: make(print))
     make_file(bytes(tmp_path / "token"), replace=False)
     assert main(["coordinator", "--state", str(tmp_path / "state"), "--token-file", str(tmp_path / "token")])
-    assert "free some, or move its --state to another disk" in "".join(capfd.readouterr())
+    assert "free some space, or move its --state to another disk" in "".join(capfd.readouterr())

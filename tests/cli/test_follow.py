@@ -50,7 +50,8 @@ def test_standard_input_ends(shell):
 
 
 @pytest.mark.parametrize(("options", "said"), [
-    (["--top", "3", "--follow"], "--top with --follow"), (["--every", "1s"], "without --follow"),
+    (["--top", "3", "--follow"], "--top cannot be used with --follow"),
+    (["--every", "1s"], "--every applies only to streams: add --follow"),
     (["--follow", "--every", "5"], "not a duration"), (["--follow", "-o", "out"], "--state"),
     (["--follow", "--state", "s", "-"], "standard input"),
 ])  # fmt: skip

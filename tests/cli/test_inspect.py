@@ -141,7 +141,7 @@ def test_parts_that_are_not_what_was_written(shell, output):
     (output / "part-00001").write_bytes((output / "part-00001").read_bytes().replace(b"or", b"OR"))
     done = shell.run("inspect", "out")
     assert done.status == 1
-    assert done.out.endswith(b"FAIL  part-00001: 3 records, 16 bytes: its checksum is another\n")
+    assert done.out.endswith(b"FAIL  part-00001: 3 records, 16 bytes: checksum mismatch\n")
     assert done.err == b"mrcore: corrupt output: out: 1 of 2 parts: run its job again\n"
     (output / "part-00001").write_bytes(b"")
     (output / "part-00000").unlink()
@@ -183,14 +183,14 @@ def test_a_manifest_that_is_none(shell, output, manifest, said):
 @pytest.mark.parametrize("data", [b"", b"mrcru", b"plain text\n", b"\x7fELF\0\0", b"{}"])
 def test_other_files_are_not_known(shell, data):
     shell.write("file", data)
-    assert shell.run("inspect", "file").failed(3, f"not a file of mrcore's: file: {KNOWN}")
+    assert shell.run("inspect", "file").failed(3, f"not an mrcore file: file: {KNOWN}")
 
 
 def test_other_places_are_not_known(shell, output):
     os.mkfifo(shell.folder / "pipe")
     (shell.folder / "folder").mkdir()
     for name in ("pipe", "/dev/zero", "out/part-00000"):
-        assert shell.run("inspect", name).failed(3, f"not a file of mrcore's: {name}: {KNOWN}")
+        assert shell.run("inspect", name).failed(3, f"not an mrcore file: {name}: {KNOWN}")
     assert shell.run("inspect", "folder").failed(3, f"not a finished output directory: folder: {KNOWN}")
     assert shell.run("inspect", "missing").failed(3, "cannot read: missing: no such file")
     assert shell.run("inspect", "out/nothing/_manifest.json").failed(3, "cannot read: ", "no such file")

@@ -64,7 +64,7 @@ def test_a_snapshot_is_shown_by_job_and_stage(shell, written):
     written.journal.close()
     head, *rest = lines(shell)
     assert "generation 2: " in head and "a snapshot of " in head
-    assert rest == ["  life 1, 1 jobs", "  counts, stage 0: 1 of 2 tasks committed", "        1 JobEnded"]
+    assert rest == ["  incarnation 1, 1 jobs", "  counts, stage 0: 1 of 2 tasks committed", "        1 JobEnded"]
 
 
 def test_a_torn_tail_is_said_and_left_as_it_is(shell, written):
@@ -72,7 +72,7 @@ def test_a_torn_tail_is_said_and_left_as_it_is(shell, written):
     whole = path.read_bytes()
     path.write_bytes(whole[:-3])
     *_, last = lines(shell)
-    assert last.startswith("a torn tail of ") and last.endswith("whoever opens the journal drops it")
+    assert last.startswith("a torn tail of ") and last.endswith("it is discarded when the journal is opened")
     assert path.read_bytes() == whole[:-3]
 
 
@@ -91,5 +91,5 @@ def test_a_journal_of_somebody_else_is_counted_all_the_same(shell):
     journal.append([b"\xff" * 10])
     journal.close()
     assert lines(shell, "--records")[1:] == [
-        "  the snapshot is not a scheduler's", "        1 unknown", "  1\tunknown, 10 bytes",
+        "  not a scheduler snapshot", "        1 unknown", "  1\tunknown, 10 bytes",
     ]  # fmt: skip

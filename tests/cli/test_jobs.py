@@ -99,7 +99,7 @@ class TestList:
 
     def test_where_no_job_ran_is_no_error(self, jobs):
         out, err = jobs("list")
-        assert out == "" and err.startswith("mrcore: no job left a record in /")
+        assert out == "" and err.startswith("mrcore: no jobs are recorded in /")
         assert jobs("list", "--json") == ("[]\n", "")
 
     def test_shows_damaged_records_too(self, jobs, failed, state):
@@ -259,7 +259,7 @@ class TestCancel:
     def test_of_a_job_that_does_not_hear(self, jobs):
         record = JobRecord.begin({})
         out, err = jobs("cancel", record.id, "--wait", "0.1", status=1)
-        assert (out, "still runs after 0.1 s" in err) == ("", True)
+        assert (out, "still running after 0.1 s" in err) == ("", True)
         assert record.cancel_wanted()
         record.end("succeeded")
 

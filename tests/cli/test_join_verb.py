@@ -44,11 +44,12 @@ def test_formats_types_and_places(shell):
 
 
 @pytest.mark.parametrize(("words", "said"), [
-    (("--on", "k", "l.csv"), "join of 1 paths: name two"), (("l.csv", "l.csv"), "join needs a key: write --on COLUMN"),
+    (("--on", "k", "l.csv"), "join requires two paths, got 1: write mrcore join"),
+    (("l.csv", "l.csv"), "join needs a key: write --on COLUMN"),
     (("--on", "k", "--left-on", "k", "l.csv", "l.csv"), "join needs a key"),
     (("--left-on", "k", "l.csv", "l.csv"), "join needs a key"), (("--on", "x", "l.csv", "l.csv"), "no column 'x'"),
     (("--on", "k", "--type", "w=int", "l.csv", "l.csv"), "--type w=int: no column 'w'"),
-    (("--on", "k", "--schema", "s", "l.csv", "l.csv"), "join takes no --schema"),
+    (("--on", "k", "--schema", "s", "l.csv", "l.csv"), "join does not accept --schema"),
     (("--on", "v", "l.csv", "r.jsonl"), "a join of 'v', which is string, with 'v', which is float"),
 ])  # fmt: skip
 def test_what_makes_no_sense(shell, words, said):

@@ -15,7 +15,8 @@ import mrcore
     (("wordcount", "--min-count", "0", "x"), "minimum count"), (("wordcount", "--min-count", "9" * 30, "x"), "minimum"),
     (("wordcount", "--tokenizer", "a\nb", "x"), "unknown tokenizer: a\\nb: choose one of whitespace, ascii"),
     (("wordcount", "--split", "0", "x"), "split size out of range: 0"), (("wordcount", "--split", "1Q", "x"), "'1Q'"),
-    (("wordcount", "--single", "x"), "--single without -o"), (("wordcount", "--json", "x"), "add -o PATH, or --top K"),
+    (("wordcount", "--single", "x"), "--single requires an output file"),
+    (("wordcount", "--json", "x"), "add -o PATH, or --top K"),
     (("wordcount", "-o", "", "x"), "empty output path"),
 ])  # fmt: skip
 def test_nonsense_is_one_line_and_status_2(shell, args, said):

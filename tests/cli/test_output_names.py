@@ -74,7 +74,7 @@ def test_compressed_parts_pass_inspection_and_the_list_of_skipped_rows_follows_i
     ("top 3 -o empty", "empty: choose a file", "top 3 -o empty/top", "empty/top", COUNTS),
     ("convert -o new --resume --overwrite", "remove --resume", "convert -o new --overwrite", "new/part-00000", CSV),
     ("convert -o new --resume --single", "without --single", "convert -o new --resume", "new/part-00000", CSV),
-    ("convert --single", "name the file with -o", "convert --single -o new", "new", CSV),
+    ("convert --single", "add -o FILE", "convert --single -o new", "new", CSV),
     ("convert --json", "add -o PATH", "convert --json -o new.csv", "new.csv", CSV),
     ("convert -o a.jsonl --escape-formulas", "remove it", "convert -o a.jsonl", "a.jsonl", JSON),
     ("run job.py:pairs -o a.parquet", "--to tsv", "run job.py:pairs -o a.parquet --to tsv", "a.parquet", COUNTS),

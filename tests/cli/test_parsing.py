@@ -102,5 +102,5 @@ def test_names_of_a_job_file(tmp_path, monkeypatch):
     with pytest.raises(UsageError, match="it has no class or function of its own"):
         load("empty", "import mrcore as mr\n")
     (tmp_path / "two.py").write_text("def first(inputs): ...\ndef second(inputs): ...\n")
-    with pytest.raises(UsageError, match=r"which job: .*two.py has first, second: write .*two.py:NAME"):
+    with pytest.raises(UsageError, match=r"ambiguous job: .*two.py has first, second: write .*two.py:NAME"):
         load_job(parse(["run", f"{tmp_path}/two.py", "x"]))

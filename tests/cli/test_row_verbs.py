@@ -18,7 +18,7 @@ def test_head(shell, events):
     for number in (0, 1, 2, 3):
         done = shell.run("head", "-n", str(number), events)
         assert (done.status, done.out, done.err) == (0, b"".join(lines[: number + 1]), b"")
-    assert shell.run("head", "-n", "-1", events).failed(2, "-1 rows: write 0 or more")
+    assert shell.run("head", "-n", "-1", events).failed(2, "invalid --rows -1: write 0 or more")
     assert shell.run("head", stdin_bytes=b"a;b\n1;2\n").out == b"a,b\n1,2\n"
     assert shell.run("head", "--type", "b=binary", stdin_bytes=b"a,b\n1,\xff\n").out == b"a,b\n1,\\xff\n"
 

@@ -34,7 +34,7 @@ def test_several_seeds_and_what_happened_in_them(shell):
     assert counts["row.task.pending.started"] > 0
     named = {"row.stage.closed.restored", "worker.false_loss", "disk.torn_write"}
     assert named <= counts.keys(), "also what is at zero"
-    assert re.fullmatch(r"6 stories of [\d.]+ hours in [\d.]+ s: no law was broken", last)
+    assert re.fullmatch(r"6 runs, [\d.]+ simulated hours in [\d.]+ s: no invariant violated", last)
 
 
 @pytest.mark.parametrize(
@@ -57,4 +57,4 @@ def test_bad_usage(shell, words, why):
 def test_only_one_story_is_told(shell):
     done = shell.run("simulate", "--seeds", "1:2", "--verbose")
     assert (done.status, done.out) == (2, b"")
-    assert done.err.endswith(b"--verbose tells one story: add --seed N\n")
+    assert done.err.endswith(b"--verbose prints a single run: use --seed N\n")

@@ -92,7 +92,7 @@ def test_the_same_command_goes_on_after_a_signal(folder, number, status, outcome
         process.send_signal(number)
         _, err = process.communicate(timeout=60)
     assert process.returncode == status
-    assert number == signal.SIGKILL or err.endswith(b"ed: state: the same command goes on\n")
+    assert number == signal.SIGKILL or err.endswith(b"ed: state: run the same command to resume\n")
     assert [one["status"] for one in json.loads(said(folder.run("stream", "list", "--json")))] == [outcome]
     said(folder.run(*RUN, "--drain"))
     assert rows_of(folder.folder / "out") == WHOLE
@@ -114,15 +114,15 @@ def test_another_process_stops_it_and_it_can_go_on(folder, stream):
     assert said(folder.run("stream", "stop", "state")) == f"{state}: stopped\n"
     assert not stream.wait().is_drained
     assert not os.path.exists(f"{state}/socket")
-    assert said(folder.run("stream", "stop", "state")) == f"{state}: it does not run: nothing to do\n"
-    assert folder.run("stream", "drain", "state").failed(2, "start it again as it was started, with --drain")
+    assert said(folder.run("stream", "stop", "state")) == f"{state}: not running: nothing to do\n"
+    assert folder.run("stream", "drain", "state").failed(2, "repeat the command that started it, with --drain")
 
 
 def test_another_process_drains_it(folder, stream):
     state = str(folder.folder / "state")
     assert said(folder.run("stream", "drain", "state")) == f"{state}: drained\n"
     assert rows_of(folder.folder / "out") == WHOLE
-    assert said(folder.run("stream", "drain", "state")) == f"{state}: it was drained before: nothing to do\n"
+    assert said(folder.run("stream", "drain", "state")) == f"{state}: already drained: nothing to do\n"
 
 
 def test_show_says_how_far_it_is_while_it_runs_and_afterwards(folder, stream):
@@ -154,11 +154,11 @@ def test_inspect_shows_epochs_and_replay_makes_their_rows_again(folder, stream):
 
 
 @pytest.mark.parametrize(("words", "status", "text"), [
-    ("run job.py:ending in.csv -o out --state new", 2, "ending reads files that end: read them with follow=True"),
-    ("run job.py:clicks in.csv --state new", 2, "no place for the rows: name a directory with -o"),
-    ("run job.py:placed in.csv -o out --state new", 2, "placed says itself where its rows go: leave -o away"),
+    ("run job.py:ending in.csv -o out --state new", 2, "ending has only bounded input: read it with follow=True"),
+    ("run job.py:clicks in.csv --state new", 2, "the stream has no output: name a directory with -o"),
+    ("run job.py:placed in.csv -o out --state new", 2, "placed returns a sink with its own output: remove -o"),
     ("run job.py:number in.csv -o out --state new", 2, "number returned int: return a dataset"),
-    ("run job.py in.csv -o out --state new", 2, "which job: job.py has clicks, placed, ending, number, failing"),
+    ("run job.py in.csv -o out --state new", 2, "ambiguous job: job.py has clicks, placed, ending, number, failing"),
     ("run job.py:clicks in.csv -o out --state state", 4, "the stream is already running: "),
     ("run job.py:clicks in.csv -o out --state .", 4, "it contains in.csv: choose a new one"),
     ("show nothing", 2, "no stream state found: nothing"),
@@ -183,4 +183,5 @@ def test_show_says_why_one_has_failed(folder):
 
 
 def test_list_is_empty_where_no_stream_ran(folder):
-    assert folder.run("stream", "list").err == b"mrcore: no stream was started here yet, or their states are gone\n"
+    note = b"mrcore: no streams: none was started here, or their state directories were deleted\n"
+    assert folder.run("stream", "list").err == note

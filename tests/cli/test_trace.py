@@ -96,7 +96,7 @@ def test_each_format_is_the_same_in_a_file_and_on_standard_output(shell, record)
     assert check_tree(spans_in(parse_request(printed["otlp"]))).status.code == 2
     assert shell.run("trace", "last", "--otlp", "short").status == 0
     assert (shell.folder / "short").read_bytes() == printed["otlp"]
-    assert shell.run("trace", "last", "--otlp", "a", "--format", "chrome").failed(2, "leave out --format")
+    assert shell.run("trace", "last", "--otlp", "a", "--format", "chrome").failed(2, "remove --format")
 
 
 def test_the_log_has_a_stamp_before_each_line(shell):

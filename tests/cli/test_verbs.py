@@ -26,8 +26,8 @@ def test_ngrams(shell, text, args, lines):
 
 @pytest.mark.parametrize(("n", "said"), [
     ("0", "n-grams out of range: 0 to 0: write 1 to 64"), ("65", "65 to 65"), ("3-2", "3 to 2"), ("1-65", "1 to 65"),
-    ("", "not a number of words: ''"), ("2-", "'2-'"), ("two", "'two'"), ("1-2-3", "'1-2-3'"),
-    ("1.5", "'1.5'"), ("²", "not a number of words"), ("9" * 50, "n-grams out of range"), ("1 ", "'1 '"),
+    ("", "invalid n-gram length: ''"), ("2-", "'2-'"), ("two", "'two'"), ("1-2-3", "'1-2-3'"),
+    ("1.5", "'1.5'"), ("²", "invalid n-gram length"), ("9" * 50, "n-grams out of range"), ("1 ", "'1 '"),
     ("+1", "'+1'"),
 ])  # fmt: skip
 def test_numbers_of_words_that_make_no_sense(shell, text, n, said):
@@ -69,11 +69,11 @@ def test_top(shell, text, args):
     (("top", "9" * 30, "x"), "top out of range"), (("top", "1", "--min-count", "2", "x"), "--min-count"),
     (("top", "1", "--single", "x"), "--single"), (("distinct", "--top", "1", "x"), "--top"),
     (("distinct", "--of", "words", "x"), "invalid choice: 'words'"), (("index", "--top", "1", "x"), "--top"),
-    (("distinct", "--of", "lines", "--tokenizer", "ascii", "x"), "--of lines has no words: leave --tokenizer away"),
-    (("index", "--approx", "x"), "--approx"), (("index", "--json", "x"), "--json without a place for the result"),
-    (("ngrams", "--json", "x"), "--json without a place"),
+    (("distinct", "--of", "lines", "--tokenizer", "ascii", "x"), "--tokenizer does not apply to --of lines"),
+    (("index", "--approx", "x"), "--approx"), (("index", "--json", "x"), "--json requires an output path"),
+    (("ngrams", "--json", "x"), "--json requires an output path"),
     (("ngrams", "--tokenizer", "regex:(", "x"), "not a regular expression: '('"),
-    (("index", "--single", "x"), "without -o"),
+    (("index", "--single", "x"), "add -o FILE"),
 ])  # fmt: skip
 def test_what_a_verb_does_not_know(shell, text, args, said):
     assert shell.run(*args).failed(2, said)

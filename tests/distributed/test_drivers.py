@@ -36,7 +36,7 @@ def detach(cluster, tmp_path, shell):
 
     def run(*more):
         done = shell.run("wordcount", *where, "--detach", *more, "-o", tmp_path / "out", tmp_path / "text")
-        assert b"the cluster goes on with this job" in done.err
+        assert b"the job continues on the cluster" in done.err
         return find_job("last").status()["cluster_job"]
 
     return run

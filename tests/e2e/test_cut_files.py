@@ -39,7 +39,7 @@ def test_pieces_of_a_file_and_several_files_say_it_once_each(shell, form):
     shell.write(f"a.{form}.gz", gzip.compress(text)[:-5])
     for number, way in enumerate([("-j", "0"), ("-j", "2", "--split", "50KB")]):
         done = shell.run(*WHAT, *way, "--skip-bad", "1", "-o", f"out{number}", f"a.{form}.gz")
-        assert (done.status, done.err.count(b"1 record was left out")) == (0, 1)
+        assert (done.status, done.err.count(b"1 record was skipped")) == (0, 1)
         (found,) = map(json.loads, (shell.folder / f"out{number}" / "_skipped.jsonl").read_bytes().splitlines())
         assert (found["byte"], found["reason"]) == (len(text), REASON)
         parts = [path.read_bytes() for path in sorted((shell.folder / f"out{number}").glob("part-*"))]

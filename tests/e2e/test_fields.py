@@ -47,7 +47,7 @@ def test_other_verbs_take_it_and_say_what_is_wrong(shell, files):
     assert shell.run("index", "--field", "t", "x.csv").out.startswith(b"a\tx.csv\n")
     assert shell.run("top", "2", "--field", "id", "x.jsonl").out.count(b"\t1\n") == 2  # a number as it is written
     assert shell.run("top", "2", "--field", "w", "x.csv").failed(2, "no column 'w': there are id, t")
-    assert shell.run("top", "2", "--format", "csv", "x.csv").failed(2, "name the one that holds the text with --field")
+    assert shell.run("top", "2", "--format", "csv", "x.csv").failed(2, "a text column: add --field COLUMN")
     shell.write("bad.csv", b"id,t\n1,a\n2\n3,b\n")
     assert shell.run("wordcount", "--field", "t", "bad.csv").failed(3, "bad.csv, row 2, byte 10")
     assert shell.run("wordcount", "--field", "t", "--skip-bad", "1", "bad.csv").out == b"a\t1\nb\t1\n"
@@ -79,4 +79,4 @@ def test_a_field_of_parquet(shell, files, values, monkeypatch):
     assert shell.run("wordcount", "--field", "b", "x.parquet").out == wanted
     assert shell.run("distinct", "--field", "n", "x.parquet").out == b"%d\n" % len(values)
     pq.write_table(pa.table({"f": [0.5]}), "y.parquet")
-    assert shell.run("wordcount", "--field", "f", "y.parquet").failed(2, "column f holds no text, but float")
+    assert shell.run("wordcount", "--field", "f", "y.parquet").failed(2, "column f has type float, but --field needs")

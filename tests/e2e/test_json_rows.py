@@ -102,7 +102,7 @@ def test_a_faulty_value_inside_a_row_is_named_or_left_out(shell, monkeypatch):
     (("--by", "u", "--agg", "count"), "no plain values in column 'u': name a value in them, as 'u.n', or state a type"),
     (("--by", "u.m", "--agg", "count"), "no column 'u.m': did you mean 'u.n'"),
     (("--by", "k", "--agg", "sum:u.n"), "are no numbers"),
-    (("--by", "k", "--agg", "count", "--delimiter", ";"), "--delimiter is for CSV"),
+    (("--by", "k", "--agg", "count", "--delimiter", ";"), "--delimiter applies only to CSV"),
     (("--by", "k", "--agg", "count", "y.csv"), "files of several formats: x.jsonl, y.csv: name those of one format"),
 ])  # fmt: skip
 def test_refusals(shell, arguments, message):

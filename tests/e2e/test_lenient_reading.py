@@ -82,8 +82,8 @@ def test_lines_before_the_header(shell):
 def test_what_is_refused(shell):
     shell.write("x.csv", b"a\n1\n")
     shell.write("x.jsonl", b'{"a": 1}\n')
-    assert shell.run("head", "--fill", "x.jsonl").failed(2, "--fill is for CSV")
-    assert shell.run("head", "--duplicates", "last", "x.csv").failed(2, "--duplicates is for JSON lines")
+    assert shell.run("head", "--fill", "x.jsonl").failed(2, "--fill applies only to CSV")
+    assert shell.run("head", "--duplicates", "last", "x.csv").failed(2, "--duplicates applies only to JSON Lines")
     assert shell.run("head", "--skip-lines", "-1", "x.csv").failed(2, "lines to skip: -1")
     with pytest.raises(mr.UsageError, match="duplicates='first': write error or last"):
         mr.read_jsonl(shell.folder / "x.jsonl", duplicates="first")

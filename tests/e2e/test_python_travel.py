@@ -151,9 +151,9 @@ def test_where_a_job_is_named_badly(folder):
     assert folder.run("run", "jobs/job.py", "in").failed(2, "jobs/job.py has Count, Lengths: write jobs/job.py:NAME")
     assert folder.run("run", "jobs/job.py:Nobody", "in").failed(2, "no class or function 'Nobody'")
     assert folder.run("run", "jobs/job.py:CACHE", "in").failed(2, "no class or function 'CACHE'")
-    assert folder.run("run", "jobs/job.py:as_job", "in").failed(2, "does not take these arguments", "see behind --")
+    assert folder.run("run", "jobs/job.py:as_job", "in").failed(2, "does not take these arguments", "follows --")
     assert folder.run("run", "jobs/job.py:nothing", "in").failed(
-        2, "nothing makes bytes, and pairs are written: return a dataset of pairs"
+        2, "nothing produces bytes, but 'mrcore run' writes pairs: return a dataset of pairs"
     )
     assert folder.run("run", "jobs/none.py", "in").failed(3, "jobs/none.py: no such file")
     assert folder.run("run", "in", "in").failed(2, "not a Python file: in")

@@ -49,7 +49,7 @@ def test_the_list_says_what_errors_would_say(shell):
     for number, way in enumerate(WAYS):
         done = shell.run(*WHAT, *way, "--skip-bad", "6", "-o", f"out{number}", "x.csv")
         assert (done.status, done.out) == (0, b"")
-        assert done.err == f"mrcore: 6 records were left out: see out{number}/_skipped.jsonl\n".encode()
+        assert done.err == f"mrcore: 6 records were skipped: see out{number}/_skipped.jsonl\n".encode()
         folder = shell.folder / f"out{number}"
         assert listed(folder / "_skipped.jsonl") == wanted
         assert json.loads((folder / "_manifest.json").read_bytes())["skipped"] == 6
@@ -78,7 +78,7 @@ def test_lines_of_json_in_several_files(shell, way):
         "aggregate", "--by", "k", "--agg", "sum:v", "--type", "v=int", *way, "--skip-bad", "2000", "--skipped",
         "bad.jsonl", "a.jsonl", "b.jsonl.gz",
     )  # fmt: skip
-    assert (done.out, done.err) == (b"k,sum_v\n1,2400\n", b"mrcore: 1,200 records were left out: see bad.jsonl\n")
+    assert (done.out, done.err) == (b"k,sum_v\n1,2400\n", b"mrcore: 1,200 records were skipped: see bad.jsonl\n")
     found = listed(shell.folder / "bad.jsonl")
     assert [{name: row[name] for name in ("file", "line", "reason", "text")} for row in found] == wanted
 
@@ -123,7 +123,7 @@ def test_of_very_many_rows_the_first_are_listed(shell):
     found = set()
     for number, way in enumerate(WAYS):
         done = shell.run(*WHAT, *way, "--skip-bad", "5000", "-o", f"out{number}", "x.csv")
-        assert done.err.startswith(b"mrcore: 2,000 records were left out")
+        assert done.err.startswith(b"mrcore: 2,000 records were skipped")
         found.add((shell.folder / f"out{number}" / "_skipped.jsonl").read_bytes())
         assert json.loads((shell.folder / f"out{number}" / "_manifest.json").read_bytes())["skipped"] == 2000
     (lines,) = found

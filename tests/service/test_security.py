@@ -177,7 +177,7 @@ def test_a_service_without_bundles_runs_only_its_own_files_and_shows_no_state(st
         assert service.ask("POST", "jobs", job | {"file": file}).is_problem(400, "usage", "no file")
     assert service.ended(service.submit(**job, file="held.py:Held"))["state"] == "succeeded"
     imported = job | {"file": "held.py:ZipFile", "arguments": [str(tmp_path / "outside"), "w"]}
-    assert "is no job" in service.ended(service.submit(**imported))["error"] and not (tmp_path / "outside").exists()
+    assert "not a job" in service.ended(service.submit(**imported))["error"] and not (tmp_path / "outside").exists()
     assert service.ask("POST", "jobs", JOB | {"inputs": [f"{service.state}/token"]}).is_problem(403, "not_allowed")
     assert "keeps its state" in service.ended(service.submit(inputs=[f"{tmp_path}/state/*/*/token"]))["error"]
 

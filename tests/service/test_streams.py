@@ -61,7 +61,7 @@ def test_a_submitter_cannot_call_what_a_file_of_the_service_has_imported(start, 
     (tmp_path / "jobs" / "job.py").write_bytes(CLICKS + b"from shutil import move\n")
     service = start("--jobs-dir", tmp_path / "jobs")
     stream = post(service, "streams", clicks(service, "in", bundle=None, file="job.py:move"))
-    assert "move is no job" in seen(service, stream["id"], state="failed")["error"]
+    assert "move is not a job" in seen(service, stream["id"], state="failed")["error"]
 
 
 def test_a_stream_outlives_the_service_goes_on_after_a_stop_and_a_kill_and_is_drained(start, monkeypatch):

@@ -73,7 +73,7 @@ def _duration(name: str, least: int = 0) -> Callable[[Any], int]:
 def _compact(value: object) -> int:
     size = parse_size(value) if isinstance(value, str) else value
     if not isinstance(size, int) or size < COMPACT_MIN:
-        raise UsageError(f"compact={value!r}: write the size that files are to have, from 1MiB on, such as '256MiB'")
+        raise UsageError(f"compact={value!r}: write a target file size of at least 1MiB, such as '256MiB'")
     return size
 
 
@@ -130,7 +130,7 @@ def parse_settings(sources: Iterable[tuple[str, Mapping[str, object]]]) -> Strea
                 found = _parse(name, value)
                 given = f"{value!r} {place}"
                 if parsed.setdefault(name, found) != found:
-                    raise UsageError(f"two values for {name}: {first[name]}, and {given}: leave one of them out")
+                    raise UsageError(f"two values for {name}: {first[name]}, and {given}: remove one of them")
                 first.setdefault(name, given)
     return StreamSettings(**parsed)
 

@@ -131,5 +131,5 @@ def test_it_leaves_its_task_to_others(scene, end):
         here.await_line("drains")
         here.worker.terminate()
     assert here.worker.wait() == 0
-    assert ("its patience is over" in here.log()) == (end == "patience")
+    assert ("drain timed out" in here.log()) == (end == "patience")
     assert here.finish() == ["leaver", *["other"] * FILES]

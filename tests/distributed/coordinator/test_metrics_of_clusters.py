@@ -178,7 +178,7 @@ def test_a_coordinator_of_an_earlier_release_is_named(monkeypatch, tmp_path, cap
     make_file(bytes(tmp_path / "token"), replace=False)
     monkeypatch.setattr(question, "ask", lambda *how: View((), ()))
     assert main(["cluster", "metrics", "--coordinator", "127.0.0.1", "--token-file", str(tmp_path / "token")]) == 1
-    assert "before 0.9.0: install" in capsys.readouterr().err
+    assert "before 0.9.0: upgrade" in capsys.readouterr().err
 
 
 class TestPort:

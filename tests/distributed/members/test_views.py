@@ -46,10 +46,10 @@ def test_members_ring_and_holders(cluster, tmp_path, capfd):
     assert [row.split()[2] for row in rows] == ["alive"] * (count + 1)
     assert sum(" yes " in row for row in rows) == (count if count > 2 else 0)
     ring = run("ring")
-    assert ("in order" if count > 2 else "on 2 hosts, and it takes 4") in ring
+    assert ("is consistent" if count > 2 else "on 2 hosts, and a ring needs 4") in ring
     (tmp_path / "part").write_text("text")
     run("put", "logs", str(tmp_path / "part"))
     holder = run("lookup", "cluster:logs")
     assert "part" in holder and any(worker.name in holder for worker in cluster.workers)
-    assert "nobody has that" in run("lookup", "p0.0.0")
+    assert "not found on any worker" in run("lookup", "p0.0.0")
     assert '"holders": {"part"' in run("lookup", "cluster:logs", "--json")
