@@ -136,6 +136,7 @@ def maps(pid):
         return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("memory", [96 << 20, 128 << 20])
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_no_memory_is_a_budget_error(shell, workers, memory):

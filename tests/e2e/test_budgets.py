@@ -167,6 +167,7 @@ class TestTmp:
         assert os.listdir(shell.folder) == ["large"]
         assert os.listdir(shell.tmp) == []
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("verb", some(["wordcount", "ngrams", "index", "distinct", "top"], 1, 2))
     def test_a_limit_that_is_not_reached(self, shell, watch, large, verb):
         args = command(verb, "-j", "2", "--split", "300K", "--tmp-limit", "30MB")
@@ -215,6 +216,7 @@ class TestEstimates:
         assert about["memory"]["budget"] <= memory
         return watched.disk, tmp, about
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("verb", ESTIMATED)
     def test_of_words_that_do_not_repeat(self, shell, watch, request, large, verb):
         _, _, about = self.check(shell, watch, verb, large, "--memory", "64MiB")
@@ -226,6 +228,7 @@ class TestEstimates:
         shell.write("x", {"many words": text * 10, "few": b"a b\nc d\n" * 2000, "one": b"a"}[kind])
         self.check(shell, watch, verb, "x", "--memory", "64MiB")
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("verb", some(["wordcount", "index", "distinct", "top"], 1))
     def test_when_the_merge_takes_several_passes(self, shell, watch, distinct_words, verb):
         self.check(shell, watch, verb, distinct_words, "--memory", "6MiB", "-j", "0", "--split", "512K")
@@ -239,6 +242,7 @@ class TestEstimates:
 
 
 class TestDescriptors:
+    @pytest.mark.slow
     @pytest.mark.parametrize(("workers", "files"), some([("0", 12), ("0", 40), ("2", 24), ("2", 40)], 0, 2))
     def test_few_of_them_many_partitions_and_many_runs(self, shell, large, workers, files):
         args = ("wordcount", "-R", "30", "--memory", "20MiB", large)

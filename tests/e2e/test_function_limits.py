@@ -143,6 +143,7 @@ class Job(mr.MapReduce):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["full", "a file", "missing behind a link", "not to be written"])
 def test_functions_print_whatever_the_place_of_logs_is(shell, state, small_disk):
     shell.write("job.py", PRINTS)

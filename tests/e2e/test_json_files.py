@@ -325,6 +325,7 @@ def test_keys_that_are_data_stay_in_their_rows(capfd):
     assert mr.read_jsonl("x.jsonl", types={"k7-4": int}).agg(n=mr.sum("k7-4")).collect(HERE) == [{"n": 4}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ['[{"a":"]"},%b0]', '"%b"', '{"n":1,"o":{"p":[%b0]}}'])
 def test_planning_holds_only_an_outline_of_a_long_line(value):
     Path("x.json").write_bytes(b'{"a":%b,"k":7}\n{"k":1}\n' % (value.encode() % (b"[]," * (4 << 20))))

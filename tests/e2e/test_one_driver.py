@@ -1,5 +1,6 @@
 """One walk leads from whatever a user calls to the part files: through one entry of one driver."""
 
+import json
 import subprocess
 import sys
 
@@ -17,7 +18,7 @@ def spy(graph, *rest, **more):
     return run_ends(graph, *rest, **more)
 
 driver.run_ends = spy
-text, here = mr.read_text("in"), mr.Inline()
+here = mr.Inline()
 
 class Job(mr.MapReduce):
     def map(self, record, ctx):
@@ -40,14 +41,36 @@ CALLS = {
     "write_text": "text.write_text('out', executor=here)", "mr.run": "mr.run(Job, 'in', executor=here)",
     "several ends": "mr.run([text.take(2, run=False), text.words().count().collect(run=False)], executor=here)",
 }  # fmt: skip
+RUN_ALL = """
+import json, os
+
+counts, (calls, root) = {}, sys.argv[1:]  # a job file gets its own sys.argv
+for name, call in json.loads(calls).items():
+    os.chdir(os.path.join(root, name))
+    text = mr.read_text("in")
+    entries.clear()
+    exec(call)
+    counts[name] = len(entries)
+print(json.dumps(counts), file=sys.stderr)
+"""
+
+
+@pytest.fixture(scope="module")
+def entries(tmp_path_factory):
+    """How often each call entered the driver. One interpreter makes all calls, each in a folder of its own."""
+    root = tmp_path_factory.mktemp("calls")
+    job = "import mrcore as mr\n\n" + SPY[SPY.index("class Job") : SPY.index("def command")]
+    for folder in [root / name for name in CALLS]:
+        folder.mkdir()
+        (folder / "in").write_bytes(b"to be or not to be\n")
+        (folder / "a.csv").write_bytes(b"a,b\n1,2\n")
+        (folder / "job.py").write_text(job)
+    command = [sys.executable, "-P", "-c", SPY + RUN_ALL, json.dumps(CALLS), root]
+    done = subprocess.run(command, cwd=root, capture_output=True, check=False)
+    assert done.returncode == 0, done.stderr.decode()
+    return json.loads(done.stderr.splitlines()[-1])
 
 
 @pytest.mark.parametrize("call", CALLS)
-def test_it_enters_the_driver_once(tmp_path, call):
-    (tmp_path / "in").write_bytes(b"to be or not to be\n")
-    (tmp_path / "a.csv").write_bytes(b"a,b\n1,2\n")
-    (tmp_path / "job.py").write_text(SPY[SPY.index("class Job") : SPY.index("def command")] + "\n")
-    (tmp_path / "job.py").write_text("import mrcore as mr\n\n" + (tmp_path / "job.py").read_text())
-    script = SPY + CALLS[call] + "\nprint('entries', len(entries), file=sys.stderr)\n"
-    done = subprocess.run([sys.executable, "-P", "-c", script], cwd=tmp_path, capture_output=True, check=True)
-    assert done.stderr.endswith(b"entries 1\n"), done
+def test_it_enters_the_driver_once(entries, call):
+    assert entries[call] == 1

@@ -259,6 +259,7 @@ PRUNED = [  # the type in the file, as which it is read, and values
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("stored_type", "kind", "some"), PRUNED, ids=[f"{one[0]} as {one[1]}" for one in PRUNED])
 def test_pruning_changes_no_answer(stored_type, kind, some):
     draw = random.Random(7)

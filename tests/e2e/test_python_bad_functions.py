@@ -205,6 +205,7 @@ def test_a_fork_that_comes_back_does_no_harm(shell, workers, limit):
     assert shell.gone()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["os._exit(1)", "raise ValueError('parent')", "pass"])
 def test_a_child_that_sleeps_while_its_parent_ends(shell, end):
     write_job(shell, f"(os.fork() or time.sleep(99)); {end}")

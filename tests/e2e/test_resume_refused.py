@@ -151,6 +151,7 @@ def test_files_of_the_work_folder_with_another_bit(shell, job, name):
         tried(job, f"{name}: another bit at byte {at}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["journal", "identity", "disk", "program-0", "lock"])
 def test_files_of_the_work_folder_that_are_gone(job, name):
     path = job.folder / "out" / "_work" / name

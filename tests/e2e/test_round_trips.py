@@ -15,6 +15,7 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+from each import some
 from hypothesis import given
 from hypothesis import strategies as st
 from pyarrow import ipc
@@ -108,7 +109,7 @@ def exact(rows: Rows) -> list[list[object]]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("source", WRITERS)
+@pytest.mark.parametrize("source", some(WRITERS, 0, 3))
 @given(st.sampled_from(list(READERS)), ROWS)
 def test_rows_survive(source: str, target: str, rows: Rows) -> None:
     with tempfile.TemporaryDirectory() as folder:

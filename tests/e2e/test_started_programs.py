@@ -34,6 +34,7 @@ READERS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("reader", "workers"), [
     ("subprocess", 1), ("system", 0), ("fork", 0), ("fork", 1), ("spawn", 1), ("itself", 0),
 ])  # fmt: skip
@@ -152,6 +153,7 @@ def test_what_a_function_starts_ends_by_signals(start):
     assert mr.from_items(numbers).map(start).collect(mr.Local(workers=1)) == [(-n, 0) for n in numbers]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("method", "workers"), [("fork", "0"), ("fork", "1"), ("spawn", "0"), ("spawn", "1")])
 def test_a_pool_in_a_function_ends_and_nothing_is_said(shell, method, workers):
     shell.write("job.py", b"""
@@ -225,6 +227,7 @@ def test_a_daemon_ends_with_the_job(shell, daemon, workers):
     assert ended(shell, 0.2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["os._exit(3)", "raise ValueError", "os.kill(os.getpid(), 9)"])
 def test_a_daemon_of_a_worker_that_fails_ends_with_the_job(shell, how):
     shell.write("job.py", DAEMON.replace("START", DAEMONS["no environment"]).replace("END", how).encode())

@@ -187,6 +187,7 @@ def test_a_log_is_rotated_after_a_crash_before_the_first_epoch(tmp_path, followe
     stream.followed.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ends_rotated", [False, True])
 @pytest.mark.parametrize(("followed", "directives"), some(EACH_WAY[6:], 0, 3, 4, 5, 13), ids=str)
 def test_a_new_log_is_rotated_while_the_stream_is_stopped(tmp_path, followed, directives, ends_rotated):
@@ -230,6 +231,7 @@ def test_a_log_that_was_read_up_to_its_banner_gets_the_same_one_again(tmp_path, 
     stream.followed.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_stopped", [True, False])
 @pytest.mark.parametrize(("followed", "directives"), some(EACH_WAY, 1, 2, 9, 20), ids=str)
 def test_logs_with_the_same_contents_are_each_read(tmp_path, followed, directives, is_stopped):

@@ -203,6 +203,7 @@ def test_a_writer_that_kept_an_old_file_does_not_hide_those_behind_it(log):
     assert texts(stream.run()) == list("1234")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("followed", FOLLOWED)
 def test_a_month_of_rotations_takes_no_more_than_a_week(log, followed, monkeypatch):
     monkeypatch.setattr(known_files, "LAST_MAX", 4)
@@ -276,6 +277,7 @@ def test_more_rotated_logs_than_are_written_down_of_other_files(log, monkeypatch
     assert texts(stream.lines) == list("012345")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("followed", "is_crash", "has_births"), thinned(
     [*FOLLOWED, "app*"], [False, True], [False, True]
 ))  # fmt: skip

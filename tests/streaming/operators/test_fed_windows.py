@@ -91,6 +91,7 @@ def upsert(table, rows):
         table[row["user"], row["window_start"], row["window_end"]] = row["n"], row["all"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [{}, {"grace": "9ms"}, {"early": "1s"}, {"grace": "9ms", "early": "1s"}], ids=str)
 @pytest.mark.parametrize("windows", WINDOWS)
 def test_a_snapshot_of_python_windows_goes_on_in_native_ones(tmp_path, windows, how):

@@ -72,6 +72,7 @@ class Shared(Played):
             os.close(self.files.pop())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("windows", "aggregates", "times"), thinned(
     WINDOWS, AGGREGATES, [("0s", "0s"), ("9ms", "1s")]
 ))  # fmt: skip

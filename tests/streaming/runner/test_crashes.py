@@ -160,6 +160,7 @@ def test_sessions_of_a_stream_that_dies(tmp_path, observer, monkeypatch, action)
     check(tmp_path, observer, least=1)  # sessions close less often if that takes long
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("snapshot", ["1s", "1h"])  # whether its state or its journal says that all was read
 @pytest.mark.parametrize("source", ["files", "listen"])
 def test_a_stream_that_is_killed_before_its_last_epoch_goes_on(tmp_path, monkeypatch, source, snapshot):

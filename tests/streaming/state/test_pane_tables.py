@@ -49,6 +49,7 @@ def keys_of(kind: str, draw: random.Random, time: int) -> int:
     return time * 10 + draw.randrange(50)  # each pane has new keys
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "size", "memory"), thinned(
     ["dense", "sums", "sparse", "moving"], [10, 100], [1 << 22, 1 << 25]
 ))  # fmt: skip
