@@ -231,8 +231,8 @@ def read_files(
     found = table_paths(paths_of(paths), **how)
     found.is_quiet = True
     name = format_of(found, raw=False) if format is None else check_format(format)
-    if read := {"csv": read_csv, "jsonl": read_jsonl}.get(name):
-        return read(found, schema=schema, **how)
+    if name in ("csv", "jsonl"):
+        return read_csv(found, schema=schema, **how) if name == "csv" else read_jsonl(found, schema=schema, **how)
     return _columnar(table_paths(found, **how), name, schema)
 
 

@@ -10,15 +10,18 @@ distance back to its list of fields, which has the place of each field in the ta
     block  := offset:i64 metadata_size:i32 00000000 body_size:i64
     message := FFFFFFFF size:i32 table        the first four bytes are missing in files before 2019
               fields[2]: u32 distance to the table of the record batch, whose fields[0] is its number of rows:i64
+              fields[3]: the size of the body that follows:i64
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import struct
 from typing import Any
 
 from mrcore.formats.parquet import BATCH_ROWS, MEMORY, RowGroup, TableFile
+from mrcore.formats.registry import has_trailer
 from mrcore.formats.table_writer import TableWriter
 
 TYPE_CHECKING = False
@@ -107,6 +110,19 @@ def _rows(message: bytes) -> int:
     at = _field(table, struct.unpack_from("<I", table)[0], 2)
     at = _field(table, at + struct.unpack_from("<I", table, at)[0], 0)
     return int(struct.unpack_from("<q", table, at)[0]) if at else 0
+
+
+def is_complete(fd: int) -> bool:
+    """Whether a file has its trailer. Values may look like the end of a stream, so its messages are traversed."""
+    at, size = 0, os.fstat(fd).st_size
+    if size <= 8 or os.pread(fd, 8, size - 8) != STREAM + bytes(4):
+        return has_trailer(fd)
+    with contextlib.suppress(struct.error):  # the last message is incomplete
+        while at + 8 <= size and (length := struct.unpack("<4xI", os.pread(fd, 8, at))[0]):
+            table = os.pread(fd, min(length, size), at + 8)
+            body = _field(table, struct.unpack_from("<I", table)[0], 3)
+            at += 8 + length + (struct.unpack_from("<Q", table, body)[0] if body else 0)
+    return at + 8 == size
 
 
 def _field(data: bytes, table: int, index: int) -> int:

@@ -2,13 +2,14 @@
 
 CSV and JSON lines are parsed and written by native kernels, so their entries only name them. Every other format is
 *columnar*: a module exchanges its rows with the engine as Arrow record batches. Entries name that module's classes as
-``"module:name"``, and it is imported on first use. ``mrcore --help`` loads this table, so it imports nothing of mrcore.
+``"module:name"``, and it is imported on first use. ``mrcore --help`` loads this table, so it imports no format.
 ``docs/internals/extending.md`` describes how to add a format.
 """
 
 from __future__ import annotations
 
 import importlib
+import os
 from typing import Any, NamedTuple
 
 TYPE_CHECKING = False
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 FORMATS: dict[str, FileFormat] = {}
 COLUMNAR: dict[str, FileFormat] = {}
 SUFFIXES: dict[bytes, str] = {}  # to the names of formats
+TRAILERS: list[bytes] = []
 
 
 class FileFormat(NamedTuple):
@@ -35,7 +37,7 @@ class FileFormat(NamedTuple):
         magic: the bytes that a file may begin with; ``?`` matches any byte, but cannot come first.
         trailers: the bytes that a complete file may end with, at most 8.
         reader, writer: subclasses of ``TableFile``, which also gives the schema of a file, and of ``TableWriter``.
-        complete: a function of a file descriptor that says whether the file is complete; by default, by its trailer.
+        complete: a function of a file descriptor that says whether the file is complete; empty: the trailer decides.
         is_compressed: the rows are several times as large as the file, which affects the sizes of tasks.
         has_statistics: the reader knows the value ranges of row groups, so the planner pushes predicates down.
     """
@@ -48,7 +50,7 @@ class FileFormat(NamedTuple):
     trailers: tuple[bytes, ...] = ()
     reader: str = ""
     writer: str = ""
-    complete: str = "mrcore.formats.table_ends:has_table_end"
+    complete: str = ""
     is_compressed: bool = False
     has_statistics: bool = False
 
@@ -62,7 +64,13 @@ class FileFormat(NamedTuple):
 
     def is_complete(self, fd: int) -> bool:
         """Whether a file has been written to its end."""
-        return bool(_load(self.complete)(fd))
+        return bool(_load(self.complete)(fd)) if self.complete else has_trailer(fd)
+
+
+def has_trailer(fd: int) -> bool:
+    """Whether a file ends with the trailer of any format. The first 8 bytes may look like one, so they do not count."""
+    size = os.fstat(fd).st_size
+    return size > 8 and os.pread(fd, 8, size - 8).endswith(tuple(TRAILERS))
 
 
 def _load(reference: str) -> Any:
@@ -74,6 +82,7 @@ def register(entry: FileFormat) -> None:
     """Adds a format. Other modules derive constants from the table, so all entries precede their import."""
     FORMATS[entry.name] = entry
     SUFFIXES.update(dict.fromkeys(entry.suffixes, entry.name))
+    TRAILERS.extend(entry.trailers)
     if entry.reader:
         COLUMNAR[entry.name] = entry
 
@@ -86,7 +95,7 @@ register(FileFormat(
     reader="mrcore.formats.parquet:ParquetFile", writer="mrcore.formats.table_writer:ParquetWriter",
 ))  # fmt: skip
 register(FileFormat(
-    "arrow", "Arrow", (b".arrow", b".feather", b".ipc"), "ipc",
+    "arrow", "Arrow", (b".arrow", b".feather", b".ipc"), "ipc", complete="mrcore.formats.arrow_ipc:is_complete",
     magic=(b"ARROW1\0\0", b"\xff\xff\xff\xff??\0\0?\0\0\0"), trailers=(b"ARROW1", b"\xff\xff\xff\xff\0\0\0\0"),
     reader="mrcore.formats.arrow_ipc:ArrowFile", writer="mrcore.formats.arrow_ipc:ArrowWriter",
 ))  # fmt: skip

@@ -24,7 +24,7 @@ from mrcore.connectors.files.identity import (
     status_of,
 )
 from mrcore.formats.compressed import has_packed_name
-from mrcore.formats.table_ends import TABLE_ENDS
+from mrcore.formats.registry import TRAILERS
 from mrcore.kernels.process import file_status
 from mrcore.storage.files import open_apart, read_error, reading
 
@@ -235,11 +235,11 @@ class OpenFile:
 
     def seems_whole(self, offset: int) -> bool:
         """Whether the file may be complete: a line, a table, or nothing at all ends at an offset."""
-        return not offset or self._read(8, max(0, offset - 8))[: min(8, offset)].endswith((b"\n", *TABLE_ENDS))
+        return not offset or self._read(8, max(0, offset - 8))[: min(8, offset)].endswith((b"\n", *TRAILERS))
 
     def has_end_mark(self, offset: int) -> bool:
         """Whether the format shows that the file is complete at an offset."""
-        return self._read(8, max(0, offset - 8))[: min(8, offset)].endswith(TABLE_ENDS)
+        return self._read(8, max(0, offset - 8))[: min(8, offset)].endswith(tuple(TRAILERS))
 
     def _open_again(self) -> int:
         """Returns a new descriptor; that of an empty file if this one is gone."""

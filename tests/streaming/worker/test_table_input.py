@@ -9,7 +9,7 @@ from each import thinned
 from killed_streams import ACTIONS, die_at, lines_of, stop_on_the_way
 
 import mrcore as mr
-from mrcore.formats.table_ends import has_table_end
+from mrcore.formats.arrow_ipc import is_complete
 
 arrow = pytest.importorskip("pyarrow")
 parquet = pytest.importorskip("pyarrow.parquet")
@@ -125,6 +125,6 @@ def test_values_that_look_like_the_end_of_a_stream_of_arrow(folder):
                 writer.write_batch(true)
                 file.flush()
                 assert (folder / "a.arrows").read_bytes().endswith(b"\xff\xff\xff\xff\0\0\0\0")
-                assert not has_table_end(file.fileno())
+                assert not is_complete(file.fileno())
         file.flush()
-        assert has_table_end(file.fileno())
+        assert is_complete(file.fileno())
