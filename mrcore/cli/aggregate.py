@@ -61,13 +61,13 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.dataflow.dataset import Dataset
 
     if not arguments.agg:
-        raise UsageError("aggregate without --agg: write --agg count,sum:COLUMN")
+        raise UsageError("aggregate requires --agg: write --agg count,sum:COLUMN")
     found = [_result_of(one) for given in arguments.agg for one in given.split(",")]
     results = dict(found)
     if len(results) < len(found):
         names = [name for name, _ in found]
         twice = next(name for name in names if names.count(name) > 1)
-        raise UsageError(f"two results of one name: {twice!r}: name one, as NAME=sum:COLUMN")
+        raise UsageError(f"duplicate result name {twice!r}: rename one, as in NAME=sum:COLUMN")
     rows = Dataset[object](rows_of(arguments))
     groups = rows.group_by(*arguments.by).agg(**results) if arguments.by else rows.agg(**results)
     return run_native(groups.plan, arguments, closed)

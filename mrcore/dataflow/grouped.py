@@ -49,7 +49,7 @@ class Grouped(Generic[DatasetT]):
         """
         for name in results:
             if name in self._by:
-                raise UsageError(f"two columns of one name: {name!r} is in the key: choose another for the aggregate")
+                raise UsageError(f"duplicate column name: {name!r} is a key column: rename the aggregate")
         tell_of_keys(self._plan, self._by)
         rows, aggregates = aggregates_of(self._plan, results)
         return self._make(GroupBy(rows, self._by, aggregates))
@@ -90,25 +90,25 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
                 _refuse_arrow_value(plan, column)
             check_column(column, types, is_counted=is_counted, is_key=is_key)
             if types is not None and types[column] == UNSEEN and not is_key:
-                raise UsageError(f"no value of {column!r} in the first MiB: state its type, {_as_floats(column)}")
+                raise UsageError(f"no value of {column!r} in the first MiB: declare its type {_as_floats(column)}")
             if types is not None and made.definition.takes == "numbers" and types[column] not in _NUMERIC:
                 why = why_text((schema_of(plan) or NO_COLUMNS)[column])
-                remedy = why or f"read them as numbers, {_as_floats(column)}"
-                raise UsageError(f"{made.name}={given!r} of values that are no numbers: {remedy}")
+                remedy = why or f"read it as numbers {_as_floats(column)}"
+                raise UsageError(f"{made.name}={given!r} needs a numeric column: {remedy}")
     return plan, aggregates
 
 
 def _checked(name: str, aggregate: Any) -> RowAggregate:
     found = identify(aggregate)
     if found is None:
-        raise UsageError(f"{name}={aggregate!r} is no aggregate of a column: write mr.count(), mr.sum('column') or so")
+        raise UsageError(f"{name}={aggregate!r} is not a column aggregate, such as mr.count() or mr.sum('column')")
     if aggregate.column is not None and not isinstance(aggregate.column, str):
-        remedy = f"name a column; to compute one, write with_columns({name}=...) before group_by()"
-        raise UsageError(f"{name}: an aggregate of {aggregate.column!r}: {remedy}")
+        remedy = f"to aggregate an expression, call with_columns({name}=...) before group_by()"
+        raise UsageError(f"the aggregate {name} needs a column name, got {aggregate.column!r}: {remedy}")
     made = RowAggregate(name, found[0], aggregate.column or "", found[1])
     if not made.column and made.function != "count":
         remedy = made.definition.usage or f"mr.{made.function}('column')"
-        raise UsageError(f"{name}={aggregate!r} of no column: write {remedy}")
+        raise UsageError(f"{name}={aggregate!r} needs a column: use {remedy}")
     for column in made.columns:
         check_column(column, None)
     return made
@@ -134,17 +134,17 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
         UsageError: it does not. The error names the columns that there are.
     """
     if not isinstance(name, str):
-        raise UsageError(f"not the name of a column: {name!r}: write a str")
+        raise UsageError(f"a column name must be a str, got {name!r}")
     if types is None:
         return
     if name not in types:
-        known = f"there are {', '.join(types)}" if types else "no file has a row: state types for the columns"
+        known = f"there are {', '.join(types)}" if types else "the input has no rows: declare the column types"
         raise UsageError(f"no column {name!r}{did_you_mean(name, types)}: {known}")
     if types[name] == "json" and not is_counted:
-        inner = next((f"name a value in them, as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
+        inner = next((f"use a field, such as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
         if is_key and not inner:
             return
-        raise UsageError(f"no plain values in column {name!r}: {inner}state a type, such as string, if it is JSON")
+        raise UsageError(f"column {name!r} is not scalar: {inner}declare a type, such as string, if it is JSON")
 
 
 def check_keys_of(plan: Node, names: Sequence[str]) -> None:
@@ -165,10 +165,10 @@ def _refuse_arrow_value(plan: Node, name: str) -> None:
     schema = schema_of(plan) or NO_COLUMNS
     column = schema.get(name) if isinstance(name, str) else None
     if column is not None and column.type == "json" and column.arrow:
-        inner = next((f"name a field, as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
+        inner = next((f"use a field, such as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
         raise UsageError(
-            f"no plain values in column {name!r}: {inner}compute plain ones with a function, as in "
-            f"with_columns(key=key) behind: def key(row) -> str: return str(row[{name!r}])"
+            f"column {name!r} is not scalar: {inner}convert it with a function, as in "
+            f"with_columns(key=key) after: def key(row) -> str: return str(row[{name!r}])"
         )
 
 
@@ -183,7 +183,7 @@ def order_of(
     known = fields_of(plan)
     descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
     if not columns or len(descends) != len(columns):
-        raise UsageError(f"{name}() needs one column or more, and descending for all of them or for each")
+        raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
     types = None if known is None else types_of(known) | {one.name: one.numbers for one in known if one.numbers}
     for column in columns:
         _refuse_arrow_value(plan, column)

@@ -61,9 +61,6 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
         return f"{self.name}={self.function}({', '.join(shown)})"
 
 
-OF_ORDER = ("first", "last", "collect")  # whose results depend on the order of rows
-
-
 def columns_used(by: tuple[str, ...], aggregates: tuple[RowAggregate, ...]) -> dict[str, None]:
     """Returns the names of the columns that groups read."""
     return dict.fromkeys([*by, *[name for one in aggregates for name in one.columns]])

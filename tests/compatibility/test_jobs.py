@@ -154,7 +154,7 @@ def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name
     shell.env["XDG_STATE_HOME"] = str(folder / "state")
     done = resume(shell, name)
     assert done.status == 0, done
-    (told,) = re.findall(".*begun.*", done.err.decode())
+    (told,) = re.findall(".*was started with.*", done.err.decode())
     assert f"{name}: the job was started with mrcore {release}: " in told
     if HAS_SAME_BYTECODE or not COMMANDS[name][0].startswith("run"):
         said, tasks = RESUMED.get((release, name), (NONE, None))

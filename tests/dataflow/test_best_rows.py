@@ -74,7 +74,7 @@ def test_behind_groups_and_before_them(rows):
 
 
 @pytest.mark.parametrize(("arguments", "said"), [
-    ((0, "v"), "integer of at least 1, got 0"), ((3,), r"top\(\) needs one column or more"),
+    ((0, "v"), "integer of at least 1, got 0"), ((3,), r"top\(\) needs at least one column"),
     ((3, "w"), "no column 'w'"),
 ])  # fmt: skip
 def test_what_makes_no_sense_is_refused(rows, arguments, said):

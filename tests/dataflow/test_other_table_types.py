@@ -64,9 +64,9 @@ def test_a_time_of_day_is_read_back_from_a_result(tmp_path):
 
 @pytest.mark.parametrize("name", ["time", "list"])
 def test_they_are_no_keys(rows, name):
-    with pytest.raises(mr.UsageError, match=f"no plain values in column '{name}'"):
+    with pytest.raises(mr.UsageError, match=f"column '{name}' is not scalar"):
         rows.group_by(name)
-    with pytest.raises(mr.UsageError, match="compute plain ones with a function"):
+    with pytest.raises(mr.UsageError, match="convert it with a function"):
         rows.agg(first=mr.first(name))
 
     def key(row) -> str:

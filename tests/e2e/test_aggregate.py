@@ -117,13 +117,13 @@ def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
 
 
 @pytest.mark.parametrize(("arguments", "status", "message"), [
-    (("--by", "k"), 2, "aggregate without --agg: write --agg count"),
-    (("--by", "k", "--agg", "x=sum:v,x=count"), 2, "two results of one name: 'x'"),
+    (("--by", "k"), 2, "aggregate requires --agg: write --agg count"),
+    (("--by", "k", "--agg", "x=sum:v,x=count"), 2, "duplicate result name 'x'"),
     (("--by", "k", "--agg", "cuont"), 2, "no aggregate 'cuont': did you mean 'count'"),
     (("--by", "kk", "--agg", "count"), 2, "no column 'kk': did you mean 'k'?: there are k, v"),
     (("--by", "k", "--agg", "sum:s"), 2, "no column 's'"),
-    (("--by", "k", "--agg", "sum:v", "--type", "v=string"), 2, "are no numbers: read them as numbers"),
-    (("--by", "k", "--agg", "sum"), 2, "of no column: write mr.sum('column')"),
+    (("--by", "k", "--agg", "sum:v", "--type", "v=string"), 2, "needs a numeric column: read it as numbers"),
+    (("--by", "k", "--agg", "sum"), 2, "needs a column: use mr.sum('column')"),
     (("--by", "k", "--agg", "count", "--delimiter", ";;"), 2, "delimiter is one ASCII character"),
     (("--by", "k", "--agg", "sum:v", "--type", "v"), 2, "--type v: write COLUMN=TYPE"),
 ])  # fmt: skip
@@ -224,7 +224,7 @@ def test_rows_that_python_made_are_written_with_their_header(shell, monkeypatch)
 def test_columns_without_values_at_first(shell):
     shell.write("x.csv", b"k,v\n" + b"1,\n" * 400_000 + b"1,9\n1,10\n")
     refused = shell.run("aggregate", "--by", "k", "--agg", "max:v", "x.csv")
-    assert refused.failed(2, "no value of 'v' in the first MiB: state its type")
+    assert refused.failed(2, "no value of 'v' in the first MiB: declare its type")
     assert shell.run("aggregate", "--by", "k", "--agg", "max:v", "--type", "v=int", "x.csv").out == b"k,max_v\n1,10\n"
     shell.write("empty.csv", b"\n\nk,v\n")
     assert shell.run("aggregate", "--by", "k", "--agg", "sum:v", "empty.csv").out == b"k,sum_v\n"

@@ -129,7 +129,7 @@ def test_where_bytes_have_no_place(sales):
         (lambda: read.write_csv("o", partition_by="raw"), "folders of column 'raw', which has bytes: make text"),
         (lambda: mr.read_csv("sales.csv", types=TYPES, encoding="cp1252"), "binary column 'raw' in text of cp1252"),
         (lambda: mr.read_csv("in", types={"k": bytes}), "a folder as binary: 'k': names of folders are text"),
-        (lambda: read.group_by("n").agg(x=mr.sum("raw")), "values that are no numbers"),
+        (lambda: read.group_by("n").agg(x=mr.sum("raw")), "needs a numeric column"),
         (lambda: read.join(read.select("n", raw=mr.lit("a")), on="raw"), "raw"),
     ):  # fmt: skip
         with pytest.raises(mr.UsageError, match=said):

@@ -110,7 +110,7 @@ def test_rows_keep_what_they_have(rows):
     (lambda rows: rows.where(a == [1]), r"\[1\] in an expression"),
     (lambda rows: rows.select(x=1 << 63), "beyond int64"),
     (lambda rows: rows.where("a"), "where.. needs a function, got 'a'"),
-    (lambda rows: rows.group_by("a").agg(x=mr.sum(b * 2)), r"x: an aggregate of <Expr \(b \* 2\)>: name a column"),
+    (lambda rows: rows.group_by("a").agg(x=mr.sum(b * 2)), r"x needs a column name, got <Expr \(b \* 2\)>"),
 ])  # fmt: skip
 def test_what_makes_no_sense_is_refused_at_once(rows, step, said):
     with pytest.raises(mr.UsageError, match=said):

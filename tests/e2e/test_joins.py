@@ -109,7 +109,7 @@ def test_rows_are_sorted_by_columns(sides):
     assert a.sort_by("k", "t", descending=[True, False]).collect(mr.Inline()) == wanted
     assert a.sort_by("v", descending=True).take(2) == left[:-3:-1]
     assert a.select("t").distinct().collect() == [{"t": "a"}, {"t": "b"}]
-    with pytest.raises(mr.UsageError, match="one column or more"):
+    with pytest.raises(mr.UsageError, match="at least one column"):
         a.sort_by()
 
 

@@ -99,9 +99,9 @@ def test_a_faulty_value_inside_a_row_is_named_or_left_out(shell, monkeypatch):
 
 
 @pytest.mark.parametrize(("arguments", "message"), [
-    (("--by", "u", "--agg", "count"), "no plain values in column 'u': name a value in them, as 'u.n', or state a type"),
+    (("--by", "u", "--agg", "count"), "column 'u' is not scalar: use a field, such as 'u.n', or declare a type"),
     (("--by", "u.m", "--agg", "count"), "no column 'u.m': did you mean 'u.n'"),
-    (("--by", "k", "--agg", "sum:u.n"), "are no numbers"),
+    (("--by", "k", "--agg", "sum:u.n"), "needs a numeric column"),
     (("--by", "k", "--agg", "count", "--delimiter", ";"), "--delimiter applies only to CSV"),
     (("--by", "k", "--agg", "count", "y.csv"), "files of several formats: x.jsonl, y.csv: name those of one format"),
 ])  # fmt: skip

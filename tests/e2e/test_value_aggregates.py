@@ -190,13 +190,13 @@ def test_a_list_that_is_too_long_says_so(shell):
 @pytest.mark.parametrize(("what", "message"), [
     ("quantile:v", "quantile needs a column and a fraction: write quantile:COLUMN:0.95"),
     ("approx_quantile:v", "approx_quantile needs a column and a fraction: write approx_quantile:COLUMN:0.95"),
-    ("approx_quantile:k:0.5", "mr.Quantile('k', 0.5, approx=True) of values that are no numbers: read them as numbers"),
+    ("approx_quantile:k:0.5", "mr.Quantile('k', 0.5, approx=True) needs a numeric column: read it as numbers"),
     ("quantile:v:95", "Quantile at 95.0: write a number from 0 to 1, such as 0.95"),
     ("top:v:x", "top needs a column and a count: write top:COLUMN:20"), ("top:v:0", "TopK of 0: write 1 or more"),
     ("corr:v", "corr needs a column and a second column: write corr:COLUMN:COLUMN"),
-    ("corr:v:w", "no column 'w': there are k, v"), ("median", "of no column: write mr.median('column')"),
-    ("median:k", "mr.Quantile('k', 0.5, interpolate=True) of values that are no numbers"),
-    ("corr:v:k", "mr.Corr('v', 'k') of values that are no numbers"), ("median:vv", "no column 'vv': did you mean 'v'"),
+    ("corr:v:w", "no column 'w': there are k, v"), ("median", "needs a column: use mr.median('column')"),
+    ("median:k", "mr.Quantile('k', 0.5, interpolate=True) needs a numeric column"),
+    ("corr:v:k", "mr.Corr('v', 'k') needs a numeric column"), ("median:vv", "no column 'vv': did you mean 'v'"),
 ])  # fmt: skip
 def test_refusals(shell, what, message):
     shell.write("x.csv", b"k,v\na,2\n")

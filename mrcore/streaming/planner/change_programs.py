@@ -132,7 +132,7 @@ def _native_program(end: Write, skips: int, *, raw: bool) -> GroupProgram | None
         return None
     if not all(isinstance(step, Clock | Select | Where) for step in read.steps):
         return None
-    if any(one.function in ("first", "last") for one in grouping.aggregates):  # rows of several files are read by turns
+    if any(one.definition.is_order_sensitive for one in grouping.aggregates):  # several files are read by turns
         grouping = msgspec.structs.replace(grouping, columns=(*grouping.columns, Column(NUMBER, "int")))
     steps = steps_after(first, last)
     if steps is None:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import BOUNDS, OF_ORDER
+from mrcore.engine.row_spec import BOUNDS
 from mrcore.engine.rows.group_layout import has_series, layout_of
 from mrcore.engine.udf.fingerprint import fingerprint_of
 from mrcore.plan.explain import show_chain
@@ -181,7 +181,7 @@ def _form_of_groups(grouping: Grouping) -> Form | None:
     Medians, numbers of different values and lists have no state. The first and the last value have one, but a batch job
     and a stream number the rows of several files in different ways.
     """
-    if has_series(grouping.aggregates) or any(one.function in OF_ORDER for one in grouping.aggregates):
+    if has_series(grouping.aggregates) or any(one.definition.is_order_sensitive for one in grouping.aggregates):
         return None
     layout = layout_of(grouping)
     return Form(
