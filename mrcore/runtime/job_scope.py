@@ -391,7 +391,7 @@ class JobScope:
         else:
             self._sinks.keep(begun=self._has_run)
             if error is not None and not isinstance(error, Exception):
-                error.add_note(f": {shown(os.path.dirname(self.work.path))}: go on with --resume")
+                error.add_note(f": {shown(os.path.dirname(self.work.path))}: continue with --resume")
 
     def _is_kept(self, kind: type[BaseException]) -> bool:
         """Whether to leave the work for a run that resumes it: not if this run has begun and then failed."""

@@ -307,5 +307,5 @@ def test_a_pipe_whose_schema_is_stated_is_read_once(tmp_path):
         writer.submit((tmp_path / "pipe").write_text, "a,b\n1,x\n2,y\n")
         rows = mr.read_csv(tmp_path / "pipe", schema={"a": int, "b": str})
         assert rows.collect(mr.Inline()) == [{"a": 1, "b": "x"}, {"a": 2, "b": "y"}]
-    with pytest.raises(mr.InputError, match="a stream can be read once"):
+    with pytest.raises(mr.InputError, match="a pipe can be read only once"):
         rows.collect(mr.Inline())

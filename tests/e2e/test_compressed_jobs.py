@@ -127,5 +127,5 @@ def test_a_pipe_of_rows_can_be_read_once(shell, files, monkeypatch):
     with subprocess.Popen(["sh", "-c", "cat x.csv > pipe"]):
         rows = mr.read_csv("pipe")
         assert len(rows.map(dict).collect(mr.Local(workers=1))) == 25_000
-    with pytest.raises(mr.InputError, match="a stream can be read once: pipe: give it as a file"):
+    with pytest.raises(mr.InputError, match="a pipe can be read only once: pipe: save it to a file"):
         rows.map(dict).collect(mr.Inline())

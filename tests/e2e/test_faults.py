@@ -221,7 +221,7 @@ def test_stopped_in_each_phase_within_two_seconds(shell, phase, number):
         assert shell.gone(1)
     word = "interrupted" if number == signal.SIGINT else "terminated"
     assert (process.returncode, out) == (128 + number, b"")
-    assert err.decode() == f"mrcore: {word}: out: go on with --resume\n"
+    assert err.decode() == f"mrcore: {word}: out: continue with --resume\n"
 
 
 @pytest.mark.slow

@@ -188,7 +188,7 @@ def test_a_mapper_that_never_ends_is_interrupted_with_all_its_processes(shell, h
         out, err = process.communicate(timeout=10)
     assert time.monotonic() - start < 2
     word = b"interrupted" if number == signal.SIGINT else b"terminated"
-    how = b"" if workers == "0" else b": out: go on with --resume"
+    how = b"" if workers == "0" else b": out: continue with --resume"
     assert (process.returncode, out, err) == (128 + number, b"", b"mrcore: " + word + how + b"\n")
     assert shell.gone()
     assert sorted(os.listdir(shell.folder)) == ["begun", "in", "job.py", *(["out"] if how else [])]

@@ -147,7 +147,7 @@ def test_stopped_by_a_signal(job, number):
         os.kill(process.pid, number)
         _, err = process.communicate(timeout=10)
     assert process.returncode == 128 + number
-    assert err.endswith(b": out: go on with --resume\n") and err.count(b"\n") == 1
+    assert err.endswith(b": out: continue with --resume\n") and err.count(b"\n") == 1
     committed = job.committed()
     job.let_go()
     assert job.run().failed(4, "output of an unfinished job: out", "--resume", "--overwrite")

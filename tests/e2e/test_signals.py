@@ -127,7 +127,7 @@ def test_a_signal_at_any_moment(shell, text, counted, turns):
         elif turn % 3 == 0:  # without workers nothing is left, unless it was through
             assert not (shell.folder / "out" / "_work").exists()
         if (shell.folder / "out" / "_work").exists():
-            assert err.endswith(b": out: go on with --resume\n")
+            assert err.endswith(b": out: continue with --resume\n")
             assert shell.run("wordcount", *args, "--resume", "in").status == 0
         if (shell.folder / "out").exists():  # then it is whole
             assert (shell.folder / "out" / "_SUCCESS").exists()

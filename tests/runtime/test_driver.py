@@ -133,7 +133,7 @@ def test_an_interrupt_leaves_what_a_resumed_run_goes_on_with(source, whole, tmp,
     out = os.fsencode(tmp_path / "out")
     job, options = counts((str(source),)), Options(2, 50_000, tmp)
     notes = interrupted(job, options, DirectorySink(out), when)
-    assert notes == [f": {tmp_path}/out: go on with --resume"]
+    assert notes == [f": {tmp_path}/out: continue with --resume"]
     assert os.listdir(out) == [b"_work"]
     with pytest.raises(OutputExistsError, match=r"output of an unfinished job: .*/out: continue it with --resume"):
         run_verb(job, options, DirectorySink(out), parts=2)

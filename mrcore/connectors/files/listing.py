@@ -66,6 +66,6 @@ def _check_epochs(paths: list[bytes]) -> None:
     for output in outputs_of(paths):
         if os.path.lexists(os.path.join(output, CURRENT)):
             raise InputError(
-                f"nobody can follow epochs that are merged: {shown(output)}: read it without follow=True, or have its "
-                "stream write into a second folder, without compact="
+                f"cannot follow compacted epochs: {shown(output)}: read it without follow=True, or have its stream "
+                "write to a second folder, without compact="
             )

@@ -220,8 +220,8 @@ class Ledger:
         self._losses.append(now_us)
         if len(self._losses) == LOSSES_MAX and now_us - self._losses[0] < LOSSES_US:
             raise WorkerLostError(
-                f"{LOSSES_MAX} workers have died one after the other, all in epoch {self.epoch}: see what they said, "
-                "and whether the machine has enough memory"
+                f"{LOSSES_MAX} workers died in a row, all in epoch {self.epoch}: check their output, and whether the "
+                "machine has enough memory"
             )
         self._step(LOST)
         self._go_back()
@@ -233,7 +233,7 @@ class Ledger:
             return [*[Read(one) for one in range(self._workers)], *self._look(now_us)]
         record = self._replayed[0]
         if record.epoch != self.epoch:
-            raise CorruptionError(f"the journal has epoch {record.epoch} where {self.epoch} follows")
+            raise CorruptionError(f"the journal has epoch {record.epoch}, expected {self.epoch}")
         return [*self._partitions.assign_again(record), *self._cut(record.partitions)]
 
     # ---- reading ------------------------------------------------------------------------------------
@@ -315,7 +315,7 @@ class Ledger:
 
     def _collect(self, event: CutDone | Staged, now_us: int) -> list[Action]:
         """Goes on when all workers have answered."""
-        assert event.epoch == self.epoch, f"worker {event.worker} answers for epoch {event.epoch}, not {self.epoch}"
+        assert event.epoch == self.epoch, f"worker {event.worker} answered for epoch {event.epoch}, not {self.epoch}"
         self._answers[event.worker] = event
         if len(self._answers) < self._workers:
             return []
@@ -371,9 +371,9 @@ class Ledger:
                 self._early_us, self._owes_early = now_us, False
         elif record != self._replayed.popleft() and self._options.checks_replay:
             raise CorruptionError(
-                f"epoch {record.epoch} gives other rows than before: its input has changed, or a function does not "
-                "depend on its rows alone: begin anew with another state and another output, or keep what was "
-                "published and go on with upgrade=True"
+                f"epoch {record.epoch} produced different rows on replay: its input changed, or a function is not "
+                "deterministic: start over with a new state and output, or keep what was published and continue with "
+                "upgrade=True"
             )
         if outputs:
             made.append(Publish(self.epoch, record.outputs))

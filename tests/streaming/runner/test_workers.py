@@ -88,7 +88,7 @@ def test_workers_that_die_of_the_same_row(tmp_path, monkeypatch):
     monkeypatch.setenv(DEATH, "0 Cut before 1")
     stream = mr.submit([clicks(tmp_path, follow=True).write_csv(tmp_path / "out", run=False)],
                        state=tmp_path / "state", executor=mr.Local(workers=2), **HOW)  # fmt: skip
-    with pytest.raises(mr.WorkerLostError, match="5 workers have died one after the other, all in epoch 1: see what"):
+    with pytest.raises(mr.WorkerLostError, match="5 workers died in a row, all in epoch 1: check their output"):
         stream.drain()
 
 

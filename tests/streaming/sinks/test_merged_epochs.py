@@ -175,7 +175,7 @@ def test_a_job_that_began_before_a_merge_goes_on(tmp_path, monkeypatch):
         pass
     writer.finish()
     stream.stop()
-    with pytest.raises(mr.InputError, match="nobody can follow epochs that are merged"):
+    with pytest.raises(mr.InputError, match="cannot follow compacted epochs"):
         clicks_of_clicks = mr.read_csv(out, types={"n": int}, follow=True)
         clicks_of_clicks.write_csv(tmp_path / "more", state=tmp_path / "other")
 
