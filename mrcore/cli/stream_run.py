@@ -8,7 +8,7 @@ import os
 import sys
 
 from mrcore.cli.output import write_note
-from mrcore.cli.output_options import add_escape_formulas, add_output_compression
+from mrcore.cli.output_options import OUTPUT_FORMATS, add_escape_formulas, add_output_compression
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.stream_options import add_stream_options, stream_options_of
 from mrcore.errors import UsageError, shown
@@ -49,9 +49,7 @@ def add_run(actions: Commands) -> None:
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: 256 MiB)")
     common.add_argument("-q", "--quiet", action="store_true", help="show no progress")
     add_verbose(parser)
-    output.add_argument(
-        "--format", choices=("csv", "tsv", "jsonl"), help="output format (default: csv; tsv for counts)"
-    )
+    output.add_argument("--format", choices=OUTPUT_FORMATS, help="output format (default: csv; tsv for counts)")
     add_escape_formulas(output)
     add_output_compression(output)
     add_stream_options(parser.group("streaming"))
@@ -116,13 +114,13 @@ def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
     else:
         form = arguments.format or ("tsv" if columns_of(made.plan) is None else "csv")
         compression, escapes = arguments.output_compression, arguments.escape_formulas
-        if form != "jsonl":
+        if form in ("csv", "tsv"):
             write = made.write_csv if form == "csv" else made.write_tsv
             made = write(arguments.output, run=False, compression=compression, escape_formulas=escapes)
         elif escapes:
-            raise UsageError("--escape-formulas applies only to CSV and TSV, not jsonl: remove it")
+            raise UsageError(f"--escape-formulas applies only to CSV and TSV, not {form}: remove it")
         else:
-            made = made.write_jsonl(arguments.output, run=False, compression=compression)
+            made = made.write_files(arguments.output, format=form, run=False, compression=compression)
     if made.end.is_bounded:
         raise UsageError(f"{name} has only bounded input: read it with follow=True, or use 'mrcore run'")
     return made

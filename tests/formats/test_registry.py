@@ -76,6 +76,12 @@ def test_the_command_detects_groups_and_writes_a_new_format(toy):
     assert output_of(toy, "mrcore schema copy.toy").split()[2:] == ["id", "int", "city", "string", "amount", "float"]
 
 
+def test_a_stream_of_the_command_reads_and_writes_a_new_format(toy):
+    toy.write("job.py", b"import mrcore as mr\ndef main(paths):\n    return mr.read_files(paths, follow=True)\n")
+    output_of(toy, "mrcore stream run job.py sales -o out --state state --format toy --drain")
+    assert decode(toy.folder.glob("out/**/*.toy")) == ROWS
+
+
 def test_errors_name_a_new_format(toy):
     toy.write("text.toy", b"id,city\n1,Oslo\n")  # no magic bytes: only the suffix tells
     toy.run("schema", "text.toy").failed(3, "Toy", "text.toy")
