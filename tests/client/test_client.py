@@ -52,6 +52,7 @@ def test_a_handle_is_that_of_a_job_here(service, tmp_path):
     assert not list(tmp_path.glob("*damaged*"))
 
 
+@pytest.mark.slow
 def test_objects_of_a_program_can_be_submitted(service):
     program = LENGTHS.replace("from beside.inner import size", "size = len") + (
         "client = mr.Client()\n"
@@ -71,6 +72,7 @@ def test_a_key_may_be_any_text(service):
     assert first.id == second.wait().id
 
 
+@pytest.mark.slow
 def test_errors_have_the_classes_that_they_have_here(service, tmp_path):
     client = client_of(service)
     (tmp_path / "held.py").write_bytes(HELD)
@@ -93,6 +95,7 @@ def test_errors_have_the_classes_that_they_have_here(service, tmp_path):
         handle.wait()
 
 
+@pytest.mark.slow
 def test_a_handle_waits_through_a_restart_of_the_service(start):
     service, results = start(), []
     handle = client_of(service).job(service.hold("held"))
@@ -140,6 +143,7 @@ def test_the_commands_submit_watch_and_fetch(service):
     assert b"--follow" in service.command("submit", "wordcount", "text", "--follow").stderr
 
 
+@pytest.mark.slow
 def test_the_commands_cancel_and_resume(service):
     server, identity = ("--server", service.url), service.hold("stopped", output="stopped.out")
     said = service.command("jobs", "cancel", identity, "--keep", "--wait", 200, *server).stdout
@@ -150,6 +154,7 @@ def test_the_commands_cancel_and_resume(service):
     assert b"at hold" in service.command("jobs", "logs", again, *server).stdout
 
 
+@pytest.mark.slow
 def test_the_id_of_a_job_that_waits_at_ones_own_service_needs_no_url(start):
     service = start("--running", "1")
     service.hold("first")

@@ -54,6 +54,7 @@ def test_a_dataset_that_a_client_has_pickled_into_a_bundle_gives_the_same_elemen
         assert repr(dataset.collect(mr.Inline())) == (tmp_path / name / "elements").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("release", "log"), cases_in("clusters"))
 def test_a_cluster_has_its_datasets_and_finishes_the_jobs_that_were_left_to_it(release, log, tmp_path):
     folder = unpack(release, "clusters", tmp_path, log)

@@ -27,11 +27,13 @@ def test_a_liar_is_named_the_output_is_right_and_the_checks_cost_what_the_page_s
     assert found.attempts - 63 == pytest.approx(predicted(63, 5), rel=0.2)
 
 
+@pytest.mark.slow
 def test_without_checks_the_same_liar_spoils_the_output(tmp_path):
     found = fare(tmp_path, 60, 5, 0)
     assert (found.is_right, found.evicted) == (False, [])
 
 
+@pytest.mark.slow
 def test_honest_workers_agree_whatever_the_job_and_write_the_bytes_of_one_machine(shell, tmp_path):
     write_jobs(shell.folder)
     with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
@@ -77,6 +79,7 @@ class SwappingWorker(Worker):
         super()._say(message)
 
 
+@pytest.mark.slow
 def test_readers_refuse_bytes_on_which_nobody_agreed(tmp_path):
     """One of three workers holds some of twelve outputs, and gives others; those tasks run again."""
     work = Work(tmp_path / "job")
@@ -90,6 +93,7 @@ def test_readers_refuse_bytes_on_which_nobody_agreed(tmp_path):
         assert all(f"worker {cluster.workers[0].name} gives" in note for note in said)
 
 
+@pytest.mark.slow
 def test_a_coordinator_that_begins_anew_goes_on_with_the_answers_that_it_has(tmp_path):
     work, notes = Work(tmp_path / "job"), Notes()
     with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
@@ -102,6 +106,7 @@ def test_a_coordinator_that_begins_anew_goes_on_with_the_answers_that_it_has(tmp
         assert not cluster.server.coordinator.scheduler.ledger.evicted
 
 
+@pytest.mark.slow
 def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(opening, "SETTLE_S", 0.3)  # how long a driver waits for more workers
     assert told_cost(2, 3).startswith("each task runs 3 times, on different workers: the job takes about 3 times")

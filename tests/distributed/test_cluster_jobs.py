@@ -105,6 +105,7 @@ def test_an_output_that_is_lost_before_the_driver_fetches_it_is_made_again(clust
         assert lines_of(parts) == work.answer()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("coordinator_helps", [True, False])
 def test_a_single_output_that_a_single_reader_cannot_reach_is_made_again(
     cluster, tmp_path, monkeypatch, coordinator_helps
@@ -125,6 +126,7 @@ def test_a_single_output_that_a_single_reader_cannot_reach_is_made_again(
         assert set(lines_of([part])) < set(work.answer())
 
 
+@pytest.mark.slow
 def test_what_a_lost_output_was_made_of_is_there_even_if_the_driver_has_removed_it(cluster, tmp_path):
     work = Work(tmp_path / "job")
     with cluster.executor(work.folder) as executor:
@@ -261,6 +263,7 @@ def test_parts_that_are_lost_after_their_list_was_fetched_are_made_again(cluster
         assert (tmp_path / "there" / part.relative_to(tmp_path / "here")).read_bytes() == part.read_bytes()
 
 
+@pytest.mark.slow
 def test_a_task_may_take_more_memory_than_its_driver_has(cluster, tmp_path):
     more = {"memory": "64MiB", "resources": {"memory": "200MiB"}}
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token", **more)

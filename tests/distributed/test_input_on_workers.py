@@ -7,6 +7,7 @@ import os
 import socket
 
 import pytest
+from each import thinned
 
 import mrcore as mr
 from mrcore.dataflow.executors import options_of
@@ -45,8 +46,9 @@ def ends_of(name, path):
             yield mr.read_jsonl(path).group_by("town").agg(total=mr.sum("id"))
 
 
-@pytest.mark.parametrize("is_near", [True, False])
-@pytest.mark.parametrize("name", ["words.txt", "words.txt.gz", "rows.csv", "rows.jsonl"])
+@pytest.mark.parametrize(
+    ("name", "is_near"), thinned(["words.txt", "words.txt.gz", "rows.csv", "rows.jsonl"], [True, False])
+)
 def test_input_on_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, name, is_near):
     if not is_near:  # as if the file were on another machine than the tasks
         monkeypatch.setattr(job_here, "state_here", lambda sent: None)
@@ -91,6 +93,7 @@ def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
         rows.map(lambda row: (disk / "rows.csv").write_text("other")).write_tsv(tmp_path / "out", executor=there)
 
 
+@pytest.mark.slow
 def test_a_folder_there_is_read_by_the_rules_of_one_here(cluster, tmp_path, capsys):
     files = {
         "k=a/rows.csv": "v\n1\n".encode("utf-16"), "README.md": b"# x\n", "_old/rows.zip": b"PK\3\4\x14\0",

@@ -109,6 +109,7 @@ def test_the_libraries_of_a_job_are_those_that_its_files_import_anywhere(tmp_pat
     assert found == (("_pytest", "pytest", pytest.__version__),)
 
 
+@pytest.mark.slow
 def test_a_job_warns_once_of_a_library_that_its_functions_load_in_another_version(
     cluster, tmp_path, monkeypatch, capsys
 ):

@@ -30,6 +30,7 @@ def clock(ahead_ns):
     return ProcessClock(lambda: time.time_ns() + ahead_ns)
 
 
+@pytest.mark.slow
 def test_workers_and_drivers_with_wrong_clocks_are_named_and_heard(cluster, shell):
     for name, ahead_ns in (("fast", HOUR_NS), ("good", 0), ("slow", -HOUR_NS)):
         worker = RawPeer(cluster, Role.WORKER, name, clock(ahead_ns))
@@ -56,6 +57,7 @@ def test_workers_and_drivers_with_wrong_clocks_are_named_and_heard(cluster, shel
     assert "\nthe clock of worker fast is 3,600.0 s ahead\nthe clock of worker slow is 3,600.0 s behind\n" in text
 
 
+@pytest.mark.slow
 def test_a_worker_says_once_that_the_clock_of_its_coordinator_differs(cluster):
     worker = cluster.start_worker(0)
     cluster.workers.append(worker)

@@ -34,6 +34,7 @@ def test_a_process_that_was_stopped_is_killed_by_its_worker(cluster):  # N13
     assert cluster.check(job) == (1, 0, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [1, pytest.param(8, marks=soak), pytest.param(30, marks=soak)])
 def test_a_job_is_gone_on_with_when_coordinator_and_driver_were_killed(cluster, seconds):  # N14
     job = cluster.submit()
@@ -48,6 +49,7 @@ def test_a_job_is_gone_on_with_when_coordinator_and_driver_were_killed(cluster, 
     assert repeated <= (len(cluster.workers) if seconds > 10 else 0), "only what ran"
 
 
+@pytest.mark.slow
 def test_a_task_moves_away_from_a_full_disk(cluster):  # N18
     job, full = cluster.submit(), cluster.workers[0]
     ballast = full.fill_disk()
@@ -80,6 +82,7 @@ def install_other_release(machine):
     return ("env", f"PYTHONPATH={HOME}", *MRCORE)
 
 
+@pytest.mark.slow
 def test_each_job_runs_on_workers_of_its_release(cluster):  # N23
     updated = cluster.workers[0]
     command = install_other_release(updated)

@@ -25,6 +25,7 @@ def rates(machines, is_over):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", [COUNT_WORDS, pytest.param(SEND_MUCH, marks=pytest.mark.soak)], ids=["few", "many"])
 def test_a_narrow_network_is_used_and_costs_no_lease(cluster, words, record_property):  # N1
     machines = [cluster.centre, *cluster.workers]
@@ -56,12 +57,14 @@ def test_a_narrow_way_holds_up_no_other(cluster):  # N2
     narrow.uncap()
 
 
+@pytest.mark.slow
 def test_lost_packets_count_against_no_task(cluster):  # N3
     for machine in cluster.workers:
         cluster.lab.drop(machine, None, "numgen random mod 100 < 2")
     assert cluster.check(cluster.start(*COUNT_WORDS)) == (0, 0, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loss", [0.005, pytest.param(0, marks=pytest.mark.soak)])
 def test_a_worker_far_away_works_like_the_others(cluster, loss, record_property):  # N4
     cluster.check(cluster.start(*COUNT_WORDS))  # now processes are there
@@ -73,6 +76,7 @@ def test_a_worker_far_away_works_like_the_others(cluster, loss, record_property)
     record_property("soak", f"a round trip of 110 ms makes an attempt {1000 * (takes_s - others_s):.0f} ms longer")
 
 
+@pytest.mark.slow
 def test_a_blink_of_the_network_costs_no_attempt(cluster):  # N5
     job, away = cluster.submit(), cluster.workers[0]
     away.unplug()
@@ -113,6 +117,7 @@ def test_who_is_away_for_longer_than_the_lease_is_replaced_and_comes_back(cluste
     cluster.check(cluster.submit())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_refused", [True, pytest.param(False, marks=pytest.mark.soak)])
 def test_outputs_that_nobody_can_fetch_are_made_again(cluster, is_refused):  # N9
     job, apart = cluster.submit(), cluster.workers[0]
@@ -137,6 +142,7 @@ def put_behind_router(cluster, machine):
     cluster.lab.drop(None, machine, "tcp flags & (syn | ack) == syn")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_router", [False, pytest.param(True, marks=pytest.mark.soak)])
 def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cluster, has_router):  # N9, N21
     apart = cluster.workers[0]
@@ -159,12 +165,14 @@ def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cl
     cluster.restart(apart)
 
 
+@pytest.mark.slow
 def test_a_way_that_swallows_large_packets_costs_no_task(cluster):  # N10
     job, (one, other, _) = cluster.submit(), cluster.workers
     cluster.lab.drop(one, other, "meta length > 1400")
     assert cluster.check(job) == (0, 0, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("times", [2, pytest.param(20, marks=pytest.mark.soak)])
 def test_a_loose_cable_costs_at_most_one_connection_each_time(cluster, times):  # N11
     loose = cluster.workers[0]
@@ -182,6 +190,7 @@ def test_a_loose_cable_costs_at_most_one_connection_each_time(cluster, times):  
     assert cluster.connections(loose) - connections <= times
 
 
+@pytest.mark.slow
 def test_connections_that_are_reset_cost_no_attempt_that_has_begun(cluster):  # N12
     job, resets = cluster.submit(), 0
     for machine in itertools.cycle(cluster.workers):

@@ -26,6 +26,7 @@ def classified(paths):
 """
 
 
+@pytest.mark.slow
 def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):  # N15
     centre, where = cluster.centre, ("--coordinator", "headquarters")
     for command in (("worker", "--dir", "other"), ("wordcount", "text", "--executor", "cluster")):
@@ -36,6 +37,7 @@ def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):  # 
     assert cluster.check(cluster.start(*COUNT_WORDS, coordinator="headquarters")) == (0, 0, 0)
 
 
+@pytest.mark.slow
 def test_who_hears_all_that_a_job_says_learns_nothing_of_it(cluster, tmp_path):  # N20
     disk = cluster.centre.disk
     (disk / "dossier").write_bytes(b"".join(b"agent-%d meets agent-%d\n" % (n, n % 77) for n in range(30_000)))
@@ -52,6 +54,7 @@ def test_who_hears_all_that_a_job_says_learns_nothing_of_it(cluster, tmp_path): 
     assert [word for word in words if word in said] == []
 
 
+@pytest.mark.slow
 def test_who_stands_between_gets_no_proof_and_the_job_runs_without_him(cluster, tmp_path):  # N20
     caught, centre = cluster.workers[0], cluster.centre
     between = catch(cluster.lab, f"{centre.address}:7461", caught, own_certificate(bytes(tmp_path)))
@@ -82,6 +85,7 @@ def memory_kib(process):
         return int(re.search(r"VmHWM:\s+(\d+)", status.read())[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1000, pytest.param(10_000, marks=pytest.mark.soak)])
 def test_a_scanner_takes_little_memory_and_no_attempt(cluster, count):  # N22
     cluster.check(cluster.start(*COUNT_WORDS))

@@ -7,6 +7,7 @@ import sys
 
 import fast_clock
 import msgspec
+import pytest
 from fast_clock import WRONG_NS
 from lab_group import LabGroup, entries_of
 
@@ -31,6 +32,7 @@ class FastGroup(LabGroup):
     command = (sys.executable, "-P", fast_clock.__file__)
 
 
+@pytest.mark.slow
 def test_nothing_that_a_new_leader_shows_is_stamped_in_its_future(lab):
     cluster = FastGroup(lab, 1)
     fast = cluster.leader()

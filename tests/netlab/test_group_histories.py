@@ -8,6 +8,7 @@ import time
 
 import pytest
 import register_clients
+from each import some
 from lab_group import LabGroup
 from lab_pbft import LabPbft
 
@@ -22,7 +23,8 @@ def operation(client, key, value, called, result, returned):
     return Operation(client, key, action, called, None if value else result or None, returned)
 
 
-@pytest.mark.parametrize("kind", [LabGroup, LabPbft])
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", some([LabGroup, LabPbft], 0))
 @pytest.mark.parametrize("seconds", [15, TEN_MINUTES])
 def test_histories_are_linearizable(lab, kind, seconds, record_property):
     seed = int(os.environ.get("MRCORE_HAVOC_SEED") or random.randrange(1_000_000))

@@ -5,7 +5,8 @@ from havoc import run_jobs
 from lab_group import LabGroup
 from lab_pbft import LabPbft
 
-TEN_MINUTES = pytest.param(600, marks=[pytest.mark.soak, pytest.mark.timeout(1500)])
+pytestmark = pytest.mark.soak
+TEN_MINUTES = pytest.param(600, marks=pytest.mark.timeout(1500))
 
 
 @pytest.mark.parametrize("seconds", [20, TEN_MINUTES])

@@ -4,6 +4,7 @@ import fcntl
 import struct
 import termios
 
+import pytest
 from packet_relay import lengthen
 
 from mrcore.net.tcp import End
@@ -12,6 +13,7 @@ LEASE_S = 1.5
 LARGE = bytes(range(256)) * 4000
 
 
+@pytest.mark.slow
 def test_a_cut_link_ends_connections_on_both_sides_however_it_is_cut(lab, centre):
     centre.listen_anew(LEASE_S)
     machines = off, mute, deaf, holed = [lab.add(name) for name in ("off", "mute", "deaf", "holed")]
@@ -33,6 +35,7 @@ def unread(connection):
     return struct.unpack("i", fcntl.ioctl(connection.fd, termios.TIOCOUTQ, bytes(4)))[0]
 
 
+@pytest.mark.slow
 def test_only_a_process_that_has_read_all_and_ends_ends_its_connection_in_order(lab, centre):
     centre.listen_anew(LEASE_S)
     names = ("killed", "deaf", "reset", "dead")
@@ -53,6 +56,7 @@ def test_only_a_process_that_has_read_all_and_ends_ends_its_connection_in_order(
     assert [connection.end for connection in connections] == [End.ORDERLY, End.RESET, End.RESET, End.SILENT]
 
 
+@pytest.mark.slow
 def test_slow_long_and_lossy_ways_change_no_byte(lab, centre):
     slow, lossy, far = lab.add("slow"), lab.add("lossy"), lab.add("far")
     slow.cap("50mbit")

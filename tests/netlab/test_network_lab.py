@@ -61,6 +61,7 @@ def connect(source, target, port=7462, patience_s=30):
         link.connect((target.address, port))
 
 
+@pytest.mark.slow
 def test_faults_are_of_the_machines_the_direction_and_the_packets_that_they_name(lab):
     one, other, third = lab.add("one"), lab.add("other"), lab.add("third")
     connect(one, other)

@@ -25,6 +25,7 @@ def received(machine):
     return card["stats64"]["rx"]["bytes"]
 
 
+@pytest.mark.slow
 def test_input_that_is_spread_over_the_workers_stays_there(cluster):
     machines, paths = (cluster.centre, *cluster.workers), []
     for number, machine in enumerate(cluster.workers):
@@ -59,6 +60,7 @@ def slow_job(cluster):
     return start
 
 
+@pytest.mark.slow
 def test_others_help_a_worker_that_has_all_of_the_input(cluster, slow_job):
     job = slow_job(60)
     out, err = job.communicate(timeout=PATIENCE_S)

@@ -4,6 +4,7 @@ import json
 import re
 import sys
 
+import pytest
 from frame_spy import Spy
 from lab_cluster import LabCluster, until
 from lab_room import MRCORE
@@ -63,6 +64,7 @@ class RingCluster(LabCluster):
         return [*tokens, secret, key_of_members(secret, join), b"members-", *names]
 
 
+@pytest.mark.slow
 def test_the_ring_answers_without_a_coordinator_and_a_spy_learns_nothing(lab, tmp_path):  # N24
     spy = Spy(lab.switch, tmp_path / "frames")
     cluster = RingCluster(lab, workers=4)

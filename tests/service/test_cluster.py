@@ -59,6 +59,7 @@ def test_the_metrics_of_the_cluster_follow_those_of_the_service(cluster, start):
     assert {"mrcore_jobs", "mrcore_workers"} <= set(names) and len(set(names)) == len(names)
 
 
+@pytest.mark.slow
 def test_jobs_wait_for_a_worker_are_cancelled_and_give_the_same_bytes(cluster, start):
     service = start(*cluster.options, code=QUICK)
     doomed = service.submit()
@@ -90,6 +91,7 @@ def test_jobs_wait_for_a_worker_are_cancelled_and_give_the_same_bytes(cluster, s
     wait_for(lambda: not watchers(service))
 
 
+@pytest.mark.slow
 def test_a_cluster_that_is_away_is_a_problem_and_nobody_asks_while_nobody_looks(cluster, start):
     service = start(*cluster.options, code=f"{QUICK}\ncluster_watch.IDLE_S = cluster_watch.PATIENCE_S = 1")
     assert not watchers(service)
@@ -109,6 +111,7 @@ def test_several_coordinators_have_a_leader_and_some_that_lag(has_views, log):
     assert (found.log, found.coordinators) == (log, [ClusterCoordinator(*one) for one in rows])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "token", "counts"), [(SmallGroup, "token", "term"), (SmallPbft, KEYS, "view")])
 def test_real_coordinators_run_a_job_and_show_who_leads(start, tmp_path, kind, token, counts):
     (tmp_path / "group").mkdir()

@@ -81,6 +81,7 @@ def test_a_part_has_ranges_and_an_etag(service):
     assert service.ask("GET", path).is_problem(410, "output_gone", "part-00000")
 
 
+@pytest.mark.slow
 def test_a_running_job_shows_its_phases_tasks_workers_and_logs(service):
     identity = service.hold("shown", ["a", "b", "c", "hold"])
     path = f"jobs/{identity}"
@@ -119,6 +120,7 @@ def test_a_job_that_fails_before_its_first_task_says_why(service):
     assert (job["state"], job["error_type"]) == ("failed", "InputError") and "missing" in job["error"]
 
 
+@pytest.mark.slow
 def test_without_the_combiner_all_values_are_shuffled_and_the_answer_is_the_same(service):
     found = []
     for combiner in (True, False):
@@ -140,6 +142,7 @@ def test_cancel_removes_the_work_and_resume_begins_anew(service):
     assert (again["state"], again["resumes"]) == ("succeeded", identity)
 
 
+@pytest.mark.slow
 def test_a_cancelled_job_that_was_to_replace_an_output_does_so_when_it_is_resumed(service):
     service.ended(service.submit(output="replaced.out"))
     job = service.held_job("replaced", output="replaced.out")
@@ -152,12 +155,14 @@ def test_a_cancelled_job_that_was_to_replace_an_output_does_so_when_it_is_resume
     assert (service.data / "replaced.out" / "part-00000").read_bytes() == b"hold\t1\n"
 
 
+@pytest.mark.slow
 def test_a_job_that_hangs_in_its_own_process_can_be_cancelled(service):
     identity = service.hold("inline", resources={"workers": 0})
     service.ask("POST", f"jobs/{identity}/cancel")
     assert service.ended(identity)["state"] == "cancelled"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["interrupted", "crashed"])
 def test_resume_runs_only_what_is_missing(service, state):
     identity = service.hold(state, ["a", "hold"], output=f"{state}.out")

@@ -16,6 +16,7 @@ import pytest
 from tests.service.running_service import COUNTS, wait_for
 
 
+@pytest.mark.slow
 def test_jobs_wait_their_turn_and_one_that_is_cancelled_meanwhile_never_runs(start):
     service = start("--running", "1", "--queued", "4")
     ann, first = service.new_token("ann", "submitter"), service.hold("first")
@@ -32,6 +33,7 @@ def test_jobs_wait_their_turn_and_one_that_is_cancelled_meanwhile_never_runs(sta
     assert service.marks("never", "runs") == []
 
 
+@pytest.mark.slow
 def test_a_job_waits_for_memory_and_none_passes_it(start):
     service = start("--running", "3", "--memory", "3GiB")
     service.hold("first")
@@ -53,6 +55,7 @@ def test_a_kill_ends_no_job_and_the_next_service_finds_them_all(start):
     assert len(service.marks("running", "runs")) == 1
 
 
+@pytest.mark.slow
 def test_a_job_for_which_two_processes_were_started_runs_once(start):
     twice = "import mrcore.service.job_watch as w; once = w.start_apart\n"
     service = start(code=f"{twice}w.start_apart = lambda *them: [once(*them[:3], lambda status: 0), once(*them)][1]")
@@ -79,6 +82,7 @@ def test_a_process_that_dies_before_it_claims_its_job_makes_it_fail(start):
     assert job["state"] == "failed" and "status 1" in job["error"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kills", [2, pytest.param(20, marks=pytest.mark.soak)])
 @pytest.mark.timeout(3600)
 def test_under_kills_each_acknowledged_job_runs_exactly_once(start, kills, record_property):
@@ -125,6 +129,7 @@ def test_sigterm_ends_it_though_somebody_listens(start):
         assert service.stop() == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["damaged", "gone"])
 def test_the_history_outlives_the_database(start, trouble):
     service = start()
@@ -144,6 +149,7 @@ def test_the_history_outlives_the_database(start, trouble):
     assert listed == {name: job[name] for name in listed} and service.ask("GET", "me", token=old).status == 401
 
 
+@pytest.mark.slow
 def test_a_damaged_row_costs_at_most_its_own_job(start):
     service = start("--running", "1")
     held, lost, kept = service.hold("held"), service.submit(), service.submit()
@@ -157,6 +163,7 @@ def test_a_damaged_row_costs_at_most_its_own_job(start):
     assert f"job {lost} waited" in service.log
 
 
+@pytest.mark.slow
 def test_a_full_disk_refuses_jobs_and_loses_none(small_disk, start):
     service = start(state=small_disk)
     service.ended(service.submit())
@@ -171,6 +178,7 @@ def test_a_full_disk_refuses_jobs_and_loses_none(small_disk, start):
     assert service.ask("GET", f"jobs/{identity}/output/result").body == COUNTS
 
 
+@pytest.mark.slow
 def test_the_oldest_jobs_go_by_count_and_by_age(start):
     service = start("--keep-jobs", "2", code="import mrcore.service.upkeep as u; u.SWEEP_S = 0")
     jobs = [service.ended(service.submit())["id"] for _ in range(2)] + [service.submit()]
@@ -181,6 +189,7 @@ def test_the_oldest_jobs_go_by_count_and_by_age(start):
     wait_for(lambda: not os.listdir(service.state / "jobs") and not service.get("jobs")["total"])
 
 
+@pytest.mark.slow
 def test_a_service_without_descriptors_takes_no_job_for_crashed(start):
     service = start()
     identity, pid = service.hold("held"), service.process.pid

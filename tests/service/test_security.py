@@ -165,6 +165,7 @@ def test_an_output_gives_no_other_file(service):
     assert service.ask("GET", "/static/../routes/pages.py").status == 404
 
 
+@pytest.mark.slow
 def test_a_service_without_bundles_runs_only_its_own_files_and_shows_no_state(start, tmp_path):
     for name in ("jobs", "state"):
         (tmp_path / name).mkdir()
@@ -253,6 +254,7 @@ def raw(service, data, *, ends=False):
         return got
 
 
+@pytest.mark.slow
 def test_requests_that_are_too_large_slow_or_cut_end(start):
     service = start(code="import mrcore.service.connections as c; c.REQUEST_S = 2.0")
     head = f"POST /api/v1/blobs HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {service.token}\r\n".encode()
@@ -271,6 +273,7 @@ def test_requests_that_are_too_large_slow_or_cut_end(start):
     wait_for(lambda: not os.listdir(service.state / "blobs"))
 
 
+@pytest.mark.slow
 def test_connections_end_that_are_idle_too_many_or_ahead_of_their_answers(start):
     service = start(code="import mrcore.service.connections as c; c.REQUEST_S, c.CONNECTIONS_MAX = 1e6, 4")
     assert raw(service, b"GET /healthz HTTP/1.1\r\n\r\n" * 100).count(b"HTTP/1.1 200") == 1
@@ -314,6 +317,7 @@ def test_with_a_certificate_it_speaks_https_and_a_client_checks_it(start, tmp_pa
     assert refused.returncode == 7 and b"cannot trust" in refused.stderr
 
 
+@pytest.mark.slow
 def test_a_listener_that_does_not_read_is_cut_off_and_holds_nobody_up(start):
     service = start("--running", "1", code="import mrcore.service.server as s; s.UNREAD_MS = 2000")
     service.hold("first")

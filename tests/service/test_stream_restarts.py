@@ -38,6 +38,7 @@ def end_process(service, identity, number=signal.SIGKILL):
     os.kill(seen(service, identity, state="running")["pid"], number)
 
 
+@pytest.mark.slow
 def test_a_stream_that_keeps_failing_stays_down_says_why_and_can_be_started_by_hand(start):
     service = start("--max-restarts", "1", code=FAST)
     (service.data / "rows").write_text('{"id":1}\n')
@@ -61,6 +62,7 @@ def test_a_stream_that_keeps_failing_stays_down_says_why_and_can_be_started_by_h
     assert sorted(path.read_text() for path in service.data.glob("out/epoch-*/*")) == ["id\n1\n", "id\n2\n"]
 
 
+@pytest.mark.slow
 def test_the_next_service_restarts_what_was_meant_to_run(start):
     service = start(code=FAST)
     ids = {name: count_words(service, name) for name in ("rebooted", "old", "old-killed")}

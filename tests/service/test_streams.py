@@ -5,6 +5,8 @@ import signal
 import subprocess
 import sys
 
+import pytest
+
 from mrcore.service import stream_folder
 from mrcore.service.stream_reading import bundles_of_streams
 from tests.service.running_service import wait_for
@@ -114,6 +116,7 @@ def test_a_stream_outlives_the_service_goes_on_after_a_stop_and_a_kill_and_is_dr
     assert all(b"%s stream" % what in audit for what in (b"started", b"stopped", b"killed", b"drained", b"deleted"))
 
 
+@pytest.mark.slow
 def test_bad_rows_go_to_a_dead_letter_file_under_an_allowed_root(service):
     stream = clicks(service, "bad", options={"skip-bad": "1%", "skipped": "../outside.jsonl"})
     (service.data / "bad" / "a.csv").write_bytes(ROWS + b"junk\n")
@@ -142,6 +145,7 @@ def test_only_its_owner_ends_one_also_while_it_starts_and_a_key_starts_it_once(s
     assert service.ask("POST", "streams", new, token=bob).is_problem(403, "not_owner")
 
 
+@pytest.mark.slow
 def test_a_link_that_comes_later_does_not_lead_out(service):
     (service.data / "words").mkdir()
     (service.data / "words/own").symlink_to(service.data / "text")
@@ -166,6 +170,7 @@ def test_one_that_was_started_by_hand_is_listed_and_only_an_admin_ends_it(servic
     assert service.ask("POST", f"streams/{stream['id']}/start").is_problem(409, "not_served")
 
 
+@pytest.mark.slow
 def test_a_run_by_hand_on_the_state_of_a_submitter_is_not_hers_to_end(service):
     ida = service.new_token("ida", "submitter")
     identity = post(service, "streams", clicks(service, "ida", file="job.py:wrong"), token=ida)["id"]

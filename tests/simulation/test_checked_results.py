@@ -10,6 +10,7 @@ from tests.simulation import mutants as of
 SEEDS = 300
 
 
+@pytest.mark.slow
 def test_no_story_with_liars_breaks_a_law():
     happened = Counter()
     for seed in range(SEEDS):
@@ -18,6 +19,7 @@ def test_no_story_with_liars_breaks_a_law():
     assert min(happened[what] for what in wanted) >= 30, happened
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", of.mutants(of.CHECKED), ids=lambda mutant: mutant.name)
 def test_a_mutant_is_found(mutant):
     """At the seed that ``checked_mutants.txt`` names; where that is out of date, at any."""

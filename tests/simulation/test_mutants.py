@@ -8,6 +8,7 @@ from tests.simulation import mutants as of
 from tests.simulation.planted import planted
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", of.mutants(), ids=lambda mutant: mutant.name)
 def test_a_mutant_is_found(mutant):
     """At the seed that ``mutants.txt`` names; where that is out of date, at any: ``mutants --write`` renews it."""

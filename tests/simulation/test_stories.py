@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from each import some
 
 from mrcore.testing.checkers.laws import declared, try_seed
 from mrcore.testing.world.coverage import Coverage
@@ -13,7 +14,7 @@ SOAK_SEEDS = 10_000
 ONCE_BROKEN = [int(line.split()[0]) for line in Path(__file__).with_name("seeds.txt").read_text().splitlines()]
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, STEP))
+@pytest.mark.parametrize("first", some(range(0, SEEDS, STEP), 0))
 def test_no_story_breaks_a_law(first):
     coverage = Coverage()
     for seed in range(first, first + STEP):

@@ -133,6 +133,7 @@ def long_history(rng, count, clients, values, lost=0.01):
     return operations
 
 
+@pytest.mark.slow
 @each("values", [3, 10**6])
 def test_long_histories_of_one_key(values):
     """Ten clients that are always at work: the time of a search that tried too much would be felt."""

@@ -3,6 +3,7 @@
 import random
 from collections import deque
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -318,6 +319,7 @@ def test_holders_whose_turns_end_before_they_give_anything_are_given_up():
     world.run(steps_max=2000)
 
 
+@pytest.mark.slow
 def test_slow_holders_do_not_keep_the_others_waiting():
     moods = {f"h{at}": "drips" if at < 20 else "sound" for at in range(24)}
     sizes = {f"p0.0.{at}.1": 80 << 20 for at in range(24)}

@@ -118,6 +118,7 @@ def all_are_slow_sometimes():
     return lambda holder: SLOW_NS if rng.random() < 0.01 else FAST_NS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("slow", "holders"), [(lambda: one_is_slow, 10), (all_are_slow_sometimes, 8)])
 def test_hedges_take_away_four_fifths_of_the_tail_for_a_twentieth_more_requests(slow, holders):
     without, hedged = (Network(slow(), holders, Hedges(is_on=is_on)) for is_on in (False, True))

@@ -129,6 +129,7 @@ def consistent(cls, *arguments):
         reject()
 
 
+@pytest.mark.slow
 @each("cls", TYPES)
 def test_any_message_inside_its_bounds_comes_back_as_sent(cls):
     codec = FROM_WORKER if cls in get_args(FromWorker) else FROM_COORDINATOR

@@ -83,6 +83,7 @@ class IsFree(Node):
         super().hear_promise(sender, {})
 
 
+@pytest.mark.slow
 def test_a_slot_has_one_value():
     assert sum(World(seed, Node).play() for seed in range(500)) > 1000
 

@@ -36,6 +36,7 @@ class Jumps(PbftWorld):
         super().heal()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [20, pytest.param(1000, marks=[pytest.mark.soak, pytest.mark.timeout(3600)])])
 def test_no_story_breaks_a_law(seeds):
     counts = [play(seed, kind=Jumps).counts for seed in range(seeds)]

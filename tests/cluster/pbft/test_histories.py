@@ -71,6 +71,7 @@ def test_histories_are_linearizable(kind, seeds):
         check_history(history_of(kind, seed))
 
 
+@pytest.mark.slow
 def test_histories_alone_show_a_request_that_runs_twice():
     """Otherwise the checker would see nothing."""
     (mutant,) = (one for one in mutants() if one.name == "a_request_that_was_ordered_twice_runs_twice")

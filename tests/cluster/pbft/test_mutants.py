@@ -28,6 +28,7 @@ def hunt(name, seeds):
     return None
 
 
+@pytest.mark.slow
 @each("name", SEEDS)
 def test_a_mutant_is_found(name):
     """At the seed that ``pbft_seeds.py`` names; where that is out of date, at any."""

@@ -15,6 +15,7 @@ SEVEN = msgspec.structs.replace(CONFIG, size=7)
 SEEDS_EACH = 11
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ALL)
 def test_no_story_breaks_a_law(kind):
     counts = [play_with(kind, seed).counts for seed in range(SEEDS_EACH)]

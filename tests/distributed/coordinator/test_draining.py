@@ -93,7 +93,7 @@ def scene(shell, tmp_path):
         yield lambda log="file", patience_s=3600: Scene(stack, shell, tmp_path, log, patience_s)
 
 
-@pytest.mark.parametrize("log", LOGS)
+@pytest.mark.parametrize("log", ["file", *(pytest.param(log, marks=pytest.mark.slow) for log in ("raft", "pbft"))])
 def test_its_task_ends_and_its_output_is_read_and_others_get_the_rest(scene, log):
     here = scene(log)
     here.submit()
@@ -103,6 +103,7 @@ def test_its_task_ends_and_its_output_is_read_and_others_get_the_rest(scene, log
     assert here.worker.wait() == 0
 
 
+@pytest.mark.slow
 def test_the_next_coordinator_hears_that_it_drains(scene):
     here = scene()
     here.submit()
@@ -122,6 +123,7 @@ def test_an_idle_worker_does_not_drain(scene):
     assert here.worker.wait() == 0 and "drains" not in here.log()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["patience", "second signal", "Ctrl-C"])
 def test_it_leaves_its_task_to_others(scene, end):
     here = scene(patience_s=1 if end == "patience" else 3600)

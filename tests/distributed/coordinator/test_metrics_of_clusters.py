@@ -100,6 +100,7 @@ def test_of_coordinators_that_share_a_log_the_one_that_leads_tells(tmp_path, cap
         wait_for(lambda: sorted(bool(series_of(seat)) for seat in group.seats.values()) == [False, True])
 
 
+@pytest.mark.slow
 def test_coordinators_that_check_each_other_agree_and_each_adds_its_own_times(tmp_path, capsys):
     keys, name = str(tmp_path / "keys" / "driver.keys"), "mrcore_cluster_attempts_total map committed"
     with contextlib.closing(SmallPbft(tmp_path)) as group:

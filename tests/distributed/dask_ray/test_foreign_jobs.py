@@ -121,6 +121,7 @@ class OnBegin(Notes):
             self.call()
 
 
+@pytest.mark.slow
 def test_a_node_that_leaves_has_its_tasks_run_elsewhere(pool, tmp_path):
     def leave():
         del pool.alive["node-0"]
@@ -129,6 +130,7 @@ def test_a_node_that_leaves_has_its_tasks_run_elsewhere(pool, tmp_path):
     assert count_words(pool, tmp_path, OnBegin(2, leave))
 
 
+@pytest.mark.slow
 def test_attempts_wait_for_a_slot_of_the_engine(pool, tmp_path):
     slots_are_free, work, ended = threading.Event(), Work(tmp_path / "job"), []
     for threads in pool.threads.values():
@@ -144,6 +146,7 @@ def test_attempts_wait_for_a_slot_of_the_engine(pool, tmp_path):
     assert ended == [0]
 
 
+@pytest.mark.slow
 def test_attempts_that_wait_for_a_slot_can_be_stopped(pool, tmp_path, monkeypatch):
     monkeypatch.setattr(executor, "LEAVE_S", 1e6)
     others_are_done, work, notes = threading.Event(), Work(tmp_path / "job"), Notes()
@@ -161,12 +164,14 @@ def test_attempts_that_wait_for_a_slot_can_be_stopped(pool, tmp_path, monkeypatc
         others_are_done.set()
 
 
+@pytest.mark.slow
 def test_a_task_that_the_engine_has_lost_is_submitted_again(pool, tmp_path):
     pool.lost = 1
     assert count_words(pool, tmp_path)
     assert len(pool.ran) > len(set(pool.ran))
 
 
+@pytest.mark.slow
 def test_a_driver_that_cannot_reach_the_nodes_goes_through_the_engine(pool, tmp_path, monkeypatch):
     monkeypatch.setattr(relay, "REACH_S", 0)
     notes = Notes()
@@ -175,6 +180,7 @@ def test_a_driver_that_cannot_reach_the_nodes_goes_through_the_engine(pool, tmp_
     assert len(notes.of(Noted)) == 1
 
 
+@pytest.mark.slow
 def test_an_engine_that_is_gone_ends_the_job(pool, tmp_path, monkeypatch):
     monkeypatch.setattr(nodes, "GONE_S", 0.2)
     work = Work(tmp_path / "job")

@@ -35,6 +35,7 @@ def flip(path, place):
         file.write(bytes([byte ^ 1]))
 
 
+@pytest.mark.slow
 def test_copies_that_are_all_damaged_are_mended_with_each_other(put, say, tmp_path):
     paths = put(3)
     for number, path in enumerate(paths):
@@ -45,6 +46,7 @@ def test_copies_that_are_all_damaged_are_mended_with_each_other(put, say, tmp_pa
     assert say("get", "logs", tmp_path / "again")[0] == 0
 
 
+@pytest.mark.slow
 def test_a_worker_that_has_lost_checksums_and_key_has_its_only_copy_again(put, cluster, say, tmp_path):
     path, = put(1)
     number = int(path.parts[-4].removeprefix("machine-"))
@@ -95,6 +97,7 @@ def test_the_key_of_a_dataset_that_is_written_gives_no_worker_a_part(put, cluste
     assert sum(len(cluster.stored(number)) for number in range(3)) == 1
 
 
+@pytest.mark.slow
 def test_a_reader_hears_that_no_copy_is_sound(put, cluster, say, tmp_path, monkeypatch):
     monkeypatch.setattr(dataset_finder, "PATIENCE_S", 0.0)
     path, = put(1)

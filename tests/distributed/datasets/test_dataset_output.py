@@ -50,6 +50,7 @@ def ends(words):
     yield words.map(lambda line: (line.upper(), 1)), None
 
 
+@pytest.mark.slow
 def test_parts_stay_on_the_workers_that_made_them(cluster, there, words, uploads, say, tmp_path):
     for number, (end, reducers) in enumerate(ends(words)):
         how = {} if reducers is None else {"reducers": reducers}
@@ -81,6 +82,7 @@ def test_tables_stay_on_the_workers_too(cluster, there, uploads, tmp_path):
     assert sum(again.collect(executor=there)) == sum(range(20_000))
 
 
+@pytest.mark.slow
 def test_an_output_that_cannot_be_linked_is_fetched_and_sent(there, words, uploads, say, tmp_path, monkeypatch):
     def _link(store, source, facts):
         raise OSError(18, "not in this file system")
@@ -102,6 +104,7 @@ def test_what_this_process_writes_is_sent(cluster, there, words, uploads, say, t
     assert len(lines_of(tmp_path / "top")) == 3
 
 
+@pytest.mark.slow
 def test_a_name_that_is_taken_is_refused_before_the_job_runs(cluster, there, words, say, tmp_path):
     counts = words.words().count()
     counts.write_tsv("cluster:counts", executor=there)
@@ -127,6 +130,7 @@ def test_what_must_last_or_grow_is_no_dataset(cluster, words, tmp_path, capfd):
         OutputFolder(b"cluster:rows", "", "epoch")
 
 
+@pytest.mark.slow
 def test_a_job_that_fails_gives_the_name_back(cluster, there, words, say):
     with pytest.raises(mr.errors.UserCodeError):
         words.map(lambda line: 1 // 0).write_tsv("cluster:counts", executor=there)
@@ -134,6 +138,7 @@ def test_a_job_that_fails_gives_the_name_back(cluster, there, words, say):
     assert "counts" in say("ls")[1]
 
 
+@pytest.mark.slow
 def test_a_job_that_fails_at_its_end_replaces_no_dataset(there, words, say, tmp_path, monkeypatch):
     words.words().count().write_tsv("cluster:counts", executor=there)
 
@@ -149,6 +154,7 @@ def test_a_job_that_fails_at_its_end_replaces_no_dataset(there, words, say, tmp_
     assert len(lines_of(tmp_path / "counts")) == 97
 
 
+@pytest.mark.slow
 def test_of_two_datasets_none_is_replaced_if_one_fails(there, words, say, tmp_path, monkeypatch):
     words.words().count().write_tsv("cluster:counts", executor=there)
     send = DatasetWriter._send
@@ -171,6 +177,7 @@ def test_of_two_datasets_none_is_replaced_if_one_fails(there, words, say, tmp_pa
     assert len(lines_of(tmp_path / "top")) == 1
 
 
+@pytest.mark.slow
 def test_compressed_parts_are_read_as_their_text(there, words):
     words.write_text("cluster:packed", compression="gzip", executor=there)
     assert mr.read_text("cluster:packed").size(there) == 50_000

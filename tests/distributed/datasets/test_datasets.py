@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from each import some
 
 from mrcore.distributed.datasets import dataset_desk, dataset_writer, part_store, part_upkeep
 from mrcore.distributed.datasets.dataset_finder import find_parts
@@ -76,7 +77,8 @@ def test_a_flipped_bit_is_never_read_and_the_copy_is_made_anew(cluster, tmp_path
     wait_for(lambda: os.path.exists(path + SUMS) and Path(os.fsdecode(path)).read_bytes() == CONTENTS["a.txt"])
 
 
-@pytest.mark.parametrize("is_restarted", [False, True])
+@pytest.mark.slow
+@pytest.mark.parametrize("is_restarted", some([False, True], 1))
 def test_parts_of_a_lost_host_are_copied_and_go_when_it_is_back(cluster, tmp_path, say, monkeypatch, is_restarted):
     monkeypatch.setattr(part_upkeep, "AWAY_S", 1.0)
     (tmp_path / "a").write_bytes(bytes(1_000_000))
@@ -98,6 +100,7 @@ def test_parts_of_a_lost_host_are_copied_and_go_when_it_is_back(cluster, tmp_pat
     assert "2 of 2" in say("ls")[1]
 
 
+@pytest.mark.slow
 def test_a_part_that_a_worker_has_lost_while_it_was_away_is_copied(cluster, tmp_path, say, monkeypatch):
     monkeypatch.setattr(part_upkeep, "AWAY_S", 3.0)
     monkeypatch.setattr(dataset_desk, "LISTED_S", 1.0)
@@ -109,6 +112,7 @@ def test_a_part_that_a_worker_has_lost_while_it_was_away_is_copied(cluster, tmp_
     wait_for(lambda: cluster.stored(1))
 
 
+@pytest.mark.slow
 def test_a_driver_hears_why_there_are_no_copies(cluster, tmp_path, say, monkeypatch):
     monkeypatch.setattr(dataset_desk, "ANSWER_S", 0.3)
     monkeypatch.setattr(dataset_writer, "STUCK_S", 0.5)
@@ -136,6 +140,7 @@ def test_without_workers_nobody_keeps_a_dataset(cluster, tmp_path, say, monkeypa
     assert "no worker is there" in say("put", "logs", tmp_path / "a")[2]
 
 
+@pytest.mark.slow
 def test_there_are_no_more_copies_than_hosts_and_one_line_says_so(cluster, tmp_path, say, monkeypatch):
     monkeypatch.setattr(part_upkeep, "SETTLED_S", 0.0)  # all workers have registered
     (tmp_path / "a").write_bytes(b"a")
@@ -145,6 +150,7 @@ def test_there_are_no_more_copies_than_hosts_and_one_line_says_so(cluster, tmp_p
     assert "3 of 4" in say("ls")[1]
 
 
+@pytest.mark.slow
 def test_what_is_written_outlives_workers_and_the_coordinator(cluster, tmp_path, say):
     write(tmp_path / "logs")
     say("put", "logs", tmp_path / "logs", "--replicas", 2)

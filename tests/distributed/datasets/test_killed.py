@@ -69,6 +69,7 @@ def contents(folder):
     return {path.name: path.read_bytes() for path in folder.iterdir()}
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(240)
 def test_a_dataset_is_whole_or_not_there_whoever_is_killed(lab, tmp_path):
     rng, files = random.Random(7), tmp_path / "files"
@@ -100,6 +101,7 @@ def test_a_dataset_is_whole_or_not_there_whoever_is_killed(lab, tmp_path):
             assert contents(back) == contents(files)
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(240)
 def test_a_job_writes_all_of_its_dataset_whoever_is_killed(lab, tmp_path):
     rng, text = random.Random(5), tmp_path / "text"

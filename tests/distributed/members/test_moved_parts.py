@@ -57,6 +57,7 @@ def count_words():
     return mr.read_text("cluster:words").words().count().collect(executor=mr.Cluster())
 
 
+@pytest.mark.slow
 def test_tasks_find_where_parts_are_now(start, tmp_path, monkeypatch):
     cluster = start()
     nodes = [worker._members.node for worker in cluster.workers]
@@ -67,6 +68,7 @@ def test_tasks_find_where_parts_are_now(start, tmp_path, monkeypatch):
     assert count_words() == [(b"word", 100 * FILES)]
 
 
+@pytest.mark.slow
 def test_without_membership_there_is_no_ring_and_the_same_job_fails(start, tmp_path, monkeypatch):
     unheard = []
     monkeypatch.setattr(Membership, "receive", lambda self, payload, now_ns: unheard.append(self) or [])

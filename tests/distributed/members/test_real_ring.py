@@ -21,6 +21,7 @@ def play(folder, size, reads, keys=50):
         return reader.hear()
 
 
+@pytest.mark.slow
 def test_two_of_six_may_die_while_others_read(tmp_path):
     assert play(str(tmp_path), 6, 600) == []
 

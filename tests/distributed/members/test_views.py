@@ -23,6 +23,7 @@ def cluster(tmp_path, monkeypatch, request):
     cluster.close()
 
 
+@pytest.mark.slow
 def test_a_member_that_says_nonsense_ends_nobody(cluster):
     """Neither a record whose address leads nowhere, nor a worker with an address that nobody can name."""
     first, *others = [worker._members.node for worker in cluster.workers]

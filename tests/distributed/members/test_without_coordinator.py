@@ -40,6 +40,7 @@ def waiting_in(cluster):
     return [wait for worker in cluster.workers for job in [*worker._jobs.values()] for wait in [*job._waiting.values()]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hosts", [4, 3])  # with three, there is no ring
 def test_attempts_fetch_to_the_end(tmp_path, monkeypatch, hosts):
     """The last map task ends when the coordinator is gone, so nobody tells the reduce task where its output is."""

@@ -57,6 +57,7 @@ def says_two_things(seat):
     seat.send = lie
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lie", [starts_code_of_its_own, says_nothing, invents_what_workers_say, says_two_things])
 def test_a_job_is_right_though_the_one_that_leads_lies(group, tmp_path, lie):
     seat = group.seats[1]

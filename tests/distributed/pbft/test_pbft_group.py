@@ -6,6 +6,7 @@ import threading
 import time
 
 import pytest
+from each import some
 
 import mrcore as mr
 from mrcore.distributed.datasets.dataset_finder import copy_dataset
@@ -48,7 +49,8 @@ def test_a_job_runs(group, tmp_path):
     assert states(group)
 
 
-@pytest.mark.parametrize("number", [1, 3])
+@pytest.mark.slow
+@pytest.mark.parametrize("number", some([1, 3], 0))
 def test_a_job_goes_on_when_a_coordinator_is_gone(group, tmp_path, number):
     """Number 1 leads first."""
     run_job(group, tmp_path / "first")
@@ -61,11 +63,13 @@ def test_a_job_goes_on_when_a_coordinator_is_gone(group, tmp_path, number):
     assert states(group)
 
 
+@pytest.mark.slow
 def test_workers_check_each_other_through_a_change_of_view(tmp_path):
     with contextlib.closing(SmallPbft(tmp_path, workers=0)) as group:
         run_checked_job(group, tmp_path / "job", lambda: group.stop_seat(1))
 
 
+@pytest.mark.slow
 def test_all_coordinators_may_end_and_begin_again(group, tmp_path):
     run_job(group, tmp_path / "first")
     for number in group.seats:
@@ -76,6 +80,7 @@ def test_all_coordinators_may_end_and_begin_again(group, tmp_path):
     assert states(group)
 
 
+@pytest.mark.slow
 def test_a_coordinator_that_was_away_gets_the_state_of_the_others(tmp_path, monkeypatch):
     """Meanwhile lives have begun and ended, and what it would need is gone."""
     monkeypatch.setattr(cluster_machine, "EVENTS_BYTES", 10_000)
@@ -92,6 +97,7 @@ def test_a_coordinator_that_was_away_gets_the_state_of_the_others(tmp_path, monk
         run_job(group, tmp_path / "last")
 
 
+@pytest.mark.slow
 def test_keys_can_be_replaced_while_all_coordinators_are_down(group, tmp_path):
     """Also after one of them has led that is not the first."""
     group.stop_seat(1)
@@ -108,6 +114,7 @@ def test_keys_can_be_replaced_while_all_coordinators_are_down(group, tmp_path):
     assert states(group)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("interval", [2, 128], ids=["in a checkpoint", "behind the last one"])
 def test_a_dataset_outlasts_the_keys_with_which_it_was_written(tmp_path, interval):
     (tmp_path / "a").write_bytes(b"a part")
@@ -127,6 +134,7 @@ def test_a_dataset_outlasts_the_keys_with_which_it_was_written(tmp_path, interva
         assert (tmp_path / "back" / "a").read_bytes() == b"a part"
 
 
+@pytest.mark.slow
 def test_rows_go_into_several_folders(group, tmp_path):
     """Nobody has signed the names of these, so there is no receipt."""
     (tmp_path / "rows.csv").write_text("land,town\n0,a\n1,b\n0,c\n")
@@ -137,6 +145,7 @@ def test_rows_go_into_several_folders(group, tmp_path):
     assert not (tmp_path / "out" / "_receipt.json").exists()
 
 
+@pytest.mark.slow
 def test_people_see_the_view_and_who_is_down(group, shell, tmp_path):
     where = "--coordinator", str(group.addresses[0]), "--token-file", tmp_path / "keys" / "driver.keys"
     assert b"leads in view" in shell.run("cluster", "show", *where).out

@@ -7,6 +7,7 @@ import threading
 
 import msgspec
 import pytest
+from each import some
 
 from mrcore.cluster.pbft.messages import Kind
 from mrcore.cluster.pbft.slots import SlotRecord
@@ -28,7 +29,8 @@ def is_kept(vote, kept):
     return record.pre_prepared.get(vote.digest, -1) >= vote.view
 
 
-@pytest.mark.parametrize("number", [1, 2], ids=["primary", "backup"])
+@pytest.mark.slow
+@pytest.mark.parametrize("number", some([1, 2], 0), ids=["primary", "backup"])
 def test_a_coordinator_whose_disk_is_full_ends_and_has_said_no_vote_that_it_has_not_written(tmp_path, number):
     with contextlib.closing(SmallPbft(tmp_path, interval=2048)) as group:  # no checkpoint takes votes off the disk
         seat, votes, write = group.seats[number], [], RealFile.write
@@ -60,6 +62,7 @@ def test_a_coordinator_whose_disk_is_full_ends_and_has_said_no_vote_that_it_has_
         assert states(group)
 
 
+@pytest.mark.slow
 def test_a_primary_that_was_stopped_goes_on_as_a_backup(group, tmp_path):
     seat, is_stopped, goes_on = group.seats[1], threading.Event(), threading.Event()
     seat.loop.soon(lambda: (is_stopped.set(), goes_on.wait()))
@@ -74,6 +77,7 @@ def test_a_primary_that_was_stopped_goes_on_as_a_backup(group, tmp_path):
     assert states(group)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["before", "between", "after"])
 def test_a_primary_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
@@ -104,6 +108,7 @@ def test_a_primary_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, 
     assert min(holders) >= 3, "with three of four, two honest ones have them"
 
 
+@pytest.mark.slow
 def test_a_coordinator_that_the_driver_gives_no_files_gets_them_from_the_others(group, tmp_path):
     seat, wanted = group.seats[4], []
     settle = seat.settle
@@ -113,6 +118,7 @@ def test_a_coordinator_that_the_driver_gives_no_files_gets_them_from_the_others(
     wait_for(lambda: wanted and all(blob.name in seat.blobs for blob in wanted))
 
 
+@pytest.mark.slow
 def test_the_thread_of_a_worker_meets_no_link_that_is_half_made(group, tmp_path, monkeypatch):
     make, ran = ReplicaConnection.__init__, []
 

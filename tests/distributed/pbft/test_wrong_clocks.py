@@ -3,6 +3,8 @@
 import time
 from types import SimpleNamespace
 
+import pytest
+
 from mrcore.cluster.pbft.batch_clock import BatchClock
 from mrcore.distributed.pbft import pbft_runner
 from tests.distributed.raft.test_group import run_job
@@ -11,6 +13,7 @@ from tests.distributed.small_cluster import wait_for
 SECOND = 10**9
 
 
+@pytest.mark.slow
 def test_jobs_run_though_the_order_is_an_hour_ahead(group, tmp_path, monkeypatch):
     fast = SimpleNamespace(monotonic_ns=time.monotonic_ns, time_ns=lambda: time.time_ns() + 3600 * SECOND)
     with monkeypatch.context() as patch:

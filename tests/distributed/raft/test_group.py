@@ -83,6 +83,7 @@ def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
     assert images(group)[1] == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["before", "between", "after"])
 def test_a_leader_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
@@ -112,11 +113,13 @@ def test_a_leader_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, m
     assert group.leader != leader
 
 
+@pytest.mark.slow
 def test_workers_check_each_other_through_a_change_of_leader(tmp_path):
     with contextlib.closing(SmallGroup(tmp_path, workers=0)) as group:
         run_checked_job(group, tmp_path / "job", lambda: group.stop_seat(group.leader))
 
 
+@pytest.mark.slow
 def test_a_coordinator_that_was_away_gets_what_the_log_has_come_to(group, tmp_path, monkeypatch):
     monkeypatch.setattr(raft_coordinator, "COMPACT_BYTES", 100)
     leader = group.leader
@@ -131,6 +134,7 @@ def test_a_coordinator_that_was_away_gets_what_the_log_has_come_to(group, tmp_pa
     assert images(group)[1] == 2
 
 
+@pytest.mark.slow
 def test_a_coordinator_whose_disk_fails_ends_and_the_others_go_on(group, tmp_path, monkeypatch):
     seat, sync = group.seats[group.leader], RealFile.sync
 
@@ -144,6 +148,7 @@ def test_a_coordinator_whose_disk_fails_ends_and_the_others_go_on(group, tmp_pat
     assert not seat.is_alive and any("no space left" in note for note in group.notes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "why"),
     [("another list", "--peers"), ("another number", "--id"), ("an empty directory", "may have forgotten a vote")],
@@ -162,6 +167,7 @@ def test_who_must_not_vote_is_not_heard(group, tmp_path, how, why):
     run_job(group, tmp_path / "job")
 
 
+@pytest.mark.slow
 def test_a_coordinator_that_has_lost_its_disk_joins_anew(group, tmp_path):
     """It is another voter then. Its old directory does not come back."""
     number = next(number for number in group.seats if number != group.leader)
@@ -186,6 +192,7 @@ def test_a_coordinator_that_has_lost_its_disk_joins_anew(group, tmp_path):
     wait_for(lambda: any("may have forgotten a vote" in note for note in group.notes))
 
 
+@pytest.mark.slow
 def test_a_group_of_one_grows(tmp_path):
     group = SmallGroup(tmp_path, workers=0, size=1)
     try:
@@ -203,6 +210,7 @@ def test_a_group_of_one_grows(tmp_path):
         group.close()
 
 
+@pytest.mark.slow
 def test_a_coordinator_that_was_alone_founds_a_group(tmp_path):
     """What it knows comes with it, and it does not go back to its old log."""
     group = SmallGroup(tmp_path, workers=0, size=1)
@@ -236,6 +244,7 @@ def test_a_group_needs_a_number_and_different_addresses(group):
         Group(group.addresses[:1] * 3, 1)
 
 
+@pytest.mark.slow
 def test_a_driver_sees_who_has_the_log_and_what_its_job_depends_on(group, shell, tmp_path):
     where = "--coordinator", ",".join(map(str, group.addresses)), "--token-file", tmp_path / "token"
     (tmp_path / "text").write_text("a b a\n")

@@ -5,6 +5,7 @@ import time
 from types import SimpleNamespace
 
 import msgspec
+import pytest
 
 from mrcore.cluster.clocks.interval import IntervalClock
 from mrcore.distributed.raft.raft_home import RaftHome, RaftLog
@@ -30,6 +31,7 @@ def test_a_worker_that_comes_while_its_coordinator_ends_hears_of_that(monkeypatc
         assert theirs.recv(1) == b""
 
 
+@pytest.mark.slow
 def test_only_voters_make_a_job_safe(group):
     wait_for(lambda: all(seat.runner.has_begun for seat in group.seats.values()))
     for number in group.seats:

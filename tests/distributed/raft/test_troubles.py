@@ -7,6 +7,7 @@ import threading
 import time
 
 import pytest
+from each import some
 
 from mrcore.distributed.coordinator import replicated
 from mrcore.distributed.coordinator.blob_copies import BlobCopies
@@ -42,6 +43,7 @@ def depose(group):
     return group.leader
 
 
+@pytest.mark.slow
 def test_new_coordinators_that_do_not_say_that_they_join_form_no_group_of_their_own(tmp_path):
     """Otherwise the old one would give up what was final."""
     with contextlib.closing(SmallGroup(tmp_path, workers=0, size=1)) as group:
@@ -62,6 +64,7 @@ def test_new_coordinators_that_do_not_say_that_they_join_form_no_group_of_their_
         wait_for(lambda: len(group.seats[1].runner.node.log.group.voters) == 3)
 
 
+@pytest.mark.slow
 def test_who_was_away_gets_the_files_of_jobs(group, tmp_path):
     """One was away when the job came, and another one has lost its disk: then the only one goes that had the files."""
     leader = group.leader
@@ -90,6 +93,7 @@ def test_who_was_away_gets_the_files_of_jobs(group, tmp_path):
     thread.join()
 
 
+@pytest.mark.slow
 def test_an_old_server_writes_nothing_when_its_coordinator_leads_again(group):
     """Its thread is busy while others lead."""
     old, server, free, others = group.leader, group.server, threading.Event(), 0
@@ -103,6 +107,7 @@ def test_an_old_server_writes_nothing_when_its_coordinator_leads_again(group):
     assert not any(b"ghost" in one.data for one in log.entries(log.snapshot.index + 1, log.last + 1))
 
 
+@pytest.mark.slow
 def test_a_clock_that_was_an_hour_ahead_keeps_nobody_from_leading(group, tmp_path, monkeypatch):
     class Clock:
         monotonic, time_ns = time.monotonic, staticmethod(lambda: time.time_ns() + 3600 * 10**9)
@@ -114,7 +119,8 @@ def test_a_clock_that_was_an_hour_ahead_keeps_nobody_from_leading(group, tmp_pat
     assert group.leader
 
 
-@pytest.mark.parametrize("error", [MrcoreError("no room for a thread"), OSError(24, "Too many open files")])
+@pytest.mark.slow
+@pytest.mark.parametrize("error", some([MrcoreError("no room for a thread"), OSError(24, "Too many open files")], 1))
 def test_who_cannot_run_the_cluster_at_once_tries_again(group, monkeypatch, error):
     real, errors = ClusterServer.__init__, [error]
 
@@ -128,6 +134,7 @@ def test_who_cannot_run_the_cluster_at_once_tries_again(group, monkeypatch, erro
     assert group.leader and not errors
 
 
+@pytest.mark.slow
 def test_others_may_call_while_a_coordinator_begins(tmp_path, monkeypatch):
     class Slow(BlobCopies):
         def __init__(self, *how):
@@ -140,6 +147,7 @@ def test_others_may_call_while_a_coordinator_begins(tmp_path, monkeypatch):
         assert all(seat.is_alive for seat in group.seats.values())
 
 
+@pytest.mark.slow
 def test_a_coordinator_ends_if_what_it_runs_has_a_defect(group):
     seat, server = group.seats[group.leader], group.server
     server.loop.soon(lambda: 1 / 0)
@@ -147,6 +155,7 @@ def test_a_coordinator_ends_if_what_it_runs_has_a_defect(group):
     wait_for(lambda: group.server is not server)
 
 
+@pytest.mark.slow
 def test_files_of_jobs_that_have_ended_make_room(tmp_path, monkeypatch):
     monkeypatch.setattr(replicated, "BLOB_BYTES_MAX", 1_000_000)
     rng = random.Random(1)

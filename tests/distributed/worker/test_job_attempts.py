@@ -101,6 +101,7 @@ def test_a_process_that_dies_is_a_failure_at_its_record(here):
     assert isinstance(here.end(), wire.AttemptFinished)
 
 
+@pytest.mark.slow
 def test_a_process_that_somebody_has_stopped_is_killed(here, monkeypatch):
     def stop(record, ctx):
         os.kill(os.getpid(), signal.SIGSTOP)
@@ -113,6 +114,7 @@ def test_a_process_that_somebody_has_stopped_is_killed(here, monkeypatch):
     assert "did not answer" in end.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_deaf", [False, True], ids=["it stops", "it takes no notice"])
 def test_an_attempt_that_is_not_wanted_stops(here, is_deaf):
     def sleep(record, ctx):

@@ -64,6 +64,7 @@ def stories():
     return told
 
 
+@pytest.mark.slow
 def test_every_job_ends(stories):  # EndsInTime has compared the outcomes with those that are allowed
     for story, _ in stories:
         assert story.is_over, story.trace.text()
@@ -111,6 +112,7 @@ def test_a_trace_may_be_written_whole():
     assert "".join(pieces) == story.trace.text() and len(story.trace) > 100
 
 
+@pytest.mark.slow
 def test_a_seed_tells_the_same_story_in_every_process():
     told_by = []
     for hash_seed in ("0", "4242"):

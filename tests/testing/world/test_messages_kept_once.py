@@ -197,6 +197,7 @@ class Client:
             self.connect()
 
 
+@pytest.mark.slow
 def test_each_message_is_kept_once_and_every_kind_of_fault_happens_in_some_seed():
     total = Coverage(
         [f"network.{kind}" for kind in network.KINDS if kind != "overflow"]  # nobody sends 64 MiB here
@@ -214,6 +215,7 @@ def test_two_seeds_are_two_stories():
     assert len({told(seed) for seed in range(5)}) == 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [("1", "2")])
 def test_a_seed_tells_the_same_story_in_every_process(seeds):
     told_by = []
