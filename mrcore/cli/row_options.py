@@ -68,7 +68,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
     form = arguments.format or format_of(paths, raw=raw)
     given = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
     if form != "csv" and given:
-        raise UsageError(f"{given[0]} applies only to CSV, but the input is {form}: remove it, or add --format csv")
+        raise UsageError(f"{given[0]} applies only to CSV, but the input is {form}: remove it")
     if form != "jsonl" and arguments.duplicates != "error":
         raise UsageError(f"--duplicates applies only to JSON Lines, but the input is {form}: remove it")
     if form == "jsonl":

@@ -147,10 +147,10 @@ def test_inspect_shows_epochs_and_replay_makes_their_rows_again(folder, stream):
     assert lines[-1].split() == ["1", "1970-01-01T00:00:24.999999", "3", f"{folder.folder}/in.csv:{len(ROWS)}"]
     (published,) = folder.folder.glob("out/epoch-*/*")
     assert said(folder.run("stream", "replay", "state", "1")) == published.read_text()
+    assert folder.run("stream", "replay", "state", "7").failed(2, "choose one from 1 to 1")
     with open(folder.folder / "in.csv", "r+") as file:
         file.write(ROWS.decode().replace("bob", "eve", 1))
     assert folder.run("stream", "replay", "state", "1").failed(3, "lost: ", "in.csv, byte 0: ")
-    assert folder.run("stream", "replay", "state", "7").failed(2, "choose one from 1 to 1")
 
 
 @pytest.mark.parametrize(("words", "status", "text"), [
