@@ -15,6 +15,7 @@ from each import each
 
 from mrcore.engine.aggregates.list_aggregates import TopK
 from mrcore.engine.udf.installed import LibraryModules
+from mrcore.moved import original_name
 
 
 class Mine:
@@ -69,7 +70,7 @@ def test_a_file_of_the_users_with_the_name_of_a_library_is_the_users(tmp_path, m
 ])  # fmt: skip
 def test_what_is_found_in_a_library_has_a_place_there(value, name):
     place = LibraryModules().place(value)
-    assert place is not None and place[:2] == (value.__module__, name)
+    assert place is not None and place[:2] == (original_name(value.__module__), name)
 
 
 def inner_function_of_a_library():
