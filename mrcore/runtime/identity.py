@@ -148,7 +148,9 @@ def _has_rows(stage: Stage) -> bool:
     from mrcore.plan import functions
 
     chains = (*[source.chain for source in stage.sources], stage.after)
-    codes = [*[code for chain in chains for _, code in chain.steps], stage.fold and stage.fold.aggregate]
+    if any(chain.operator or chain.key for chain in chains):
+        return True
+    codes = [*[call.code for chain in chains for call in chain.calls], stage.fold and stage.fold.aggregate]
     modules = [str(getattr(code, "__module__", "")) for code in codes]
     return any(module.startswith("mrcore.plan.") and module != functions.__name__ for module in modules)
 

@@ -1,7 +1,7 @@
 """The Python implementations of :mod:`mrcore.plan.physical.operators`.
 
-A shuffle record is a pair of an order-preserving key and a packed row. These objects are pickled into the programs of
-tasks, so they copy what they need from their operator: a worker never imports the planner's operators.
+A shuffle record is a pair of an order-preserving key and a packed row. An operator binds a function's leading arguments
+to plain values, so that a worker can load its program without importing the planner's operators.
 """
 
 from __future__ import annotations
@@ -12,75 +12,45 @@ from typing import Any, NoReturn
 
 from mrcore.engine.aggregates import Several
 from mrcore.engine.expr.wide_values import key_of
-from mrcore.engine.shuffle.least_keys import LeastKeys
-from mrcore.plan.functions.row_functions import KeyOfRow, Packed, value_of_column
-from mrcore.plan.joins import RIGHT, SOURCES
+from mrcore.plan.functions.row_functions import Packed, value_of_column
+from mrcore.plan.joins import RIGHT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from mrcore.engine.shuffle.least_keys import LeastKeys
     from mrcore.kernels.codec import ValueCodec
     from mrcore.kernels.fold import Folder
-    from mrcore.plan.physical.operators import HashJoin, KeyColumn, ShuffleKey
+    from mrcore.plan.physical.operators import HashJoin
 
+Row = dict[str, Any]
+Ordering = tuple[tuple[str, bool], ...]  # column names, each with whether it descends
 _INVERTED = bytes(range(255, -1, -1))
 _sort_key = operator.itemgetter(0)
 
 
-class SortKey:
-    """Encodes columns of a row as bytes that compare as the row does. Null is less than all values."""
-
-    def __init__(self, by: Iterable[KeyColumn]) -> None:
-        self.by = tuple([(one.name, one.descends) for one in by])
-
-    def __call__(self, row: dict[str, Any]) -> bytes:
-        # A null terminates each value, so that a string sorts before the longer ones that start with it.
-        parts = [(key_of([value_of_column(row, name), None]), descends) for name, descends in self.by]
-        return b"".join([part.translate(_INVERTED) if descends else part for part, descends in parts])
+def sort_record(by: Ordering, packed: Packed, row: Row) -> tuple[bytes, Any]:
+    """Returns the record of a sort. Its key compares as the row does; null is less than all values."""
+    # A null terminates each value, so that a string sorts before the longer ones that start with it.
+    parts = [(key_of([value_of_column(row, name), None]), descends) for name, descends in by]
+    return b"".join([part.translate(_INVERTED) if descends else part for part, descends in parts]), packed.pack(row)
 
 
-class SortRecord:
-    """Makes the record of a sort: the sort key and the packed row."""
-
-    def __init__(self, key: ShuffleKey) -> None:
-        self.key, self.packed = SortKey(key.by), Packed(key.names)
-
-    def __call__(self, row: dict[str, Any]) -> tuple[bytes, Any]:
-        return self.key(row), self.packed.pack(row)
-
-
-class TopRecord:
+def limited_record(by: Ordering, packed: Packed, least: LeastKeys, row: Row) -> tuple[tuple[bytes, Any], ...]:
     """Yields the record of a sort with a limit, unless this task has already seen enough rows that sort before it."""
-
-    def __init__(self, key: ShuffleKey) -> None:
-        assert key.limit is not None
-        self.record, self._least = SortRecord(key), LeastKeys(key.limit)
-
-    def __call__(self, row: dict[str, Any]) -> tuple[tuple[bytes, Any], ...]:
-        record = self.record(row)
-        return (record,) if self._least.take(record[0]) else ()
+    record = sort_record(by, packed, row)
+    return (record,) if least.take(record[0]) else ()
 
 
-class SortedRows:
+def sorted_rows(packed: Packed, group: tuple[bytes, Iterable[Any]]) -> Iterable[Row]:
     """Unpacks the rows that have one sort key."""
-
-    def __init__(self, names: tuple[str, ...]) -> None:
-        self.packed = Packed(names)
-
-    def __call__(self, group: tuple[Any, Iterable[Any]]) -> Iterable[Any]:
-        return map(self.packed.unpack, group[1])
+    return map(packed.unpack, group[1])
 
 
-class GroupRecord:
-    """Makes the record of a top-N: the group key, and the sort key with the packed row."""
-
-    def __init__(self, key: ShuffleKey) -> None:
-        self.key = KeyOfRow(tuple([one.name for one in key.by]))
-        self.order, self.packed = SortKey(key.order), Packed(key.names)
-
-    def __call__(self, row: dict[str, Any]) -> tuple[bytes, tuple[bytes, Any]]:
-        return self.key(row), (self.order(row), self.packed.pack(row))
+def group_record(by: list[str], order: Ordering, packed: Packed, row: Row) -> tuple[bytes, tuple[bytes, Any]]:
+    """Returns the record of a top-N: the group key, and the row's record in a sort by ``order``."""
+    return key_of([value_of_column(row, name) for name in by]), sort_record(order, packed, row)
 
 
 class TopN(Several):
@@ -105,35 +75,24 @@ class TopN(Several):
         return f"top {self.limit}"
 
 
-class TopRows:
+def top_rows(packed: Packed, group: tuple[bytes, Iterable[tuple[bytes, Any]]]) -> Iterable[Row]:
     """Unpacks the rows that :class:`TopN` kept of a group."""
-
-    def __init__(self, names: tuple[str, ...]) -> None:
-        self.packed = Packed(names)
-
-    def __call__(self, group: tuple[bytes, Iterable[tuple[bytes, Any]]]) -> Iterable[dict[str, Any]]:
-        return [self.packed.unpack(packed) for _, packed in group[1]]
+    return [packed.unpack(values) for _, values in group[1]]
 
 
-def native_only(row: dict[str, Any]) -> NoReturn:
+def native_only(row: Row) -> NoReturn:
     """Takes the place of a broadcast hash join among the Python steps of a program."""
     raise AssertionError("a row of a broadcast hash join fell back to Python")
 
 
-class JoinRecord:
-    """Makes the record of a join: the join key, and the input's number with the packed row. Null keys never match."""
-
-    def __init__(self, key: ShuffleKey) -> None:
-        self.side, self.on, self.packed = SOURCES.index(key.role), [one.name for one in key.by], Packed(key.names)
-        self.floats = [one.as_float for one in key.by] if any(one.as_float for one in key.by) else []
-
-    def __call__(self, row: dict[str, Any]) -> tuple[bytes, tuple[int, Any]]:
-        values, packed = [value_of_column(row, name) for name in self.on], self.packed.pack(row)
-        if None in values:
-            return b"%d" % self.side, (self.side, packed)
-        if self.floats:
-            values = [float(value) if wanted else value for value, wanted in zip(values, self.floats, strict=True)]
-        return b"k" + key_of(values), (self.side, packed)
+def join_record(side: int, on: list[str], floats: list[int], packed: Packed, row: Row) -> tuple[bytes, tuple[int, Any]]:
+    """Returns the record of a join input. ``floats`` are the positions in the key that are compared as floats."""
+    values, value = [value_of_column(row, name) for name in on], (side, packed.pack(row))
+    if None in values:
+        return b"%d" % side, value  # a null key never matches
+    for index in floats:
+        values[index] = float(values[index])
+    return b"k" + key_of(values), value
 
 
 class JoinedRows:
@@ -145,9 +104,9 @@ class JoinedRows:
         # In right and outer joins a key column gets values of both inputs, so its ints become floats.
         self.floats = [one.name for one in join.left.by if one.as_float and join.how in ("right", "outer")]
 
-    def __call__(self, group: tuple[bytes, Iterable[tuple[int, Any]]]) -> Iterator[dict[str, Any]]:
-        others: list[dict[str, Any]] = []  # the output columns of the right rows
-        rows: list[dict[str, Any]] = []
+    def __call__(self, group: tuple[bytes, Iterable[tuple[int, Any]]]) -> Iterator[Row]:
+        others: list[Row] = []  # the output columns of the right rows
+        rows: list[Row] = []
         is_matched, has_more, keeps_left = False, False, self.how in ("left", "outer")
         for side, packed in group[1]:
             row = self.packed[side].unpack(packed)
@@ -178,7 +137,7 @@ class JoinedRows:
                 made = {**dict.fromkeys(self.left), **keys, **floats, **other}
                 yield self._with_other_keys(made, row) if has_more else made
 
-    def _with_other_keys(self, made: dict[str, Any], right: dict[str, Any]) -> dict[str, Any]:
+    def _with_other_keys(self, made: Row, right: Row) -> Row:
         """Adds the JSON keys of a right row that are not among its columns to a joined row, and returns that row."""
         for key, value in right.items():
             if key not in self.packed[RIGHT].names:

@@ -16,12 +16,16 @@ a common input. A broadcast hash join has no shuffle; see :meth:`HashJoin.broadc
 
 from __future__ import annotations
 
+from functools import partial
+
 import msgspec
 
 from mrcore.engine.row_spec import Lookup
+from mrcore.engine.shuffle.least_keys import LeastKeys
 from mrcore.engine.udf.program import RowMerging, RowPairing
 from mrcore.formats.row_form import Column
 from mrcore.plan.functions import operator_functions as functions
+from mrcore.plan.functions.row_functions import Packed
 from mrcore.plan.joins import SOURCES, renamed
 from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, KeyRows, MergeRows, Union
 
@@ -42,9 +46,6 @@ class KeyColumn(msgspec.Struct, frozen=True):
     name: str
     descends: bool = False
     as_float: bool = False  # its ints are compared with floats of the other join input
-
-    def __str__(self) -> str:
-        return self.name + " desc" * self.descends
 
 
 class ShuffleKey(msgspec.Struct, frozen=True):
@@ -73,11 +74,16 @@ class ShuffleKey(msgspec.Struct, frozen=True):
 
     def python(self) -> Step:
         """Returns the Python step that makes a record of a row."""
-        if self.role == "sorted" and self.limit is not None:
-            return "flat_map", functions.TopRecord(self)
+        names, packed = [one.name for one in self.by], Packed(self.names)
         if self.is_of_join:
-            return "map", functions.JoinRecord(self)
-        return "map", functions.SortRecord(self) if self.role == "sorted" else functions.GroupRecord(self)
+            floats = [index for index, one in enumerate(self.by) if one.as_float]
+            return "map", partial(functions.join_record, SOURCES.index(self.role), names, floats, packed)
+        order = tuple([(one.name, one.descends) for one in (self.order if self.role == "grouped" else self.by)])
+        if self.role == "grouped":
+            return "map", partial(functions.group_record, names, order, packed)
+        if self.limit is None:
+            return "map", partial(functions.sort_record, order, packed)
+        return "flat_map", partial(functions.limited_record, order, packed, LeastKeys(self.limit))
 
     def native(self, read: Columns, steps: tuple[RowStep, ...], made: Columns) -> RowPairing | None:
         """Returns the native equivalent, after ``steps`` that turn ``read`` into ``made``; None if there is none."""
@@ -108,7 +114,7 @@ class RowSort(RowOperator, frozen=True):
     key: ShuffleKey
 
     def python(self) -> Step:
-        return "flat_map", functions.SortedRows(self.key.names)
+        return "flat_map", partial(functions.sorted_rows, Packed(self.key.names))
 
     def native(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
         return (RowMerging(_types(inputs[0])), inputs[0]) if len(inputs) == 1 else None
@@ -123,7 +129,7 @@ class GroupTopN(RowOperator, frozen=True):
     key: ShuffleKey
 
     def python(self) -> Step:
-        return "flat_map", functions.TopRows(self.key.names)
+        return "flat_map", partial(functions.top_rows, Packed(self.key.names))
 
     def native(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
         return RowMerging(_types(inputs[-1]), best=self.key.limit or 0), inputs[-1]
@@ -195,11 +201,11 @@ def plan_operator(node: Join | Order | Best) -> Node:
         join = hash_join_of(node)
         return MergeRows(Group(Union((KeyRows(node.right, join.right), KeyRows(node.left, join.left)))), join)
     if isinstance(node, Best):
-        by = tuple(map(KeyColumn, node.by))
-        key = ShuffleKey("grouped", by, node.names, node.columns, _ordering(node.order), node.limit)
+        by, order = tuple(map(KeyColumn, node.by)), tuple([KeyColumn(*one) for one in node.order])
+        key = ShuffleKey("grouped", by, node.names, node.columns, order, node.limit)
         return MergeRows(Group(KeyRows(node.input, key), functions.TopN(node.limit), early=True), GroupTopN(key))
     limit = node.limit if isinstance(node, FirstOfOrder) else None
-    key = ShuffleKey("sorted", _ordering(node.by), node.names, node.columns, limit=limit)
+    key = ShuffleKey("sorted", tuple([KeyColumn(*one) for one in node.by]), node.names, node.columns, limit=limit)
     return MergeRows(Group(KeyRows(node.input, key)), RowSort(key))
 
 
@@ -217,12 +223,8 @@ def hash_join_of(node: Join) -> HashJoin:
     return HashJoin(node.how, left, right, taken, node.suffix, node.first, node.table_bytes)
 
 
-def _ordering(by: Iterable[tuple[str, bool]]) -> tuple[KeyColumn, ...]:
-    return tuple([KeyColumn(name, descends) for name, descends in by])
-
-
 def _listed(key: Iterable[KeyColumn]) -> str:
-    return ", ".join(map(str, key))
+    return ", ".join([one.name + " desc" * one.descends for one in key])
 
 
 def _indices(columns: Columns) -> dict[str, int]:

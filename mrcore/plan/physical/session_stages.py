@@ -10,12 +10,10 @@ import msgspec
 
 from mrcore.engine.row_spec import PIECE_KEY, Grouping, Pieces, Sessions, columns_after
 from mrcore.engine.spec import GroupRows
-from mrcore.plan.physical.stages import Earlier, Exchange, Fold, Lines, Rows, Shuffled, Source, Stage
+from mrcore.plan.physical.stages import Exchange, Fold, Lines, Rows, Shuffled, Source, Stage
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from mrcore.plan.physical.stages import StageGraph
 
 
@@ -25,21 +23,13 @@ def find_sessions(graph: StageGraph) -> StageGraph:
         return graph
     stages, moved = list[Stage](), list[int]()  # new index of each stage
     for stage in graph.stages:
-        stage = msgspec.structs.replace(stage, sources=tuple([renumbered(source, moved) for source in stage.sources]))
+        stage = msgspec.structs.replace(stage, sources=tuple([source.renumbered(moved) for source in stage.sources]))
         if _has_sessions(stage):
             stages.append(_finding(stage))
             stage = msgspec.structs.replace(stage, sources=(Source(Shuffled(len(stages) - 1)),))
         moved.append(len(stages))
         stages.append(stage)
     return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple([moved[end] for end in graph.ends]))
-
-
-def renumbered(source: Source, numbers: Sequence[int]) -> Source:
-    """Returns a source that reads earlier stages by their new numbers."""
-    replace, read = msgspec.structs.replace, source.read
-    if isinstance(read, Earlier):
-        read = replace(read, stage=numbers[read.stage])
-    return replace(source, read=read, sides=tuple([replace(side, stage=numbers[side.stage]) for side in source.sides]))
 
 
 def _has_sessions(stage: Stage) -> bool:

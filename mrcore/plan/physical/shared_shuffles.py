@@ -16,7 +16,6 @@ import msgspec
 
 from mrcore.plan.digests import Identity, digest_of
 from mrcore.plan.nodes import Counting, Postings
-from mrcore.plan.physical.session_stages import renumbered
 from mrcore.plan.physical.stages import (
     Exchange,
     Fold,
@@ -54,7 +53,7 @@ def share_shuffles(graph: StageGraph) -> StageGraph:
     moved: list[int] = []  # new index of each stage
     stages: list[Stage] = []
     for stage, shared in zip(graph.stages, chosen, strict=True):
-        sources = [renumbered(source, moved) for source in stage.sources]
+        sources = [source.renumbered(moved) for source in stage.sources]
         if shared is None or uses[shared.digest] == 1:
             shared = _build_side(stage)
         if shared is not None:

@@ -32,7 +32,7 @@ from mrcore.plan.nodes import LINES, Hooks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Callable, Collection, Mapping, Sequence
     from typing import TypeAlias
 
     from mrcore.engine.row_spec import Lookup
@@ -173,6 +173,13 @@ class Source(msgspec.Struct, frozen=True):
         steps = self.read.steps if isinstance(self.read, Rows) else ()
         taken = (*steps, *[getattr(call.code, "step", None) for call in self.chain.calls])
         return any(isinstance(step, Clock) and step.is_ordered for step in taken)
+
+    def renumbered(self, numbers: Sequence[int] | Mapping[int, int]) -> Source:
+        """Returns the source that reads earlier stages by their new numbers."""
+        replace, read = msgspec.structs.replace, self.read
+        if isinstance(read, Earlier):
+            read = replace(read, stage=numbers[read.stage])
+        return replace(self, read=read, sides=tuple([replace(side, stage=numbers[side.stage]) for side in self.sides]))
 
 
 class Exchange(msgspec.Struct, frozen=True):
@@ -412,17 +419,8 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
             if index in wanted:
                 wanted.update(self.stages[index].reads)
         numbers = {index: number for number, index in enumerate(sorted(wanted))}
-        replace = msgspec.structs.replace
-
-        def renumbered(source: Source) -> Source:
-            read = source.read
-            if isinstance(read, Earlier):
-                read = replace(read, stage=numbers[read.stage])
-            sides = [replace(side, stage=numbers[side.stage]) for side in source.sides]
-            return replace(source, read=read, sides=tuple(sides))
-
-        stages = [self.stages[index] for index in numbers]
-        made = tuple([replace(stage, sources=tuple(map(renumbered, stage.sources))) for stage in stages])
+        replace, stages = msgspec.structs.replace, [self.stages[index] for index in numbers]
+        made = tuple([replace(one, sources=tuple([s.renumbered(numbers) for s in one.sources])) for one in stages])
         return replace(self, stages=made, ends=tuple([numbers[end] for end in self.ends if end in wanted]))
 
     def maps_of(self, index: int) -> int:
