@@ -8,6 +8,7 @@ the constructors' are made on the event loop thread.
 from __future__ import annotations
 
 import abc
+import functools
 import select
 import time
 from typing import Protocol
@@ -55,7 +56,7 @@ class ReconnectingConnection(abc.ABC):
     ) -> None:  # fmt: skip
         self._loop = loop
         self.connection: PeerConnection | None = None
-        self._new_frames = lambda: StampedFrames(process_clock(), message_bytes_max, on_timestamp)
+        self._new_frames = functools.partial(StampedFrames, process_clock(), message_bytes_max, on_timestamp)
         self._frames = self._new_frames()
         self._redialler = dial(self._adopt, self._on_connect_failed)
 
