@@ -120,7 +120,7 @@ def test_an_idle_worker_does_not_drain(scene):
     here = scene()
     here.await_state("live")
     here.worker.terminate()
-    assert here.worker.wait() == 0 and "drains" not in here.log()
+    assert here.worker.wait() == 0 and "draining:" not in here.log()
 
 
 @pytest.mark.slow
@@ -130,7 +130,7 @@ def test_it_leaves_its_task_to_others(scene, end):
     here.submit()
     here.worker.send_signal(signal.SIGINT if end == "Ctrl-C" else signal.SIGTERM)
     if end == "second signal":
-        here.await_line("drains")
+        here.await_line("draining:")
         here.worker.terminate()
     assert here.worker.wait() == 0
     assert ("drain timed out" in here.log()) == (end == "patience")
