@@ -52,7 +52,7 @@ class Driver:
         """Sends messages as they are, without a look at their bounds."""
         for message in messages:
             data = self.link._frames.encode(msgspec.msgpack.encode(message))
-            self._soon(lambda data=data: self.link._connection.send(data))
+            self._soon(lambda data=data: self.link.connection.send(data))
 
     def close(self):
         self._soon(self.link.close)
