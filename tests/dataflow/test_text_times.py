@@ -216,7 +216,7 @@ def test_numbers_in_another_unit_are_no_times(tmp_path, tier):
     with pytest.raises(mr.InputError, match="the first value is 1770112800000 in ") as error:
         by_day(rows, unit="s")
     assert by_day(rows, unit=advised(error, "unit")) == {FEBRUARY: 1}
-    with pytest.raises(mr.UsageError, match="of numbers") as error:
+    with pytest.raises(mr.UsageError, match="needs a unit for the numeric column") as error:
         by_day(rows.select(day=col("date")))
     assert by_day(rows.select(day=col("date")), format=advised(error, "format")) == {FEBRUARY: 1}
 

@@ -137,7 +137,7 @@ def test_several_views_have_names(tmp_path):
     with pytest.raises(mr.UsageError, match="several views: choose one of 'a', 'b'"):
         stream.view  # noqa: B018
     assert len(mr.open_view(tmp_path / "state", "b")) >= 0
-    with pytest.raises(mr.UsageError, match="no view 'c': name one of 'a', 'b'"):
+    with pytest.raises(mr.UsageError, match="no view 'c': choose one of 'a', 'b'"):
         mr.open_view(tmp_path / "state", "c")
     stream.drain()
     assert stream.view_named("a")["3"]["user"] == "3"
