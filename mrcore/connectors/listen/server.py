@@ -13,13 +13,13 @@ import selectors
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 from mrcore.connectors.listen.addresses import open_door
 from mrcore.connectors.listen.connections import Connection, Refused
 from mrcore.connectors.listen.spool_senders import SENDERS_MAX, Senders
 from mrcore.errors import DiskFullError, shown
 from mrcore.net.addresses import WAITING
+from mrcore.net.thread_pool import ThreadPool
 from mrcore.storage import standard_input
 
 TYPE_CHECKING = False
@@ -72,7 +72,7 @@ class Server:
             if self._door.is_open or self._door.address != listener.address:
                 warning = ": anyone who can reach this address can send to the stream" if self._door.is_open else ""
                 _log(f"listening at {self._door.address}{warning}")
-        self._thread = ThreadPoolExecutor(1, "mrcore-listening")
+        self._thread = ThreadPool(1, "mrcore-listening")
         self._run: Future[None] | None = None
 
     def start(self, unread: Callable[[], int], has_come: Callable[[], None], has_ended: Callable[[], None]) -> None:

@@ -7,7 +7,6 @@ import os
 import threading
 import time
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 import msgspec
@@ -15,6 +14,7 @@ import msgspec
 from mrcore.distributed.datasets.part_sender import send_part
 from mrcore.distributed.driver.question import ask
 from mrcore.errors import AuthenticationError, MrcoreError, OutputExistsError, UsageError
+from mrcore.net.thread_pool import ThreadPool
 from mrcore.wire.cluster_fields import Name
 from mrcore.wire.dataset_messages import (
     REPLICAS_MAX,
@@ -141,7 +141,7 @@ class DatasetWriter:
         for _ in range(ROUNDS_MAX):
             for number in wanted:
                 parts[number].bring()
-            with ThreadPoolExecutor(SENDERS, "mrcore-send") as threads:
+            with ThreadPool(SENDERS, "mrcore-send") as threads:
                 try:
                     sent = threads.map(lambda number: self._send(number, parts[number]), wanted)
                     for number, one in zip(wanted, sent, strict=True):

@@ -18,7 +18,6 @@ import collections
 import os
 import secrets
 import time
-from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol
 
 import msgspec
@@ -26,6 +25,7 @@ from msgspec.structs import replace
 
 from mrcore.connectors.files.unseen_logs import first_look
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
+from mrcore.net.thread_pool import ThreadPool
 from mrcore.storage.disk import RealDisk
 from mrcore.storage.epoch_records import Epoch, Record, Snapshot, decode, encode
 from mrcore.storage.files import sync_file, writing
@@ -188,7 +188,7 @@ class StateFolder:
         self._kept: tuple[str, ...] = ()  # what the ends of the stream had at the last mark
         self._sweep(self._snapshot, 1 << 62)
         # What takes a sync happens beside the stream, one thing after the other.
-        self._beside = ThreadPoolExecutor(1, "mrcore-stream-state")
+        self._beside = ThreadPool(1, "mrcore-stream-state")
         self._left: collections.deque[Future[bool]] = collections.deque()
         self._compaction: Future[bool] | None = None  # the last one
         self._marked = self._journal.position  # where the records behind the next snapshot begin

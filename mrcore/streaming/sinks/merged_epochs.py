@@ -20,7 +20,6 @@ from __future__ import annotations
 import os
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 from mrcore.errors import CorruptionError, shown
 from mrcore.formats.csv_header import head_of
@@ -28,6 +27,7 @@ from mrcore.formats.epoch_folders import CURRENT, Current, epochs_name, epochs_o
 from mrcore.formats.inputs import OUTPUT_MERGED
 from mrcore.formats.merged_parts import merge_parts
 from mrcore.formats.text_encoder import TextEncoder
+from mrcore.net.thread_pool import ThreadPool
 from mrcore.storage.files import sync_file, writing
 from mrcore.storage.removal import list_names, remove_empty, remove_tree
 from mrcore.storage.replaced import REPLACED
@@ -137,7 +137,7 @@ class EpochMerger:
         self._output, self._files, self._limit = output, files, limit
         self._settled, self._since = settled, since
         self._sizes = dict[bytes, int]()  # of folders that were looked at
-        self._beside = ThreadPoolExecutor(1, "mrcore-stream-merge")
+        self._beside = ThreadPool(1, "mrcore-stream-merge")
         self._merging: Future[None] | None = None
         self._is_over = threading.Event()
         self._current = read_current(output)
