@@ -16,6 +16,7 @@ from mrcore.streaming.planner.late_streams import late_code
 from mrcore.streaming.planner.passing_programs import beside, is_passing, passing_code
 from mrcore.streaming.planner.stream_clock import clock_of
 from mrcore.streaming.planner.stream_programs import StreamCode, stream_code
+from mrcore.streaming.planner.stream_reading import source_of
 from mrcore.streaming.program import Output
 
 TYPE_CHECKING = False
@@ -92,6 +93,7 @@ def _code_of(end: Node) -> StreamCode:
     if any(isinstance(node, Changes) for node in nodes):
         return changes_code(end)
     if not any(isinstance(node, InWindows | InSessions) for node in nodes):
+        source_of(end)  # refuses a join or a union with the message that fits
         raise UsageError(
             "a stream without a window() never has a final result: add changes() after count(), distinct(), "
             "reduce_by_key() or agg(); or run a batch job, with upto(stream.cut())"

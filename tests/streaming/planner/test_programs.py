@@ -146,3 +146,11 @@ def test_files_of_columns(tmp_path, form, grace):
     last = {(row["window_start"], row["user"]): row["n"] for row in found if row.get("pane") != "late"}
     last |= {(row["window_start"], row["user"]): row["n"] for row in found if row.get("pane") == "late"}
     assert last == {(row["window_start"], row["user"]): row["n"] for row in rows[0].collect(mr.Inline())}
+
+
+@pytest.mark.parametrize("combine", [lambda a, b: a.join(b, on="k"), lambda a, b: a.union(b)], ids=["join", "union"])
+def test_a_stream_of_two_datasets_is_refused_as_such(tmp_path, combine):
+    (path := tmp_path / "a.csv").write_text("k\n1\n")
+    both = combine(mr.read_csv(path, follow=True), mr.read_csv(path))
+    with pytest.raises(mr.UsageError, match=r"a stream reads one dataset.*join\(\) and union\(\)"):
+        both.write_csv(tmp_path / "out", state=tmp_path / "state")
