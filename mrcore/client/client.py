@@ -26,13 +26,13 @@ if TYPE_CHECKING:
 
 
 class Client:
-    """A job service, as its users have it. Any thread may use it, and it holds no connection.
+    """A client of a job service. It is thread-safe, and keeps no connection open.
 
     Args:
-        url: of the service. By default ``$MRCORE_SERVER``, or the service that you run on this machine.
-        token_file: has a token from ``mrcore token new --scope``. By default the first of ``$MRCORE_TOKEN_FILE``,
-            ``$MRCORE_TOKEN``, the token of your own service if the URL is its, and ``~/.config/mrcore/token``.
-        ca_file: certificates to trust in the place of the system's.
+        url: the service's URL. By default ``$MRCORE_SERVER``, or the service that you run on this machine.
+        token_file: holds a token from ``mrcore token new --scope``. By default the first of ``$MRCORE_TOKEN_FILE``,
+            ``$MRCORE_TOKEN``, your own service's token if the URL points to it, and ``~/.config/mrcore/token``.
+        ca_file: certificates to trust instead of the system's.
 
     Raises:
         UsageError: there is no URL, or it is plain HTTP to another machine.
@@ -45,7 +45,7 @@ class Client:
 
     @property
     def url(self) -> str:
-        """Of the service."""
+        """The service's URL."""
         return self._requests.url
 
     @property
@@ -60,21 +60,21 @@ class Client:
         on_server: bool = False, key: str | None = None, env: Mapping[str, str] | Sequence[str] | None = None,
         files: Sequence[Path] | None = None,
     ) -> ServedHandle:  # fmt: skip
-        """Returns the handle of a job as soon as the service has it on its disk. It then runs exactly once.
+        """Submits a job, and returns its handle once the service has stored it. It then runs exactly once.
 
         Args:
             job: a verb such as ``"wordcount"``; ``"JOB.py"`` or ``"JOB.py:NAME"``; or a ``MapReduce`` or ``Dataset`` of
-                this program. The Python files and packages beside the file, or the program, travel with it.
-            inputs, output: paths on the service's machine. Relative ones count from its first ``--allow``; from your
+                this program. The Python files and packages beside the file, or the program, are uploaded with it.
+            inputs, output: paths on the service's machine. Relative paths start at its first ``--allow``, or at your
                 current folder if you run the service yourself on this machine.
-            options: of the verb, such as ``{"lower": True, "top": 20}``.
+            options: the verb's options, such as ``{"lower": True, "top": 20}``.
             arguments: for the class or function in a file.
             combiner: False: map tasks shuffle all their values.
-            priority: of your waiting jobs, the one with the highest starts first.
-            workers, memory: what it takes of the service's machine.
+            priority: among your queued jobs, the highest priority starts first.
+            workers, memory: resources to reserve on the service's machine.
             on_server: the file is under the service's ``--jobs-dir``.
-            key: a submission that has the same key as an earlier one of yours gives the job of then.
-            env, files: variables and data files of this machine for a job in Python; see :class:`mrcore.Local`.
+            key: an idempotency key: submitting again with the same key returns the earlier job.
+            env, files: environment variables and local data files for a Python job; see :class:`mrcore.Local`.
 
         Raises:
             UsageError, InputError, OutputExistsError, AuthenticationError: the service refuses the job.
@@ -83,7 +83,7 @@ class Client:
         variables, data_files = variables_of(env), files_of(files)
         verb, file, bundle = self._code(job, data_files, on_server=on_server)
         if data_files and bundle is None:
-            raise UsageError("data files travel with the code of a job: submit a JOB.py of this machine with them")
+            raise UsageError("data files are uploaded with the job's code: submit them with a local JOB.py")
         paths = [inputs] if isinstance(inputs, str | bytes | os.PathLike) else inputs
         name = name or (getattr(job, "__name__", type(job).__name__) if file == OBJECT_FILE else "")
         submission = Submission(
@@ -95,7 +95,7 @@ class Client:
         try:
             body = msgspec.json.encode(submission, enc_hook=os.fspath)
         except (TypeError, ValueError) as error:
-            raise UsageError(f"cannot submit this: {error}: write texts in UTF-8, numbers and lists") from error
+            raise UsageError(f"cannot submit this: {error}: use only UTF-8 strings, numbers and lists") from error
         key = quote(os.fsencode(key), string.punctuation + " ") if key else str(uuid.uuid4())  # a header has only ASCII
         headers = {"Content-Type": "application/json", "Idempotency-Key": key}
         if (parent := current_parent()) is not None:
@@ -132,7 +132,7 @@ class Client:
         return os.path.join(os.getcwd(), path) if self._requests.is_local and not path.startswith("cluster:") else path
 
     def job(self, identity: str) -> ServedHandle:
-        """Returns the handle of a job by its ID, or a part of it that no other job has. ``last`` is your newest.
+        """Returns the handle of a job by its ID, or a unique part of it. ``last`` is your newest.
 
         Raises:
             UsageError: there is no such job, or more than one.
@@ -154,8 +154,8 @@ class Client:
 
         Args:
             owner: the name of a token, or ``me``.
-            search: words that all stand in the ID, name, verb, owner, output or first inputs.
-            limit: the most to yield; None: all.
+            search: words that must all occur in the ID, name, verb, owner, output or first inputs.
+            limit: the maximum number of jobs, or None for all.
         """
         cursor, left = None, sys.maxsize if limit is None else limit
         while left > 0:

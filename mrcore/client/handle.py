@@ -30,7 +30,7 @@ _COUNTING = ("wordcount", "top", "ngrams")
 
 
 class ServedResult(NamedTuple):
-    """What a job of a service did; it has the first attributes of :class:`mrcore.JobResult`.
+    """The result of a job that ran in a service; it has the main attributes of :class:`mrcore.JobResult`.
 
     Attributes:
         outputs: paths of the files on the service's machine; none if the service has kept what the job printed.
@@ -43,13 +43,13 @@ class ServedResult(NamedTuple):
     handle: ServedHandle
 
     def read(self) -> Iterator[Any]:
-        """Yields the elements of the output, which it fetches.
+        """Downloads the output and yields its elements.
 
         These are typed pairs for part files of a job in Python, ``(word, count)`` for verbs that count, and for all
         else the lines as bytes, without their LF.
 
         Raises:
-            InputError: a value is a pickle, which would run code of the service's here.
+            InputError: a value is a pickle, which could run code from the service on this machine.
         """
         from mrcore.formats.typed_text import PICKLE_MARK, parse_line
 
@@ -57,7 +57,7 @@ class ServedResult(NamedTuple):
         for part in self.handle.parts():
             for line in _lines(self.handle.read_part(part)):
                 if part.types and any(text.startswith(PICKLE_MARK) for text in line.split(b"\t")):
-                    raise InputError(f"a pickle, which runs when it is read: {shown(part.file)}: download() it first")
+                    raise InputError(f"a pickle, which can run code when read: {shown(part.file)}: download() it first")
                 if part.types:
                     yield parse_line(line, tuple(part.types))
                 else:
@@ -69,10 +69,10 @@ class ServedResult(NamedTuple):
 
 
 class ServedHandle(JobHandle[Any]):
-    """A :class:`mrcore.JobHandle` whose job belongs to a service.
+    """A :class:`mrcore.JobHandle` for a job that runs in a service.
 
-    So the job goes on when the program ends or is interrupted, and ``status`` can also be ``queued`` or ``crashed``.
-    All methods raise MrcoreError if the service stays away for a minute, and UsageError if the job was deleted.
+    The job survives an exit or interruption of the program, and ``status`` can also be ``queued`` or ``crashed``.
+    All methods raise MrcoreError if the service is unreachable for a minute, and UsageError if the job was deleted.
     """
 
     def __init__(self, requests: Requests, identity: str) -> None:  # that of the base class prepares a job to run here
@@ -80,26 +80,26 @@ class ServedHandle(JobHandle[Any]):
 
     @property
     def id(self) -> str:
-        """The job's name at the service."""
+        """The job's ID in the service."""
         return self._id
 
     @property
     def url(self) -> str:
-        """Of its page in the dashboard."""
+        """The URL of the job's page in the dashboard."""
         return f"{public_url(self._requests.url)}#/jobs/{self._id}"
 
     def detail(self) -> JobDetail:
-        """Returns all that the service says of the job as a whole."""
+        """Returns the service's full description of the job."""
         return self._requests.get(self._path, JobDetail)
 
     @property
     def status(self) -> str:  # type: ignore[override]
-        """The state of the job now."""
+        """The job's current state."""
         return self.detail().state
 
     @property
     def progress(self) -> Progress:
-        """How far the job is now."""
+        """The job's current progress."""
         return progress_of(self.detail())
 
     @property
@@ -113,7 +113,7 @@ class ServedHandle(JobHandle[Any]):
 
     @property
     def counters(self) -> Mapping[str, int]:
-        """What the job counted; empty until it has succeeded."""
+        """The job's counters; empty until it has succeeded."""
         return self.detail().counters
 
     @property
@@ -127,23 +127,23 @@ class ServedHandle(JobHandle[Any]):
         return self
 
     def states(self, timeout: float | None = None) -> Iterator[Job]:
-        """Yields the job as it is now, and then whenever it changes, until it has ended or the time is over."""
+        """Yields the job's current state, and then each change, until the job ends or the timeout expires."""
         with contextlib.closing(self._requests.events(f"stream?jobs={quote(self._id)}", timeout)) as events:  # type: ignore[type-var]
             for kind, data in events:
                 if kind == "deleted":
-                    raise UsageError(f"no job {shown(self._id)}: it was deleted, or is none: see 'mrcore jobs list'")
+                    raise UsageError(f"no job {shown(self._id)}: deleted or unknown: see 'mrcore jobs list'")
                 if kind == "job":
                     yield (job := msgspec.json.decode(data, type=Job))
                     if job.state not in LIVE:
                         return
 
     def wait(self, timeout: float | None = None) -> ServedResult:
-        """Waits for the end of the job, and returns its result. Ctrl-C ends only the waiting.
+        """Waits for the job to finish, and returns its result. Ctrl-C stops waiting, but not the job.
 
         Raises:
-            TimeoutError: the job still waits or runs.
-            JobCancelledError: somebody has cancelled the job.
-            MrcoreError: the job failed; the error has the class that it would have here.
+            TimeoutError: the job is still queued or running.
+            JobCancelledError: the job was cancelled.
+            MrcoreError: the job failed; the error has the same class as in a local run.
         """
         for _ in self.states(timeout):
             pass
@@ -155,7 +155,7 @@ class ServedHandle(JobHandle[Any]):
         return ServedResult(self.outputs, job.counters, {"total": job.seconds}, self._id, self)
 
     def cancel(self, *, keep: bool = False) -> None:
-        """Ends the job soon and removes its output. Does nothing if the job has ended.
+        """Cancels the job without waiting, and removes its output. Does nothing if the job has ended.
 
         Args:
             keep: interrupt it instead, so that :meth:`resume` runs only what is missing.
@@ -167,7 +167,7 @@ class ServedHandle(JobHandle[Any]):
                 raise
 
     def resume(self) -> ServedHandle:
-        """Returns the handle of a new job, which goes on with the work of this one."""
+        """Returns the handle of a new job, which resumes this one."""
         job = self._requests.send("POST", f"{self._path}/resume", Job, None, {"Idempotency-Key": str(uuid.uuid4())})
         return ServedHandle(self._requests, job.id)
 
@@ -191,10 +191,10 @@ class ServedHandle(JobHandle[Any]):
         return self._requests.get(f"{self._path}/output", Output).parts
 
     def read_part(self, part: Part) -> Iterator[bytes]:
-        """Yields the bytes of one.
+        """Yields the bytes of one output file.
 
         Raises:
-            CorruptionError: behind the last piece, if they are not those that the manifest has.
+            CorruptionError: after the last chunk, if the bytes do not match the manifest.
         """
         from xxhash import xxh3_64
 
@@ -203,10 +203,10 @@ class ServedHandle(JobHandle[Any]):
             digest.update(piece)
             yield piece
         if part.xxh3 not in (None, digest.hexdigest()):
-            raise CorruptionError(f"not what the job wrote: {shown(part.file)} of job {self._id}: run the job again")
+            raise CorruptionError(f"checksum mismatch: {shown(part.file)} of job {self._id}: run the job again")
 
     def download(self, folder: str | os.PathLike[str]) -> list[str]:
-        """Copies the output into a new or empty folder, where it appears as a whole; returns the paths of its parts.
+        """Copies the output atomically into a new or empty folder, and returns the paths of its parts.
 
         Raises:
             OutputExistsError: the folder has files, or cannot be written.
@@ -225,7 +225,7 @@ class ServedHandle(JobHandle[Any]):
         return self._requests.pieces(f"{self._path}/logs?failed={str(failed).lower()}{more}")
 
     def warnings(self) -> list[str]:
-        """Returns the job's warnings so far, such as of a library that has another version where the job runs."""
+        """Returns the job's warnings so far, such as a library version mismatch."""
         from mrcore.engine.udf.libraries import WARNING
 
         lines = _lines(self._requests.pieces(f"{self._path}/logs?worker=driver"))

@@ -92,7 +92,7 @@ class Requests:
         try:
             return msgspec.json.decode(data or b"null", type=kind)
         except msgspec.MsgspecError as error:
-            raise ProtocolError(f"an answer that is not mrcore's: {self.url}: {error}: check the URL") from error
+            raise ProtocolError(f"not a response from mrcore: {self.url}: {error}: check the URL") from error
 
     def pieces(self, path: str) -> Iterator[bytes]:
         """Yields the bytes of a file. If it has an ETag, it goes on behind a broken connection."""
@@ -102,7 +102,7 @@ class Requests:
                 headers, before = {"Range": f"bytes={got}-", "If-Range": tag} if got else {}, got
                 with self._lost_is_noted(), self._open("GET", path, None, headers) as response:
                     if got and response.status != 206:
-                        raise InputError(f"it has changed while it was read: {self.url}: {path}: read it again")
+                        raise InputError(f"changed while it was read: {self.url}: {path}: read it again")
                     tag = response.getheader("ETag", '""')
                     while piece := response.read1(PIECE_BYTES):
                         got += len(piece)
@@ -142,7 +142,7 @@ class Requests:
 
     @contextlib.contextmanager
     def _lost_is_noted(self) -> Iterator[None]:
-        self._last_error = MrcoreError(f"the answer is cut: {self.url}: try again")
+        self._last_error = MrcoreError(f"truncated response: {self.url}: try again")
         try:
             yield
         except ssl.SSLCertVerificationError as error:
@@ -152,7 +152,7 @@ class Requests:
             self._last_error = MrcoreError(str(busy))
             self._last_error.exit_code = busy.exit_code
         except _LOST as error:
-            why = reason(error) if isinstance(error, OSError) else "its answer is cut, or no HTTP"
+            why = reason(error) if isinstance(error, OSError) else "its response is truncated or not HTTP"
             self._last_error = _unreachable(f"cannot reach {self.url}: {why}")
 
     @contextlib.contextmanager
@@ -177,7 +177,7 @@ class Requests:
                 if size < UPLOAD_BYTES:
                     raise
                 what = f"the connection was closed during an upload of {size:,} bytes: {self.url}"
-                raise _Busy(f"{what}: the service has ended, or a proxy refuses that size: {_SMALLER}", 7) from error
+                raise _Busy(f"{what}: the service has stopped, or a proxy refuses that size: {_SMALLER}", 7) from error
             with response:
                 if response.status >= 300:
                     raise self._error_of(response, size)
@@ -211,15 +211,15 @@ def _proxy_error(url: str, response: http.client.HTTPResponse, size: int) -> Exc
     if status in (502, 503):
         return _Busy(f"a proxy cannot reach the service: {where}: check whether 'mrcore serve' runs behind it", 7)
     if status in (408, 504):
-        return _Busy(f"a proxy has stopped waiting: {where}: check the service, or raise the proxy's timeout", 7)
+        return _Busy(f"a proxy timed out: {where}: check the service, or raise the proxy's timeout", 7)
     if status == 429:
         return _Busy(f"a proxy limits the rate of requests: {where}: try again later")
     if status in (401, 403, 407):
-        return AuthenticationError(f"a proxy refuses access: {where}: ask its admin to pass requests with a token on")
+        return AuthenticationError(f"a proxy refuses access: {where}: ask its admin to forward requests with a token")
     if status < 400 and (target := response.getheader("Location", "").partition("?")[0]):
         return ProtocolError(f"redirected to {shown(target[:200])}: {where}: name the URL of the service itself")
     remedy = "see the log of the proxy" if status >= 500 else "check the URL"
-    return ProtocolError(f"an answer that is not mrcore's: {where}: {remedy}")
+    return ProtocolError(f"not a response from mrcore: {where}: {remedy}")
 
 
 def _unreachable(what: str) -> MrcoreError:
@@ -245,7 +245,7 @@ def _parts(url: str) -> tuple[str, str, int | None, str]:
     except ValueError:
         scheme, host, port = "", None, None
     if scheme not in ("http", "https") or not host or parts.username is not None or parts.query or parts.fragment:
-        raise UsageError("no URL of a service: write http://127.0.0.1:7463 or https://HOST:7463, and nothing behind it")
+        raise UsageError("invalid service URL: write http://127.0.0.1:7463 or https://HOST:7463, and nothing after it")
     if scheme == "http" and not is_loopback(host):
         raise UsageError(f"the token would cross the network in the clear: {shown(url)}: write https://")
     return scheme, host, port, parts.path
@@ -268,4 +268,4 @@ def _token(file: bytes | None, own: str) -> str:
     if own and not file:  # the variables are for a cluster
         return own
     where = f"the variable {VARIABLE}" if value else shown(path)
-    raise InputError(f"no token of a service: {where}: put there what 'mrcore token new --scope SCOPE' prints")
+    raise InputError(f"no service token: {where}: set it to the output of 'mrcore token new --scope SCOPE'")

@@ -121,7 +121,7 @@ class BlobPuller:
 
 
 def _changed() -> InputError:
-    return InputError("a file of the job is gone, or has changed since the job began: run the job again")
+    return InputError("a file of the job is missing, or has changed since the job started: run the job again")
 
 
 def piece_of(store: BlobStore, ask: AskPiece) -> BlobPiece:

@@ -33,4 +33,4 @@ class LimitedLog:
             return
         more, self._left_out = self._left_out, 0
         self._room -= 1
-        self._note(f"{text} ({more} lines before this one were left out)" if more else text)
+        self._note(f"{text} ({more} earlier lines were suppressed)" if more else text)

@@ -162,14 +162,14 @@ def state_here(sent: SentInput) -> FileState | None:
 
 def no_such_input(sent: SentInput, host: str) -> InputError:
     """Returns the error for an input file that is not on this machine, or not as the driver has seen it on ``host``."""
-    here, how = os.uname().nodename, "put it where all of them read the same file"
+    here, how = os.uname().nodename, "put it on storage that all machines share"
     try:
         size = os.stat(sent.place).st_size
     except OSError as error:
         return InputError(f"input is not on all machines: {shown(sent.place)}: {reason(error)} on {here}: {how}")
     return InputError(
         f"input differs between machines: {shown(sent.place)}: {size:,} bytes on {here}, and {sent.size:,} on {host}, "
-        f"or written at another time: {how}"
+        f"or modified at different times: {how}"
     )
 
 

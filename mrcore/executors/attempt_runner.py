@@ -114,7 +114,7 @@ class Runner:
                 env.disk = DiskBudget(path, limit, self._slot, remedy, is_machines=is_machines)
             paths = {one.name: env.run_file(one.name.encode(), spec.task) for one in start.inputs}
             if lost := _missing(paths, start.inputs):
-                text = f"{len(lost)} outputs of earlier tasks are gone, {lost[0][0]} among them"
+                text = f"{len(lost)} outputs of earlier tasks are lost, including {lost[0][0]}"
                 return Outcome(failure=FailureClass.CORRUPT_INPUT, error="CorruptionError", text=text, lost_inputs=lost)
             if spec.code is not None:
                 env.traceparent = start.traceparent or traceparent_of(self._trace, start.attempt)

@@ -139,7 +139,7 @@ def error_of(name: str, text: str, traceback: str, user_traceback: str = "") -> 
     if isinstance(kind, type) and issubclass(kind, errors.MrcoreError):
         error = kind(text)
     else:
-        error = errors.MrcoreError(f"a task failed by a defect of mrcore: {text}: run again with -v and report it")
+        error = errors.MrcoreError(f"internal error in a task: {text}: run again with -v and report it")
     if isinstance(error, errors.UserCodeError):
         error.user_traceback = user_traceback
         error.add_note(user_traceback or traceback)

@@ -107,7 +107,7 @@ class WorkerClient:
         except Interrupted:
             outcome = self._runner.stopped(start)
             if attempt in self._wanted:  # nobody had asked it to stop: a function raised this
-                text = "a function raised what stops an attempt: let it raise an error of its own"
+                text = "a function raised the exception that cancels an attempt: raise a different one"
                 outcome = Outcome(failure=FailureClass.USER_CODE, error="UserCodeError", text=text)
         self._current = None
         self._wanted.pop(attempt, None)

@@ -264,8 +264,8 @@ def check_not_worker() -> None:
     """
     if is_worker():
         raise UsageError(
-            "a job was started by a worker, while it loaded a job or ran its functions: "
-            'put the start of a job under if __name__ == "__main__":'
+            "a worker started a job while it loaded a job or ran its functions: start jobs under if __name__ == "
+            '"__main__":'
         )
 
 

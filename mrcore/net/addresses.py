@@ -65,7 +65,7 @@ def _parse(word: str, port: int) -> Address:
         return Address(word, port)
     found = _ADDRESS.fullmatch(word)
     if found is None or int(found[2] or 0) >= 1 << 16:
-        raise UsageError(f"not an address: {word!r}: write HOST, HOST:{port} or [::1]:{port}, with commas between")
+        raise UsageError(f"not an address: {word!r}: write HOST, HOST:{port} or [::1]:{port}, separated by commas")
     return Address(found[1].strip("[]"), int(found[2] or port))
 
 

@@ -76,13 +76,13 @@ def given_certificate(path: bytes, key_path: bytes) -> Certificate:
     text = read_public(path)
     found = _CERTIFICATE.search(text.decode("latin-1"))
     if found is None:
-        raise InputError(f"no certificate: {shown(path)}: name a PEM file that begins with the listener's own")
+        raise InputError(f"no certificate: {shown(path)}: name a PEM file that starts with the server certificate")
     context = listener_context()
     try:
         context.load_cert_chain(path, key_path, password=lambda: b"")  # it never asks
     except (OSError, ValueError) as error:
         places = " and ".join(dict.fromkeys(map(shown, (path, key_path))))
-        raise InputError(f"cannot use certificate and key: {places}: name PEM files that belong together") from error
+        raise InputError(f"cannot use certificate and key: {places}: name a matching pair of PEM files") from error
     if read_public(path) != text:  # it was renewed just now, and the context may have another one than we read
         return given_certificate(path, key_path)
     return Certificate(hashlib.sha256(ssl.PEM_cert_to_DER_cert(found[0])).digest(), context)
@@ -102,7 +102,7 @@ def _made() -> bytes:
         done = subprocess.run(_OPENSSL, input=_OPENSSL_CONFIG, capture_output=True, check=True, timeout=60)
     except (OSError, subprocess.SubprocessError) as error:
         raise MrcoreError(
-            "cannot make a certificate for TLS: run \"pip install 'mrcore[cluster]'\", or install the command openssl"
+            "cannot create a TLS certificate: run \"pip install '.[cluster]'\" in mrcore's checkout, or install openssl"
         ) from error
     return done.stdout
 

@@ -108,7 +108,7 @@ class Greeting:
         if data == b"":
             raise self._why_ended()
         if self.connection.received > BYTES_MAX:
-            raise ProtocolError(f"the peer sent more than {BYTES_MAX} bytes and did not prove who it is")
+            raise ProtocolError(f"the peer sent more than {BYTES_MAX} bytes without authenticating")
         return self._take(data or b"", now_ns)
 
     def check_patience(self, now_ns: int) -> None:
@@ -140,7 +140,7 @@ class Greeting:
     def _why_ended(self) -> AuthenticationError | ProtocolError:
         end, error = self.connection.end, self.connection.error
         if end in (End.RESET, End.SILENT):
-            error = AuthenticationError(f"the connection ended before the peer proved who it is: {end.value}")
+            error = AuthenticationError(f"the connection ended before the peer authenticated: {end.value}")
         error = error or self._any_exchange().handle_end().error
         assert error is not None
         return error

@@ -159,7 +159,7 @@ class Listener:
         places = ", ".join(self.addresses)
         if self._certificate is not None:
             return (f"listens at {places}, certificate {self._certificate.pin}",)
-        return (f"listens at {places} without TLS: whoever hears the network reads what is sent",)
+        return (f"listens at {places} without TLS: traffic can be read on the network",)
 
     # ---- strangers ------------------------------------------------------------------------------
 
@@ -188,7 +188,7 @@ class Listener:
                 if error.errno not in _NO_ROOM:
                     continue  # the other side has gone again
                 if not self._strangers:
-                    self._note(f"cannot take a connection: {reason(error)}: raise the limit of open files (ulimit -n)")
+                    self._note(f"cannot accept a connection: {reason(error)}: raise the open file limit (ulimit -n)")
                     self._rest()
                     return
                 self._refuse_oldest()
@@ -232,7 +232,7 @@ class Listener:
         hosts = collections.Counter([stranger.host for stranger in self._strangers.values()])
         most = max(hosts.values())
         stranger = next(one for one in self._strangers.values() if hosts[one.host] == most)
-        self._refuse(stranger, "there were too many at a time that had not proved who they are", time.monotonic_ns())
+        self._refuse(stranger, "too many unauthenticated connections at once", time.monotonic_ns())
 
     def _refuse(self, stranger: Greeting, why: str, now_ns: int) -> None:
         who = stranger.who
@@ -279,5 +279,5 @@ def open_endpoint(endpoint: Endpoint, *, or_next: bool | None = None) -> socket.
         else:
             listening.setblocking(False)
             return listening
-    what = "another program listens there" if last.errno == errno.EADDRINUSE else reason(last)
+    what = "the address is in use" if last.errno == errno.EADDRINUSE else reason(last)
     raise MrcoreError(f"cannot listen: {endpoint}: {what}: name another address") from last

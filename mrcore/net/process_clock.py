@@ -91,8 +91,8 @@ class ProcessClock:
             self._set_bound(bound if len(self._files) == 1 else self._bound)  # the other files have the old one
         if (ahead_s := ((last >> COUNTER_BITS) - now_ms) / 1000) > AHEAD_S:
             note(
-                f"its stamps are {ahead_s:,.0f} s ahead of this machine's clock, which was set back: "
-                f"if the clock is right now, stop this process and remove {shown(file.path)}"
+                f"its timestamps are {ahead_s:,.0f} s ahead of this machine's clock, which was set back: if the clock "
+                f"is correct now, stop this process and remove {shown(file.path)}"
             )
 
     def release(self, file: ClockFile) -> None:
@@ -129,7 +129,7 @@ class ProcessClock:
             self._has_failed = bool(errors)
             self._set_bound(bound)
         for note, why in errors if not had_failed else ():  # outside of the lock: a line of a log has a stamp, too
-            note(f"stamps may be given twice if this process is killed and the clock is set back: {why}")
+            note(f"timestamps may repeat if this process is killed and the clock is set back: {why}")
 
     def _next_bound(self, last: int, now_ms: int) -> int:
         return max(self._bound, max(last, now_ms << COUNTER_BITS) + (LEAD_MS << COUNTER_BITS))

@@ -19,7 +19,7 @@ def _ed25519() -> Any:
     try:
         from cryptography.hazmat.primitives.asymmetric import ed25519
     except ImportError as error:
-        raise UsageError("coordinators that check each other need a package: pip install 'mrcore[pbft]'") from error
+        raise UsageError("--log pbft needs a package: run pip install '.[pbft]' in mrcore's checkout") from error
     return ed25519
 
 

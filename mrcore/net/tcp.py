@@ -49,8 +49,8 @@ class End(enum.Enum):
 
     ORDERLY = "closed by the other side"
     RESET = "reset"
-    SILENT = "the other side neither answered nor took anything"
-    GARBLED = "broken: somebody has changed bytes, or does not speak the protocol"
+    SILENT = "the other side neither responded nor read anything"
+    GARBLED = "broken: the data was altered, or the peer uses another protocol"
     OURS = "closed by this side"
 
 
@@ -111,7 +111,7 @@ class TcpConnection:
             self._queue.clear()
             self.end = End.SILENT
             self.abort()  # at once: it may go on to take a byte now and then, and the queue is large
-            raise OSError("a worker takes nothing")
+            raise OSError("a worker does not read from its connection")
         self._queue += data
         self._push()
 

@@ -100,12 +100,12 @@ class TlsFilter:
         self.binding = self._own_binding or binding_of(self._tls)
         if self._pin not in (None, self.binding):
             raise AuthenticationError(
-                f"the listener's certificate is sha256:{self.binding.hex()}, not the one of --pin: "
-                "check the address, and what the coordinator prints at its start"
+                f"the server's certificate is sha256:{self.binding.hex()}, which does not match --pin: check the "
+                "address, and the pin that the coordinator prints at start-up"
             )
         return True
 
 
 def _error(error: ssl.SSLError) -> ProtocolError:
     why = (error.reason or "").replace("_", " ").lower()
-    return ProtocolError(f"the peer does not speak TLS 1.3 as we do ({why}): check address and port")
+    return ProtocolError(f"the TLS 1.3 handshake failed ({why}): check address and port")

@@ -98,7 +98,7 @@ def parse_tokens(text: bytes, where: str) -> Tokens:
             continue
         match = _TOKEN.fullmatch(word)
         if match is None or (len(match[2]) != _RANDOM_CHARACTERS and match[1] != GROUP.encode()):
-            why = "no token" if match is None else "a token that is not whole"
+            why = "no token" if match is None else "an incomplete token"
             raise InputError(f"{why}: line {number} of {where}: copy what 'mrcore token show' prints")
         found[match[1].decode()].append(word)
     for kind, tokens in found.items():
@@ -248,7 +248,7 @@ def make_file(path: bytes, *, replace: bool) -> None:
     """
     old = parse_tokens(read_secret(path), shown(path)) if replace and os.path.lexists(path) else None
     if old is not None and old.of(GROUP):  # it has more than tokens, and nobody could make that again
-        raise UsageError(f"made by 'mrcore coordinator keys': {shown(path)}: make all files anew with that verb")
+        raise UsageError(f"created by 'mrcore coordinator keys': {shown(path)}: regenerate all files with that command")
     if old is not None and not old.of(SUBMIT):
         raise UsageError(f"no submit token: {shown(path)}: replace the tokens where the coordinator runs")
     join, peer = [(new_token(kind), *(old.of(kind)[:1] if old else ())) for kind in (JOIN, PEER)]
@@ -257,10 +257,10 @@ def make_file(path: bytes, *, replace: bool) -> None:
 
 
 def _lines(tokens: Tokens) -> Iterator[str]:
-    yield "# Tokens of a cluster. 'mrcore token show' prints what other machines need of them."
+    yield "# Cluster tokens. 'mrcore token show' prints the ones that other machines need."
     yield "# For workers:"
     yield from _old_and_new(tokens.of(JOIN), "workers")
-    yield "# For drivers. Whoever has it can run any code on all workers:"
+    yield "# For drivers. This token allows running any code on all workers:"
     yield from [token.decode() for token in tokens.of(SUBMIT)]
     yield "# For other coordinators of the same cluster, which have a copy of this file:"
     yield from _old_and_new(tokens.of(PEER), "coordinators")
@@ -269,5 +269,5 @@ def _lines(tokens: Tokens) -> Iterator[str]:
 def _old_and_new(tokens: tuple[bytes, ...], whose: str) -> Iterator[str]:
     for number, token in enumerate(tokens):
         if number:
-            yield f"# The one before. Remove it when all {whose} have the one above:"
+            yield f"# The previous token. Remove it when all {whose} have the one above:"
         yield token.decode()

@@ -40,7 +40,7 @@ class LocalConnection:
                 data = data[self._peer.send(data) :]
         if data:
             if len(self._queue) + len(data) > QUEUE_BYTES_MAX:
-                raise OSError("a worker takes nothing")
+                raise OSError("a worker does not read from its connection")
             self._queue += data
             self._watch(self.fd, select.POLLIN | select.POLLOUT)
 

@@ -14,9 +14,9 @@ TABLE = Table(
     "running",
     ("succeeded", "failed", "cancelled"),
     [
-        Row("running", "completed", "succeeded", "every stage that nobody reads is complete, and its outputs are safe"),
-        Row("running", "doomed", "failed", "a task failed as often as it may, or in a way that no attempt can mend"),
-        Row("running", "cancelled", "cancelled", "somebody asked for it"),
+        Row("running", "completed", "succeeded", "every final stage is complete, and its outputs are durable"),
+        Row("running", "doomed", "failed", "a task used up its attempts, or failed in a way that a retry cannot fix"),
+        Row("running", "cancelled", "cancelled", "a user requested it"),
     ],
 )
 RUNNING = TABLE.state("running")

@@ -14,16 +14,16 @@ TABLE = Table(
     "pending",
     (),
     [
-        Row("pending", "started", "running", "a worker was told to run it"),
-        Row("running", "doubled", "running", "a second attempt on another worker, because the first is slow"),
-        Row("running", "left to its twin", "running", "one of two attempts ended, and the other goes on"),
-        Row("running", "put back", "pending", "its last attempt ended by no fault of its own"),
-        Row("running", "paused", "waiting", "its last attempt failed; it is tried again after the back-off"),
-        Row("running", "committed", "committed", "the journal names an attempt's output"),
-        Row("waiting", "released", "pending", "the back-off is over"),
-        Row("committed", "output lost", "pending", "its output is lost, and somebody still has to read it"),
-        Row("committed", "output lost unread", "vanished", "its output is lost, and nobody has to read it"),
-        Row("vanished", "wanted", "pending", "a reader of its output has to run again"),
+        Row("pending", "started", "running", "it was assigned to a worker"),
+        Row("running", "speculated", "running", "a speculative attempt on another worker, because the first is slow"),
+        Row("running", "one attempt left", "running", "one of two attempts ended, and the other continues"),
+        Row("running", "requeued", "pending", "its last attempt ended for a reason that is not charged to the task"),
+        Row("running", "paused", "waiting", "its last attempt failed; it is retried after the back-off"),
+        Row("running", "committed", "committed", "an attempt's output is journaled"),
+        Row("waiting", "released", "pending", "the back-off has elapsed"),
+        Row("committed", "output lost", "pending", "its output is lost and still needed"),
+        Row("committed", "output lost unread", "vanished", "its output is lost but no longer needed"),
+        Row("vanished", "wanted", "pending", "a task that reads its output has to run again"),
     ],
 )
 PENDING, RUNNING, WAITING, COMMITTED, VANISHED = map(
@@ -32,7 +32,7 @@ PENDING, RUNNING, WAITING, COMMITTED, VANISHED = map(
 STARTED, DOUBLED, LEFT, PUT_BACK, PAUSED, COMMIT, RELEASED, LOST, LOST_UNREAD, WANTED = map(
     TABLE.event,
     (
-        "started", "doubled", "left to its twin", "put back", "paused", "committed", "released", "output lost",
+        "started", "speculated", "one attempt left", "requeued", "paused", "committed", "released", "output lost",
         "output lost unread", "wanted",
     ),
 )  # fmt: skip

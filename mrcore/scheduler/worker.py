@@ -21,39 +21,39 @@ TABLE = Table(
     ("lost", "replaced"),
     [
         Row("live", "heard", "live", "a heartbeat: its lease is renewed"),
-        Row("live", "excluded", "avoided", "its attempts keep failing: it gets no new ones for a time"),
-        Row("live", "drained", "draining", "it gets no new attempts, and ends what it runs"),
+        Row("live", "excluded", "avoided", "its attempts keep failing: it temporarily gets no new ones"),
+        Row("live", "drained", "draining", "it gets no new attempts, and finishes the running ones"),
         Row("live", "silent", "lost", "no heartbeat within the lease"),
-        Row("live", "ended", "absent", "its process ended, or closed the connection; its disk may come back with it"),
-        Row("live", "cut off", "suspended", "its connection broke: it may go on, and gets no new attempts"),
-        Row("live", "registered", "replaced", "it came back before anybody missed it"),
+        Row("live", "ended", "absent", "its process exited or closed the connection; it may return with its disk"),
+        Row("live", "link lost", "suspended", "its connection broke: its attempts may continue; it gets no new ones"),
+        Row("live", "registered", "replaced", "it reconnected before its absence was detected"),
         Row("avoided", "heard", "avoided", "its lease is renewed"),
-        Row("avoided", "readmitted", "live", "the time is over, or there is nobody else"),
-        Row("avoided", "drained", "draining", "it ends what it runs"),
+        Row("avoided", "readmitted", "live", "the exclusion period is over, or no other worker is available"),
+        Row("avoided", "drained", "draining", "it finishes its running attempts"),
         Row("avoided", "silent", "lost", "no heartbeat within the lease"),
-        Row("avoided", "ended", "absent", "its process ended, or closed the connection"),
-        Row("avoided", "cut off", "suspended", "its connection broke"),
-        Row("avoided", "registered", "replaced", "it came back before anybody missed it"),
+        Row("avoided", "ended", "absent", "its process exited or closed the connection"),
+        Row("avoided", "link lost", "suspended", "its connection broke"),
+        Row("avoided", "registered", "replaced", "it reconnected before its absence was detected"),
         Row("draining", "heard", "draining", "its lease is renewed"),
         Row("draining", "silent", "lost", "no heartbeat within the lease"),
-        Row("draining", "ended", "absent", "as it was asked to, or before its attempts did"),
-        Row("draining", "cut off", "suspended", "its connection broke"),
-        Row("draining", "registered", "replaced", "it was started again, or has another connection"),
-        Row("suspended", "heard", "suspended", "a zombie: it is told that its lease is over"),
-        Row("suspended", "silent", "lost", "it did not come back within its lease"),
-        Row("suspended", "ended", "absent", "its process has ended, says its parent"),
-        Row("suspended", "registered", "replaced", "it is back, and goes on with what it runs"),
-        Row("absent", "heard", "absent", "a zombie: it is told that its lease is over"),
-        Row("absent", "silent", "lost", "it did not come back within the lease: what it alone held is lost"),
-        Row("absent", "registered", "replaced", "it is back, and what it held is there again"),
-        Row("lost", "heard", "lost", "a zombie: it is told that its lease is over"),
+        Row("draining", "ended", "absent", "on request, or before its attempts finished"),
+        Row("draining", "link lost", "suspended", "its connection broke"),
+        Row("draining", "registered", "replaced", "it restarted, or has a new connection"),
+        Row("suspended", "heard", "suspended", "a zombie: it is told that its lease has expired"),
+        Row("suspended", "silent", "lost", "it did not reconnect within its lease"),
+        Row("suspended", "ended", "absent", "its parent reports that its process has exited"),
+        Row("suspended", "registered", "replaced", "it reconnected, and its attempts continue"),
+        Row("absent", "heard", "absent", "a zombie: it is told that its lease has expired"),
+        Row("absent", "silent", "lost", "it did not return within the lease: outputs without another copy are lost"),
+        Row("absent", "registered", "replaced", "it returned, and its outputs are available again"),
+        Row("lost", "heard", "lost", "a zombie: it is told that its lease has expired"),
     ],
 )
 LIVE, AVOIDED, DRAINING, SUSPENDED, ABSENT, LOST = map(
     TABLE.state, ("live", "avoided", "draining", "suspended", "absent", "lost")
 )
 HEARD, EXCLUDED, DRAINED, SILENT, ENDED, CUT_OFF, REGISTERED, READMITTED = map(
-    TABLE.event, ("heard", "excluded", "drained", "silent", "ended", "cut off", "registered", "readmitted")
+    TABLE.event, ("heard", "excluded", "drained", "silent", "ended", "link lost", "registered", "readmitted")
 )
 GONE = (SUSPENDED, ABSENT, LOST)
 """States in which nothing that is said under the worker's generation counts."""

@@ -66,14 +66,14 @@ def make_token(db: sqlite3.Connection, who: Caller, wanted: NewToken) -> Token:
         Refusal: its name is taken or no name, or there are too many.
     """
     if not re.fullmatch(TOKEN_NAME, wanted.name):
-        raise bad_request(f"no name of a token: {wanted.name}: write up to 64 letters, digits and _.@-")
+        raise bad_request(f"invalid token name: {wanted.name}: write up to 64 letters, digits and _.@-")
     if db.execute("SELECT count(*) FROM tokens").fetchone()[0] >= TOKENS_MAX:
         raise Refusal(409, "too_many", f"there are {TOKENS_MAX:,} tokens: revoke some")
     secret, now = PREFIX + secrets.token_urlsafe(32), time.time()
     expires = None if wanted.expires_in_s is None else time_text(now + wanted.expires_in_s)
     row = hash_of(secret), wanted.name, wanted.scope, time_text(now), expires
     if not db.execute("INSERT OR IGNORE INTO tokens VALUES (?, ?, ?, ?, ?, NULL)", row).rowcount:
-        raise Refusal(409, "token_exists", f"there is a token {wanted.name}: choose another name, or revoke it first")
+        raise Refusal(409, "token_exists", f"token {wanted.name} exists: choose another name, or revoke it first")
     audit(db, who, f"made a token of scope {wanted.scope}", wanted.name)
     return Token(wanted.name, wanted.scope, time_text(now), expires, None, secret)
 

@@ -32,7 +32,7 @@ class Allowed:
             Refusal: it is not allowed.
         """
         if "\0" in given:
-            raise bad_request(f"no path: {given}: no file name holds a NUL")
+            raise bad_request(f"invalid path: {given}: it contains a NUL")
         refuse_url(given)
         path = os.path.realpath(os.path.join(self.roots[0], given))
         self._check(path, given)

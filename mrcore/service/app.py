@@ -55,8 +55,8 @@ class _Path:
         except OSError as error:
             response = self._refuse(request, disk_refusal(error))
         except Exception as error:  # one request must not end the service, and its caller must learn of it
-            self._service.note(f"defect: {self._path}: {''.join(traceback.format_exception(error))}")
-            response = self._refuse(request, Refusal(500, "defect", "a defect: see the service's log, and report it"))
+            self._service.note(f"internal error: {self._path}: {''.join(traceback.format_exception(error))}")
+            response = self._refuse(request, Refusal(500, "defect", "a bug: see the service's log, and report it"))
         method = request.method if request.method in self._performers else "other"
         self._service.requests.add(1, self._path or "other", method, str(response.status_code))
 
@@ -78,7 +78,7 @@ class _Path:
             if not self._performers:
                 raise Refusal(404, "no_path", f"no such path: {request.scope['path'][:200]}: see /docs")
             allowed = ", ".join(self._performers)
-            raise Refusal(405, "no_method", f"no {request.method} here: use {allowed}", {"Allow": allowed})
+            raise Refusal(405, "no_method", f"{request.method} is not allowed here: use {allowed}", {"Allow": allowed})
         scope = performer.operation.scope
         who = Caller("", "viewer", address=address_of(request)) if scope is None else gate.admit(request, scope)
         return await performer(Call(self._service, request, who))

@@ -146,12 +146,12 @@ def _why_slow(table: AttemptTable, row: int, line: Line, usual: _Usual) -> list[
     if usual.bytes_in and line.bytes_in > LARGE * usual.bytes_in:
         why.append(f"it read {line.bytes_in / usual.bytes_in:.1f} times the bytes of the median task")
     if line.spills:
-        why.append(f"it wrote its table to the disk {line.spills:,} times, for want of memory")
+        why.append(f"it spilled to disk {line.spills:,} times for lack of memory")
     others = [mean for number, mean in usual.by_worker.items() if number != worker]
     if not why and others and usual.by_worker.get(worker, 0.0) > SLOW * float(np.median(others)):
         why.append("tasks of this stage take longer on its worker than on others")
     if not why and table.outcome[row] == COMMITTED:
-        why.append("its input is of the usual size: look at its records, or at the load of its machine")
+        why.append("its input is of the usual size: check its records, or the load of its machine")
     return [f"{seconds / usual.seconds:.1f} times the median time", *why]
 
 

@@ -148,7 +148,7 @@ class Bundles:
 
     def _check_room(self, size: int) -> None:
         if self._bytes + size > ALL_BYTES_MAX:
-            raise Refusal(507, "disk_full", "the service holds 10 GiB of bundles: try again when old ones have gone")
+            raise Refusal(507, "disk_full", "the service holds 10 GiB of bundles: try again when old ones have expired")
 
     def sweep(self, age_s: float, needed: Collection[str]) -> None:
         """Removes what no submission has named for so long, except the blobs that jobs still need."""
@@ -177,7 +177,7 @@ def _checked_size(entries: list[zipfile.ZipInfo], packed: int) -> int:
         raise _unsafe("two entries have the same name")
     size = sum([entry.file_size for entry in entries])
     if size > min(UNPACKED_BYTES_MAX, RATIO_FREE_BYTES + RATIO_MAX * packed):
-        raise _unsafe(f"its {packed:,} bytes unpack to {size:,}, and the most is 256 MiB or {RATIO_MAX} times as many")
+        raise _unsafe(f"its {packed:,} bytes decompress to {size:,}: the limit is 256 MiB or a ratio of {RATIO_MAX}")
     return size
 
 
@@ -185,7 +185,7 @@ def _check_name(name: str) -> None:
     parts = name.split("/")
     is_long = len(parts) > DEPTH_MAX or len(name.encode()) > 1024 or any(len(part.encode()) > 255 for part in parts)
     if is_long or "\\" in name or not name.isprintable() or any(part in ("", ".", "..") for part in parts):
-        raise _unsafe(f"{name} is no path inside it")
+        raise _unsafe(f"{name} is not a path inside it")
 
 
 def _unsafe(why: str) -> Refusal:

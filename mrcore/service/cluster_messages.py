@@ -22,7 +22,7 @@ class Machine(Struct, frozen=True, kw_only=True):
 
     Attributes:
         build: the versions of mrcore and Python, and the kind of machine.
-        load: processes that wanted a core, over the last minute.
+        load: the one-minute load average.
         memory_bytes: for all jobs, as ``--memory`` says.
         memory_reserved_bytes: of that, for the jobs that run.
         memory_free_bytes: what the system has available now.
@@ -49,8 +49,8 @@ class ClusterWorker(Struct, frozen=True, kw_only=True):
     Attributes:
         state: ``live``, ``avoided``, ``draining``, ``suspended``, ``absent``, ``lost`` or ``evicted``.
         busy: slots that attempts hold.
-        disk_used_bytes: of its files; null: it does not say.
-        disk_free_bytes: room for more.
+        disk_used_bytes: of its files; null: not reported.
+        disk_free_bytes: space left for its files.
         addresses: of its data port.
         clock_ahead_ms: of the coordinator's clock.
         evidence: why it was evicted.
@@ -71,7 +71,7 @@ class ClusterWorker(Struct, frozen=True, kw_only=True):
 
 
 class ClusterHost(Struct, frozen=True, kw_only=True):
-    """The workers of one host that are there, together. ``disk_free_bytes`` is the least that one of them has."""
+    """Totals of the connected workers of one host. ``disk_free_bytes`` is the minimum among them."""
 
     name: str
     workers: int
@@ -84,7 +84,7 @@ class ClusterHost(Struct, frozen=True, kw_only=True):
 
 
 class ClusterJob(Struct, frozen=True, kw_only=True):
-    """A job that the coordinator has, of this service or of anybody else.
+    """A job on the coordinator, submitted by this service or by another driver.
 
     Attributes:
         name: as ``mrcore cluster cancel`` takes it.
@@ -110,7 +110,7 @@ class ClusterCoordinator(Struct, frozen=True):
 
 
 class ClusterLog(Struct, frozen=True):
-    """The log of several coordinators, with ``final`` entries. Raft has a ``term``, and PBFT a ``view``."""
+    """The log of several coordinators, with ``final`` committed entries. Raft has a ``term``, and PBFT a ``view``."""
 
     final: int
     term: int | None = None
@@ -118,7 +118,7 @@ class ClusterLog(Struct, frozen=True):
 
 
 class ClusterMember(Struct, frozen=True):
-    """A process, as the others know it: ``alive``, ``suspect`` or ``dead``, ``since`` this time."""
+    """A process in the membership list: ``alive``, ``suspect`` or ``dead``, ``since`` this time."""
 
     name: str
     host: str
@@ -144,7 +144,7 @@ class RingSeat(Struct, frozen=True):
 
 
 class Ring(Struct, frozen=True):
-    """The ring. It has no seats while fewer than ``hosts_min`` hosts have workers. ``fault`` is what is wrong."""
+    """The Chord ring. It is empty while fewer than ``hosts_min`` hosts have workers. ``fault`` is what is wrong."""
 
     hosts: int
     hosts_min: int
@@ -153,7 +153,7 @@ class Ring(Struct, frozen=True):
 
 
 class Holding(Struct, frozen=True):
-    """What a host has of a dataset."""
+    """The parts of a dataset that one host stores."""
 
     host: str
     parts: int
@@ -164,7 +164,7 @@ class ClusterDataset(Struct, frozen=True):
     """Files on the workers, which jobs name as ``cluster:NAME``.
 
     Attributes:
-        replicas: copies that each part is to have.
+        replicas: the target number of copies of each part.
         least: copies of the part that has the fewest.
         holders: null for all but the 50 newest datasets.
     """
@@ -183,9 +183,9 @@ class Cluster(Struct, kw_only=True):
 
     Attributes:
         coordinator: as ``--coordinator`` says.
-        at: when it has answered. ``members``, ``ring`` and ``datasets`` may be some seconds older.
+        at: when it responded. ``members``, ``ring`` and ``datasets`` may be some seconds older.
         coordinators: empty if there is only one, and ``log`` is null then.
-        missing: why there is no answer about ``members``, ``ring`` or ``datasets``, by that name.
+        missing: why there is no data for ``members``, ``ring`` or ``datasets``, by that name.
     """
 
     at: str
@@ -202,7 +202,7 @@ class Cluster(Struct, kw_only=True):
 
 
 class WorkerList(Struct):
-    """All workers that the coordinator remembers; none without a coordinator."""
+    """All workers known to the coordinator; none without a coordinator."""
 
     at: str
     workers: list[ClusterWorker]

@@ -150,7 +150,7 @@ class ClusterWatch:
                 else:
                     said = line.decode(errors="replace").strip().removeprefix("mrcore: ") or said
         except (TimeoutError, ValueError, msgspec.MsgspecError) as error:
-            return f"'mrcore cluster watch' says nothing that can be read: {str(error) or 'it is silent'}: try again"
+            return f"no valid output from 'mrcore cluster watch': {str(error) or 'it is silent'}: try again"
         finally:
             with contextlib.suppress(ProcessLookupError):
                 process.kill()

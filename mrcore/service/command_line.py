@@ -47,7 +47,7 @@ class CommandLines:
             raise bad_request(f"no verb {job.verb!r} for a job: write one of {', '.join(settings.grammar.verbs)}")
         executor = job.options.get("executor", "cluster" if settings.cluster else "local")
         if executor not in (["local", "cluster"] if settings.cluster else ["local"]):
-            raise bad_request(f"executor {executor!r}: this service was not started with it: leave it out")
+            raise bad_request(f"executor {executor!r}: this service was not started with it: omit it")
         is_local = executor == "local"
         try:
             memory = self._memory(job, is_local=is_local)
@@ -56,7 +56,7 @@ class CommandLines:
             words += [] if is_local else ["--executor=cluster", *settings.cluster]
             words += self._places(job, known, is_local=is_local)
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
-                raise UsageError("the command has a NUL in it, or more than 1 MiB: name a folder instead of its files")
+                raise UsageError("the command contains a NUL or exceeds 1 MiB: name a folder instead of its files")
             settings.grammar.check(words)
         except UsageError as error:
             raise bad_request(str(error)) from error
@@ -68,19 +68,19 @@ class CommandLines:
             return most // self._settings.running_max if is_local else 0
         memory = parse_size(asked)
         if not memory or (is_local and memory > most):
-            raise UsageError(f"memory {asked}: all jobs of this service have {show_size(most)}: ask for a part of that")
+            raise UsageError(f"memory {asked}: this service has {show_size(most)} for all jobs: ask for less")
         return memory
 
     def _options(self, options: Mapping[str, Value], known: Mapping[str, Option]) -> Iterator[str]:
         for given, value in options.items():
             name = given.replace("_", "-")
             if name in FIELDS:
-                raise UsageError(f"{name} is no option here: write the field {FIELDS[name]}")
+                raise UsageError(f"{name} is not an option here: use the field {FIELDS[name]}")
             if name not in known:
                 raise UsageError(f"no option {given!r}{did_you_mean(name, known) or ': see /api/v1/verbs'}")
             flag, kind, _ = known[name]
             if (kind == "switch") != isinstance(value, bool) or (isinstance(value, list) and kind != "list"):
-                wanted = "true or false" if kind == "switch" else "a text or a number"
+                wanted = "true or false" if kind == "switch" else "a string or a number"
                 raise UsageError(f"option {given}: {value!r}: write {wanted}")
             if kind == "switch":
                 yield from [flag] if value else []
@@ -97,11 +97,11 @@ class CommandLines:
             yield f"--reducers={job.reducers}"
         if job.resources.workers is not None:
             if not is_local:
-                raise UsageError("resources.workers on a cluster: its workers have their own -j: leave it out")
+                raise UsageError("resources.workers does not apply to a cluster, whose workers set -j: omit it")
             yield f"--workers={job.resources.workers}"
         if not job.combiner:
             if job.verb != "run":
-                raise UsageError(f"{job.verb} without a combiner: its kernels count as they read: leave that out")
+                raise UsageError(f"{job.verb} always combines, because its kernels count as they read: omit combiner")
             yield "--combiner=off"
 
     def _output(self, job: Submission, who: Submitter, given: str, *, is_local: bool) -> str:
@@ -127,11 +127,11 @@ class CommandLines:
             names = ", ".join([name for name, option in known.items() if not option.flag])
             raise UsageError(f"{job.verb} needs a number: write it as the option {names}")
         if job.verb != "run" and (job.file or job.bundle or job.arguments):
-            raise UsageError(f"{job.verb} has no file, bundle or arguments: leave them out, or write the verb run")
+            raise UsageError(f"{job.verb} takes no file, bundle or arguments: omit them, or use the verb run")
         if (job.env and job.verb != "run") or (job.files and job.bundle is None):
-            raise UsageError("env without the verb run, or files without a bundle: leave them out")
+            raise UsageError("env requires the verb run, and files requires a bundle: omit them")
         if job.cwd is not None and (job.bundle is None or "\0" in job.cwd):  # code could go to any folder by itself
-            raise UsageError("cwd without a bundle, or with a NUL: leave it out")
+            raise UsageError("cwd requires a bundle, and must not contain a NUL: omit it")
         if job.verb != "run" and not job.inputs:
             raise UsageError("no input: name files or folders as inputs")
         inputs = [one if not is_local and _DATASET.fullmatch(one) else self.allowed.resolve(one) for one in job.inputs]
@@ -149,7 +149,7 @@ class CommandLines:
             folder = os.path.realpath(self._bundle_folder(job))
             path = "" if "\0" in name else os.path.realpath(os.path.join(folder, name))
             if not path or not is_under(path, folder) or not os.path.isfile(path):
-                raise UsageError(f"no data file {name!r} in the bundle: write its path from the top")
+                raise UsageError(f"no data file {name!r} in the bundle: write its path from the root")
             paths.append(path)
         names, files = variables_of(job.env), files_of(paths)
         return [*[f"--env={name}" for name in names], *[f"--file={path}" for path in files.values()]]
@@ -163,7 +163,7 @@ class CommandLines:
         """Returns ``/PATH/JOB.py[:NAME]`` of a job in Python. It unpacks the bundle."""
         file, colon, name = (job.file or "").partition(":")
         if not file.endswith(".py") or "\0" in file:
-            raise bad_request("no file of a job: write JOB.py or JOB.py:NAME as file, or another verb than run")
+            raise bad_request("no job file: set file to JOB.py or JOB.py:NAME, or use a verb other than run")
         if job.bundle is not None:
             folder, where = self._bundle_folder(job), "the bundle"
         elif self._settings.jobs_dir:
@@ -172,7 +172,7 @@ class CommandLines:
             raise bad_request(f"no bundle with {file}: send it to /api/v1/blobs, and name that blob as bundle")
         path = os.path.realpath(os.path.join(folder, file))
         if not is_under(path, os.path.realpath(folder)) or not os.path.isfile(path):
-            raise bad_request(f"no file {file} in {where}: write its path from the top")
+            raise bad_request(f"no file {file} in {where}: write its path from the root")
         return path + colon + name
 
     def check_bundles(self) -> None:

@@ -102,7 +102,7 @@ class Commands:
                 end = os.pread(said, _ERROR_BYTES, max(0, os.fstat(said).st_size - _ERROR_BYTES))
                 line = end.decode(errors="replace").strip().rpartition("\n")[2].removeprefix("mrcore: ")
                 code = (409, "usage") if status == 2 else (502, "command_failed")
-                raise Refusal(*code, line or f"'mrcore {words[0]}' has ended with status {status}: try again")
+                raise Refusal(*code, line or f"'mrcore {words[0]}' exited with status {status}: try again")
             return os.dup(out.fileno())
 
     async def text(self, *words: str, seconds: float = ANSWER_S) -> bytes:

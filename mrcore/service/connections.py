@@ -68,7 +68,7 @@ class _Limited(HttpToolsProtocol):
         self._head += len(data)
         super().data_received(data)
         if self._timer is not None and self._head - self._body > HEAD_BYTES_MAX + self._body * self._has_head:
-            self._cut(Refusal(431, "too_large", "the head of the request has more than 64 KiB: send less"))
+            self._cut(Refusal(431, "too_large", "the request headers exceed 64 KiB: send less"))
         elif self._body > BODY_BYTES_MAX:
             self._cut(None)
 
@@ -122,7 +122,7 @@ class _Limited(HttpToolsProtocol):
         if left_s > 0:
             self._timer = asyncio.get_running_loop().call_later(left_s, self._look)
         else:
-            self._cut(Refusal(408, "too_slow", "the request takes too long to arrive: send it again"))
+            self._cut(Refusal(408, "too_slow", "the request timed out: send it again"))
 
     def _cut(self, why: Refusal | None) -> None:
         self._rest()

@@ -85,7 +85,7 @@ def connect(folder: str) -> sqlite3.Connection:
             db.execute("PRAGMA locking_mode = EXCLUSIVE")
             (version,) = db.execute("PRAGMA user_version").fetchone()
         if version > VERSION:
-            raise UsageError(f"a newer mrcore has written this: {shown(path)}: install that one, or use --state")
+            raise UsageError(f"written by a newer mrcore: {shown(path)}: install that one, or use --state")
         db.execute(f"PRAGMA journal_mode = {'TRUNCATE' if is_shared else 'WAL'}")
         db.execute("PRAGMA locking_mode = NORMAL")
         db.execute("PRAGMA user_version").fetchall()  # a read releases the exclusive lock
@@ -115,7 +115,7 @@ def error_of(error: Exception, path: str) -> MrcoreError:
 def repair(folder: str, note: Callable[[str], None]) -> None:
     """Puts a damaged file aside, and says what is lost with it or with one that is gone."""
     path = os.path.join(folder, NAME)
-    lost = "jobs that waited, tokens and the audit log are lost; the history is read again from the records of jobs"
+    lost = "queued jobs, tokens and the audit log are lost; the history is rebuilt from the job records"
     if os.path.exists(path) and os.path.getsize(path):
         if _is_sound(folder):
             return

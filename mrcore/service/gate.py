@@ -83,27 +83,27 @@ class Gate:
         settings, host = self._settings, request.headers.get("host", "").lower()
         found = _HOST.fullmatch(host)
         if found is None or not (found[1] in (*LOOPBACK, *settings.hosts) or host in settings.proxies):
-            raise Refusal(403, "wrong_host", f"this service is not {host[:100]}: start it with --host for this name")
+            raise Refusal(403, "wrong_host", f"unknown host {host[:100]}: start the service with --host for this name")
         origin = request.headers.get("origin")
         # A proxy ends TLS, and may put our own address into Host.
         scheme = "https" if host in settings.proxies else request.scope["scheme"]
         ours = [f"{scheme}://{host}", *[f"https://{name}" for name in settings.proxies]]
         if origin is not None and origin.lower() not in ours:
-            raise Refusal(403, "wrong_origin", f"a page of {origin[:100]} may not use this service: open it directly")
+            raise Refusal(403, "wrong_origin", f"origin {origin[:100]} may not use this service: open it directly")
 
     def admit(self, request: Request, scope: Scope) -> Caller:
         """Returns who has sent a request, if they may."""
         has_token = _token_of(request) is not None
         is_by_cookie = not has_token and self.cookie in request.cookies
         if is_by_cookie and request.method not in READING and "origin" not in request.headers:
-            raise Refusal(403, "wrong_origin", "a cookie without the header Origin changes nothing: send a token")
+            raise Refusal(403, "wrong_origin", "a write with a cookie needs the Origin header: send a token")
         if (who := self.caller_of(request)) is None:
             raise self.stranger(request, has_tried=has_token)
         if request.method not in READING and (wait_s := self._changes.take(who.name)):
-            raise _too_many(f"token {who.name} sends more than {self._settings.rate:g} a second", wait_s)
+            raise _too_many(f"token {who.name} exceeds {self._settings.rate:g} requests per second", wait_s)
         if not who.may(scope):
             self._audit(who, "was refused for its scope", request)
-            raise Refusal(403, "scope", f"token {who.name} is of scope {who.scope}: this needs one of scope {scope}")
+            raise Refusal(403, "scope", f"token {who.name} has scope {who.scope}: this needs scope {scope}")
         return who
 
     def caller_of(self, request: Request) -> Caller | None:

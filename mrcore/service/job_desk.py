@@ -124,7 +124,7 @@ class JobDesk:
 
     def _repeat(self, row: tuple[bytes, str], digest: bytes) -> Job:
         if row[0] != digest:
-            raise Refusal(422, "key_used", f"this Idempotency-Key was sent with another job, {row[1]}: choose another")
+            raise Refusal(422, "key_used", f"this Idempotency-Key was used for another job, {row[1]}: choose another")
         return self.job(row[1])
 
     def _new_id(self) -> str:
@@ -191,7 +191,7 @@ class JobDesk:
             raise Refusal(409, "not_ended", f"job {identity} has not ended: cancel it first")
         await self._watch.look()
         if self._watch.is_followed(identity):  # without its record, the next service might run it again
-            raise Refusal(503, "unavailable", f"the end of job {identity} is not written yet: try again")
+            raise Refusal(503, "unavailable", f"the outcome of job {identity} is not recorded yet: try again")
         await self._database.write(lambda db: audit(db, who, "deleted", identity))
         if record is not None:
             await _remove(record)

@@ -21,8 +21,8 @@ class JobFilter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     Attributes:
         owner: the name of a token, or ``me``.
-        search: words that all stand in the ID, name, verb, owner, output or first inputs.
-        cursor: ``next`` of the page before.
+        search: words that must all occur in the ID, name, verb, owner, output or first inputs.
+        cursor: ``next`` of the previous page.
     """
 
     state: State | None = None

@@ -33,9 +33,9 @@ class JobMeters:
     def __init__(self) -> None:
         self._jobs: dict[str, _Read] = {}
         self._finished = Metric("mrcore_jobs_finished_total", "Jobs that have ended.", "outcome")
-        self._job_seconds = Histogram("mrcore_job_seconds", "How long jobs ran.")
+        self._job_seconds = Histogram("mrcore_job_seconds", "Duration of jobs.")
         self._attempts = Metric("mrcore_attempts_total", "Attempts that have ended.", "phase", "outcome")
-        self._seconds = Histogram("mrcore_attempt_seconds", "How long attempts ran.", "phase")
+        self._seconds = Histogram("mrcore_attempt_seconds", "Duration of attempts.", "phase")
         self._input = Metric("mrcore_input_bytes_total", "Bytes of input that jobs have read.").set(0)
 
     def read(self, record: StoredJob, job: Job, *, from_start: bool) -> None:
@@ -70,7 +70,7 @@ class JobMeters:
 
     def metrics(self) -> list[Metric]:
         """Returns all, as of now."""
-        running = Metric("mrcore_tasks_running", "Attempts that run now.", "phase")
+        running = Metric("mrcore_tasks_running", "Running attempts.", "phase")
         phases = collections.Counter([phase for read in self._jobs.values() for phase, _ in read.open.values()])
         for phase in ("map", "reduce", *phases):
             running.set(phases[phase], phase)

@@ -72,7 +72,7 @@ def detail_of(record: StoredJob) -> JobDetail:
         submission=None if order is None else order.submission, plan=_field(about, "plan", list[PlanStage], []),
         error_type=_field(status, "error_type", str, ""), traceback=_field(status, "traceback", str, ""),
         counters=_field(status, "counters", dict[str, int], {}), slow_records=[SlowRecord(*one) for one in slow],
-        damage=[*record.damage, *([f"not all was written: {unwritten}"] if unwritten else [])],
+        damage=[*record.damage, *([f"the record is incomplete: {unwritten}"] if unwritten else [])],
     )  # fmt: skip
 
 

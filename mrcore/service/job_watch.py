@@ -129,7 +129,7 @@ class JobWatch:
         if followed is not None and followed.job is not None:
             return followed.job
         if job.state == "queued":
-            job.pending_reason = "its process starts" if followed else self._why_waiting(job.id)
+            job.pending_reason = "its process is starting" if followed else self._why_waiting(job.id)
         return job
 
     def order(self, identity: str) -> JobOrder | None:
@@ -178,12 +178,12 @@ class JobWatch:
         if time.monotonic() < self._paused_until:
             return self._trouble
         if len(running) >= self._settings.running_max:
-            return f"waits for its turn: as many jobs run as --running allows ({len(running)})"
+            return f"queued: the --running limit is reached ({len(running)})"
         first = self.queue.first(running)
         if first is None or self._fits(first, running):
-            return "its process starts" if first is None or first.id == identity else "waits for its turn"
-        whose = "waits" if first.id == identity else f"waits behind job {first.id}, which waits"
-        return f"{whose} for {show_size(first.memory)} of memory, which running jobs have"
+            return "its process is starting" if first is None or first.id == identity else "queued"
+        whose = "waits" if first.id == identity else f"queued behind job {first.id}, which waits"
+        return f"{whose} for {show_size(first.memory)} of memory, which running jobs hold"
 
     def _fits(self, ticket: Ticket, running: list[Ticket]) -> bool:
         # A job that has waited through a restart may want more than all. Then it runs alone.
@@ -268,7 +268,7 @@ class JobWatch:
             self._changes.tell(identity, "deleted", {"id": identity})
             return
         try:
-            error = f"its process ended at once, with status {followed.status}: resume it, or see 'mrcore doctor'"
+            error = f"its process exited immediately with status {followed.status}: resume it, or see 'mrcore doctor'"
             self.end_unrun(order, "failed", error)
         except OSError as wrong:  # for the same reason, probably
             del self._followed[identity]

@@ -24,7 +24,7 @@ TOKEN_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}$"
 
 
 class Resources(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """What a job takes of the service's machine.
+    """The resources that a job reserves on the service's machine.
 
     Attributes:
         workers: processes; by default one for each core.
@@ -40,7 +40,7 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
 
     Attributes:
         verb: of the command, such as ``wordcount``; ``run`` for a job in Python.
-        inputs: files, folders or patterns under an allowed root. A relative path counts from the first root.
+        inputs: files, folders or patterns under an allowed root. A relative path starts at the first root.
         output: a folder for part files; without it, the service keeps what the command prints.
         options: long options of the verb without their dashes, as in ``{"lower": true, "agg": ["count"]}``.
         file: for ``run``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``.
@@ -48,9 +48,9 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
         arguments: for the class or function of the job.
         reducers: how many part files.
         combiner: false: map tasks of a job in Python shuffle all their values.
-        priority: of one token's waiting jobs, the one with the highest starts first.
-        name: for people; by default the file or the verb.
-        cwd: from where relative paths in the code of a bundle count; by default the first root.
+        priority: among one token's queued jobs, the highest priority starts first.
+        name: a display name; by default the file or the verb.
+        cwd: the working directory for the code of a bundle; by default the first root.
         env: environment variables for a job in Python. The service shows their names, and never their values.
         files: data files for all workers, by their paths in the bundle.
     """
@@ -73,7 +73,7 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
 
 
 class PhaseCount(Struct, frozen=True):
-    """How far all tasks of one kind are, such as ``map``. While the input is read, ``percent`` goes by its bytes."""
+    """The progress of one phase, such as ``map``. While the input is read, ``percent`` is based on bytes."""
 
     name: str
     done: int
@@ -82,17 +82,17 @@ class PhaseCount(Struct, frozen=True):
 
 
 class Job(Struct, kw_only=True):
-    """A job, as a list has it.
+    """A summary of a job.
 
     Attributes:
         owner: the name of the token that has submitted it; empty: it was started on the service's machine.
         inputs: the first five.
-        phase: the one at work, which is number ``stage`` of ``stages``.
+        phase: the running phase, which is number ``stage`` of ``stages``.
         eta_s: until the input is read, at the speed so far.
         pending_reason: why it waits.
-        status: the last that a function has said.
+        status: the last status that a user function set.
         error: one line.
-        resumes: the job whose work this one goes on with.
+        resumes: the job that this one resumes.
     """
 
     id: str
@@ -133,7 +133,7 @@ class PlanStage(Struct, frozen=True):
 
 
 class SlowRecord(Struct, frozen=True):
-    """A record at which a function has been for long."""
+    """A record that a user function has been processing for a long time."""
 
     worker: str
     file: str
@@ -142,7 +142,7 @@ class SlowRecord(Struct, frozen=True):
 
 
 class JobDetail(Job, kw_only=True):
-    """A job, with all that its record says of it as a whole.
+    """The full description of a job.
 
     Attributes:
         error_type: the class of the error in Python, such as ``UserCodeError``.
@@ -162,7 +162,7 @@ class JobDetail(Job, kw_only=True):
 
 
 class JobPage(Struct):
-    """Some of the ``total`` jobs that fit, the newest first. ``next`` is the cursor of the others."""
+    """A page of the ``total`` matching jobs, the newest first. ``next`` is the cursor of the next page."""
 
     jobs: list[Job]
     next: str | None
@@ -196,14 +196,14 @@ class Output(Struct):
 
 
 class Blob(Struct, frozen=True):
-    """Bytes that the service keeps. ``blob`` is what a submission names as its bundle."""
+    """An uploaded file. ``blob`` is what a submission names as its bundle."""
 
     blob: str
     bytes: int
 
 
 class Token(Struct, frozen=True):
-    """Who may use the service. The token itself is shown only when it is made."""
+    """An access token. Its secret is shown only when it is created."""
 
     name: str
     scope: Scope
@@ -214,7 +214,7 @@ class Token(Struct, frozen=True):
 
 
 class NewToken(Struct, frozen=True, forbid_unknown_fields=True):
-    """A token to be made."""
+    """A token to create."""
 
     name: Annotated[str, Meta(pattern=TOKEN_NAME)]
     scope: Scope

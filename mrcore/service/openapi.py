@@ -20,12 +20,12 @@ _REF = "#/components/schemas/{name}"
 _PARAMETER = re.compile(r"\{(\w+)(?::path)?\}")
 _ATTRIBUTE = re.compile(r"^    ([\w, ]+): (.*(?:\n        .*)*)", re.MULTILINE)
 _HEADERS = {
-    "Idempotency-Key": "Up to 200 characters. The same key and body from the same token give the same job, for 7 days.",
-    "traceparent": "W3C Trace Context: the span that is to be the parent of the job's.",
-    "Range": "One range of bytes.",
-    "If-Range": "The range counts only if this is still the ETag.",
-    "If-None-Match": "The answer is 304 if this is still the ETag.",
-    "Last-Event-ID": "Of the last event that the caller got.",
+    "Idempotency-Key": "Up to 200 characters. The same key and body from one token return the same job, for 7 days.",
+    "traceparent": "W3C Trace Context: the parent of the job's span.",
+    "Range": "A single byte range.",
+    "If-Range": "The range applies only if this is still the ETag.",
+    "If-None-Match": "The response is 304 if this is still the ETag.",
+    "Last-Event-ID": "The ID of the last event that the client received.",
 }
 _ABOUT = "Submits, watches and cancels jobs. Times are RFC 3339, durations are seconds, and sizes are bytes."
 
@@ -117,9 +117,9 @@ def _query(name: str, field: dict[str, Any], required: list[str]) -> dict[str, A
 
 def _responses(one: Operation, schema: dict[str, Any] | None) -> dict[str, Any]:
     content: dict[str, Any] = {JSON: {"schema": schema}} if schema else {kind: {} for kind in one.gives}
-    found: dict[str, Any] = {str(one.status): {"description": "Done.", **({"content": content} if content else {})}}
+    found: dict[str, Any] = {str(one.status): {"description": "Success.", **({"content": content} if content else {})}}
     if "Range" in one.headers:
-        found["206"] = {"description": "The range.", "content": content}
+        found["206"] = {"description": "Partial content.", "content": content}
     if "If-None-Match" in one.headers:
-        found["304"] = {"description": "It has not changed."}
+        found["304"] = {"description": "Not modified."}
     return found | {status: {"$ref": "#/components/responses/Problem"} for status in ("4XX", "5XX")}

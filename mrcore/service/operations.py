@@ -49,7 +49,7 @@ class Call:
         Raises:
             Refusal: it is larger, or cut.
         """
-        too_large = Refusal(413, "too_large", f"the body has more than {size_max:,} bytes: send less")
+        too_large = Refusal(413, "too_large", f"the body exceeds {size_max:,} bytes: send less")
         if int(self.request.headers.get("content-length", 0)) > size_max:  # the parser has checked that it is a number
             raise too_large
         size = 0
@@ -59,7 +59,7 @@ class Call:
                     raise too_large
                 yield piece
         except ClientDisconnect:
-            raise bad_request(f"the body ends after {size:,} bytes: send it again") from None
+            raise bad_request(f"the body is truncated after {size:,} bytes: send it again") from None
 
     async def body(self, size_max: int) -> bytes:
         """Returns the body. Raises what :meth:`pieces` does."""
@@ -128,7 +128,7 @@ class Performer:
             if name in self._lists:
                 found.setdefault(name, []).append(value)
             elif name in found:
-                raise bad_request(f"bad query: {name} is there twice: see /docs")
+                raise bad_request(f"bad query: {name} is given twice: see /docs")
             else:
                 found[name] = value
         try:
@@ -137,12 +137,12 @@ class Performer:
             raise bad_request(f"bad query: {error}: see /docs") from error
         for name in found:  # msgspec takes this word for None
             if getattr(query, name, "") is None:
-                raise bad_request(f"bad query: {name} is null: leave it out")
+                raise bad_request(f"bad query: {name} is null: omit it")
         return query
 
     async def _decode_body(self, call: Call, decoder: msgspec.json.Decoder[Any]) -> object:
         if call.request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
-            raise Refusal(415, "not_json", f"the body is not said to be JSON: add the header 'Content-Type: {JSON}'")
+            raise Refusal(415, "not_json", f"the body is not declared as JSON: add the header 'Content-Type: {JSON}'")
         try:
             return decoder.decode(await call.body(JSON_BYTES_MAX))
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:

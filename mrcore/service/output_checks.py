@@ -51,7 +51,7 @@ def recover_owners(note: Callable[[str], None]) -> None:
     try:
         owners.fill_once(_recorded_places)
     except CorruptionError:
-        note("the owners of outputs were damaged, and are read again from the records of streams and jobs")
+        note("the index of output owners was damaged, and is rebuilt from the records of streams and jobs")
         os.unlink(owners.path)
         owners.fill_once(_recorded_places)
 

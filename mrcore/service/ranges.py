@@ -63,7 +63,7 @@ def file_response(request: Request, served: Served) -> Response:
     if span is not None:
         if span[0] >= span[1]:
             os.close(served.fd)
-            detail = f"no such range: there are {size:,} bytes: ask for one of them"
+            detail = f"no such range: there are {size:,} bytes: request a range within them"
             raise Refusal(416, "no_range", detail, {"Content-Range": f"bytes */{size}"})
         headers["Content-Range"] = f"bytes {span[0]}-{span[1] - 1}/{size}"
     start, stop = span or (0, size)

@@ -35,7 +35,7 @@ def bad_request(detail: str) -> Refusal:
 
 def no_job(identity: str) -> Refusal:
     """Returns the refusal of a request for a job that is not there."""
-    return Refusal(404, "no_job", f"no job {identity}: it was deleted, or never there: see 'mrcore jobs list'")
+    return Refusal(404, "no_job", f"no job {identity}: it was deleted or never existed: see 'mrcore jobs list'")
 
 
 def disk_refusal(error: OSError) -> Refusal:

@@ -76,7 +76,7 @@ class HttpService:
                 with contextlib.closing(connect(self.folder)) as db:
                     token = own_token(db, self.folder)
                     for identity in drop_damaged_rows(db):
-                        note(f"job {identity} waited, and its row in the database is damaged: submit it again")
+                        note(f"job {identity} was queued, and its database row is damaged: submit it again")
                 database = stack.enter_context(contextlib.closing(Database(self.folder, self._fail)))
                 self._service = Service(settings, self.folder, database, note)
                 os.write(lock, self.url.encode())
@@ -100,7 +100,7 @@ class HttpService:
         self._thread = threading.Thread(target=self._run, args=(listening, ready), name="mrcore-http", daemon=True)
         self._thread.start()
         if (loop := ready.get()) is None:
-            raise MrcoreError("the service could not begin: see the lines above")
+            raise MrcoreError("the service failed to start: see the lines above")
         self._loop = loop
         gc.freeze()  # a full collection would go through all that was imported, while a request waits
 
@@ -119,7 +119,7 @@ class HttpService:
     def _fail(self, why: str) -> None:
         if not self._is_failing:
             self._is_failing = True
-            self._note(f"the service ends: {why}")
+            self._note(f"the service is stopping: {why}")
 
     def _run(self, listening: socket.socket, ready: _Ready) -> None:
         try:

@@ -30,7 +30,7 @@ def state_folder() -> str:
     try:
         make_folders(folder := service_folder())
     except OSError as error:
-        raise MrcoreError(f"no place for the state of the service: {reason(error)}: name one with --state") from error
+        raise MrcoreError(f"no state directory for the service: {reason(error)}: name one with --state") from error
     return os.fsdecode(folder)
 
 
@@ -55,7 +55,7 @@ def lock_state(folder: str) -> int:
                 return fd
             time.sleep(0.02)
     there = f", at {url}" if (url := _read(folder, "lock")) else ""
-    raise UsageError(f"another service has this state: {shown(folder)}{there}: use that one, or name another --state")
+    raise UsageError(f"another service uses this state: {shown(folder)}{there}: use that one, or name another --state")
 
 
 def own_token(db: sqlite3.Connection, folder: str) -> bytes:

@@ -59,7 +59,7 @@ class StreamDesk:
     async def detail(self, identity: str) -> StreamDetail:
         """Returns all about a stream."""
         if (stream := await asyncio.to_thread(find_stream, identity)) is None:
-            raise Refusal(404, "no_stream", f"no stream {identity}: it was deleted, or never there: see the list")
+            raise Refusal(404, "no_stream", f"no stream {identity}: it was deleted or never existed: see the list")
         return self._now(stream)
 
     def _now(self, stream: S) -> S:
@@ -90,7 +90,7 @@ class StreamDesk:
         async with self._changing:
             row = self._database.row("SELECT digest, id FROM keys WHERE owner = ? AND key = ?", who.name, key)
             if row is not None and row[0] != digest:
-                raise Refusal(422, "key_used", f"this Idempotency-Key was sent for {row[1]}: choose another")
+                raise Refusal(422, "key_used", f"this Idempotency-Key was used for {row[1]}: choose another")
             if row is not None:
                 return brief(await self.detail(row[1]))
             folder, order = await asyncio.to_thread(self._prepare, who, new, again)
@@ -135,7 +135,7 @@ class StreamDesk:
     def _state_of(self, new: NewStream, again: str | None) -> str:
         state = self._lines.allowed.resolve_output(new.state)
         if again not in (None, stream_id(os.fsencode(state))):
-            raise Refusal(409, "state_moved", f"{new.state} is another folder now: start a new stream with it")
+            raise Refusal(409, "state_moved", f"{new.state} now resolves to another folder: start a new stream with it")
         return state
 
     def _prepare(self, who: Caller, new: NewStream, again: str | None) -> tuple[StreamFolder, StreamOrder]:
@@ -144,9 +144,9 @@ class StreamDesk:
         if (old := find_stream(folder.id, is_whole=False)) is not None:
             owner = _check_owner(who, old).owner or owner
             if self._now(old).state in ALIVE:
-                raise Refusal(409, "already_running", f"stream {old.id} has this state: {new.state}: stop it first")
+                raise Refusal(409, "already_running", f"stream {old.id} uses this state: {new.state}: stop it first")
             if old.state == "drained" and os.path.isdir(state):
-                raise Refusal(409, "drained", f"stream {old.id} has ended for good: name another state and output")
+                raise Refusal(409, "drained", f"stream {old.id} was drained: name another state and output")
         self._check_room(folder.id)
         words, settings = self._lines.of_stream(new, state, Submitter(owner, who.may("admin"))), self._settings
         most = settings.restarts_max if new.max_restarts is None else new.max_restarts
@@ -159,7 +159,7 @@ class StreamDesk:
         others = [one for one in map(StreamFolder, known) if one.id != identity]
         if sum([one.is_alive or (counts_waiting and _is_restarting(one)) for one in others]) >= most:
             remedy = "stop one, or ask for a higher limit"
-            raise Refusal(409, "too_many", f"as many streams run as --streams allows ({most}): {remedy}")
+            raise Refusal(409, "too_many", f"the --streams limit is reached ({most}): {remedy}")
         if len(known) >= KEPT_MAX and identity not in known:
             raise Refusal(409, "too_many", f"the service knows {KEPT_MAX:,} streams: delete some that have ended")
 
@@ -194,7 +194,7 @@ class StreamDesk:
         def ended(status: int) -> None:
             self._asked.discard((identity, action))
             if status:
-                self._note(f"'mrcore stream {action}' of stream {identity} has ended with status {status}")
+                self._note(f"'mrcore stream {action}' of stream {identity} exited with status {status}")
 
         if (identity, action) not in self._asked:
             start_apart(["-m", "mrcore", "stream", action, state], b"", "/", ended)

@@ -36,7 +36,7 @@ class StreamLines(CommandLines):
             words += [f"--state={state}", *self._options(new.options, grammar.streams[new.verb])]
             words += [*self._stream_fields(new, state), *self._stream_places(new)]
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
-                raise UsageError("the command has a NUL in it, or more than 1 MiB: name a folder instead of its files")
+                raise UsageError("the command contains a NUL or exceeds 1 MiB: name a folder instead of its files")
             grammar.check(words)
             check_place(who, state, "state")
             if new.output is not None:
@@ -49,10 +49,10 @@ class StreamLines(CommandLines):
         if new.output is not None:
             output = self.allowed.resolve_output(new.output)
             if is_under(state, output) or is_under(output, state):
-                raise UsageError(f"state and output lie in each other: {new.state}: name two folders side by side")
+                raise UsageError(f"state and output overlap: {new.state}: name two separate folders")
             yield f"--output={output}"
         elif new.verb != "run":
-            raise UsageError("no place for the counts: name a folder as output")
+            raise UsageError("no output for the counts: name a folder as output")
         if new.resources.workers is not None:
             yield f"--workers={new.resources.workers}"
         if (asked := new.resources.memory) is not None:
@@ -76,7 +76,7 @@ class StreamLines(CommandLines):
         if new.verb == "run":
             return [self.job_file(Submission(file=new.file, bundle=new.bundle)), *inputs, "--", *new.arguments]
         if new.file or new.bundle or new.arguments:
-            raise UsageError(f"{new.verb} has no file, bundle or arguments: leave them out, or write the verb run")
+            raise UsageError(f"{new.verb} takes no file, bundle or arguments: omit them, or use the verb run")
         if not inputs:
             raise UsageError("no input: name files or folders as inputs")
         return inputs

@@ -24,16 +24,16 @@ class NewStream(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
     """A stream to be started.
 
     Attributes:
-        state: a folder under an allowed root. With one that a stream has left, it goes on where that one was.
+        state: a folder under an allowed root. If it holds a stream's state, that stream resumes.
         verb: ``run`` for ``mrcore stream run``, or ``wordcount`` for ``mrcore wordcount --follow``.
         inputs: files, folders or patterns to follow, under an allowed root.
         output: a folder for the rows, unless the function says where they go.
         options: long options of the verb without their dashes, as in ``{"snapshot": "30s"}``.
         file: for ``run``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``.
         bundle: a blob with a zip of this file and its modules, or with the file alone.
-        arguments: for the function, behind the inputs.
+        arguments: for the function, after the inputs.
         resources: by default one worker and 256 MiB. A stream never waits for them.
-        name: for people; by default the file or the verb.
+        name: a display name; by default the file or the verb.
         max_restarts: how often in a row the service restarts it after a crash or a failure; 0: never. By default as
             the service's ``--max-restarts`` says.
     """
@@ -52,7 +52,7 @@ class NewStream(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
 
 
 class Checkpoint(Struct, frozen=True):
-    """A snapshot of the state. ``seconds`` went by from the end of its epoch until it was on the disk, ``at``."""
+    """A snapshot of the state. It became durable at ``at``, ``seconds`` after the end of its epoch."""
 
     epoch: int
     at: str
@@ -60,25 +60,25 @@ class Checkpoint(Struct, frozen=True):
 
 
 class Stream(Struct, kw_only=True):
-    """A stream, as a list has it.
+    """A summary of a stream.
 
     Attributes:
         id: a hash of ``state_path``, so it stays the same when the stream is started again.
         owner: the name of the token that has started it; empty: it was started on the service's machine.
         can_start: whether it has ended, and the service knows how to start it again.
         started: the last time.
-        updated: when it has said the numbers below; null: it has said none.
+        updated: when it reported the figures below; null: never.
         error: one line.
         rows_per_s: rows that it reads, over the last ten seconds; as ``bytes_per_s`` and ``rows_out_per_s``.
-        lag_bytes: of the files that it is at, not read yet; null: nobody knows.
-        watermark: event time up to which windows have closed, without a zone; empty before any, ``end`` behind all.
+        lag_bytes: unread bytes of its current files; null: unknown.
+        watermark: event time up to which windows have closed, without a zone; empty at first, ``end`` once drained.
         watermark_lag_s: how far that was behind the clock, if event time is UTC.
         late_rows: that came when their window had closed, since the state began.
         state_bytes: of its state on the disk.
         checkpoint: the last one.
         busy: the share of time in which its busiest process worked, from 0 to 1.
         bottleneck: the operator that takes the most time, if a process is busy for more than 80 % of it.
-        restarts: by the service, since somebody has started it.
+        restarts: by the service, since the last manual start.
         restart_at: when the service will restart it, if it is ``restarting``.
         last_error: what caused the last restart.
         counters: totals since the state began, such as ``rows_late``, ``rows_untimed`` and ``records_skipped``.
@@ -123,12 +123,12 @@ class StreamSample(Struct, frozen=True):
 
 
 class OperatorLoad(Struct, frozen=True):
-    """Shares of the last ten seconds, from 0 to 1, each in the process that has the largest.
+    """An operator's shares of the last ten seconds, from 0 to 1; each is the maximum over all processes.
 
     Attributes:
         name: ``source``, ``operator``, ``exchange`` (with several workers), ``sink``, ``journal`` or ``snapshot``.
         busy: in which it worked.
-        backpressure: in which it could not, because those behind it in this order worked, or its worker was blocked.
+        backpressure: in which it could not, because downstream operators worked, or its worker was blocked.
     """
 
     name: str
@@ -137,7 +137,7 @@ class OperatorLoad(Struct, frozen=True):
 
 
 class ProcessLoad(Struct, frozen=True):
-    """Where the last ten seconds of a process went.
+    """How a process spent the last ten seconds.
 
     Attributes:
         name: ``stream``, or with several workers ``coordinator``, ``worker 0`` and so on.
@@ -149,7 +149,7 @@ class ProcessLoad(Struct, frozen=True):
 
 
 class StreamPartition(Struct, frozen=True):
-    """How far a followed file was read. ``path`` is another one than ``name`` if the file was rotated."""
+    """How far a followed file was read. ``path`` differs from ``name`` if the file was rotated."""
 
     name: str
     state: str
@@ -161,13 +161,13 @@ class StreamPartition(Struct, frozen=True):
 
 
 class StreamDetail(Stream, kw_only=True):
-    """A stream, with all that it has said.
+    """The full description of a stream.
 
     Attributes:
         traceback: of the user's function that failed.
         rows_in: read since it was started; as ``bytes_in`` and ``rows_out``.
         series: the last two minutes, the oldest first.
-        partitions: as of the last epoch; up to 100 of ``partition_count``, those that hold up the others first.
+        partitions: as of the last epoch; up to 100 of ``partition_count``, those that hold back the watermark first.
     """
 
     command: list[str] = []

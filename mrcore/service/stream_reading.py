@@ -134,9 +134,9 @@ def metrics_of(streams: list[Stream]) -> list[Metric]:
     gauges = (
         ("lag_bytes", "Input that running streams have not read yet.", sum([one.lag_bytes or 0 for one in live])),
         ("watermark_lag_seconds", "How far the oldest watermark of a running stream is behind the clock.", behind),
-        ("late_rows", "Late rows of running streams, since their states began.", sum([one.late_rows for one in live])),
-        ("state_bytes", "States of running streams, on the disk.", sum([one.state_bytes for one in live])),
-        ("busy_ratio", "Share of time in which the busiest process works.", max([0.0, *[one.busy for one in live]])),
+        ("late_rows", "Late rows of running streams, over all runs.", sum([one.late_rows for one in live])),
+        ("state_bytes", "Size of running streams' state on disk.", sum([one.state_bytes for one in live])),
+        ("busy_ratio", "Utilization of the busiest process.", max([0.0, *[one.busy for one in live]])),
     )
     together = [Metric(f"mrcore_stream_{name}", about).set(value) for name, about, value in gauges]
     return [states, *together, *_metrics_of_each(streams[:SERIES_MAX])]
@@ -147,8 +147,8 @@ def _metrics_of_each(streams: list[Stream]) -> list[Metric]:
         return Metric(f"mrcore_stream_{name}", about, "stream", "name")
 
     up = metric("up", "1 if the stream runs.")
-    restarts = metric("restarts_total", "Restarts by the service, since somebody started the stream.")
-    counters = {name: metric(f"{name}_total", f"{about}, since the state began.") for name, about in _COUNTED.items()}
+    restarts = metric("restarts_total", "Restarts by the service since the last manual start.")
+    counters = {name: metric(f"{name}_total", f"{about}, over all runs.") for name, about in _COUNTED.items()}
     for one in streams:
         up.set(int(one.state == RUNNING), one.id, one.name)
         restarts.set(one.restarts, one.id, one.name)

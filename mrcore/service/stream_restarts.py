@@ -163,7 +163,7 @@ class StreamRestarts:
         pending.restarts += 1
         try:
             if find_record(os.fsencode(order.state)) is not None and not os.path.isdir(order.state):
-                raise Refusal(409, "state_gone", f"its state is gone: {order.state}: start it by hand to begin anew")
+                raise Refusal(409, "state_gone", f"its state is gone: {order.state}: start it manually, from scratch")
             counts = {"restarts": pending.restarts, "restarts_total": order.restarts_total + 1}
             await self._restart(folder, replace(order, **counts, last_error=end.error))
         except (Refusal, OSError) as error:
@@ -182,7 +182,7 @@ def _cause(status: int, stream: StreamDetail | None) -> str:
         hint = ", perhaps for lack of memory" if -status == signal.SIGKILL else ""
         return f"its process was killed by signal {-status}{hint}: see its log"
     if status > 0:
-        return f"its process has ended with status {status}: see its log"
+        return f"its process exited with status {status}: see its log"
     return (stream.error if stream else None) or ""
 
 

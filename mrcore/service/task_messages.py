@@ -23,8 +23,8 @@ class AttemptFilter(Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         phase: such as ``map``.
         task: such as ``p0.0.17``: step, stage and number.
-        sort: by default, the order in which they began.
-        cursor: ``next`` of the page before.
+        sort: by default, in start order.
+        cursor: ``next`` of the previous page.
     """
 
     phase: _Short | None = None
@@ -40,7 +40,7 @@ class Attempt(Struct):
     """One run of one task.
 
     Attributes:
-        memory: the most bytes that it held.
+        memory: its peak memory in bytes.
         why_slow: what makes it slower than most of its stage; empty: it is not.
     """
 
@@ -63,7 +63,7 @@ class Attempt(Struct):
 
 
 class AttemptPage(Struct):
-    """Some of the ``total`` attempts that fit."""
+    """A page of the ``total`` matching attempts."""
 
     attempts: list[Attempt]
     next: str | None
@@ -72,7 +72,7 @@ class AttemptPage(Struct):
 
 
 class TaskPage(Struct):
-    """Some of the ``total`` tasks that have begun and fit, each as its committed attempt, or else its last one."""
+    """A page of the ``total`` matching tasks that have started, each as its committed attempt, or else its last one."""
 
     tasks: list[Attempt]
     next: str | None
@@ -84,10 +84,10 @@ class Stage(Struct):
     """The tasks of one kind in one step.
 
     Attributes:
-        id: begins the names of its tasks.
+        id: the prefix of its task IDs.
         outcomes: how many attempts have each.
         median_s: of committed attempts; of a sample, if there are more than 65,536.
-        partitions: the bytes that each task read; of more than 256 tasks, the most in each 256th of them.
+        partitions: the bytes that each task read; with more than 256 tasks, the maximum of each of 256 buckets.
         skew: the most bytes that a task read, as a multiple of the median; 0: that is not known.
     """
 
@@ -142,7 +142,7 @@ class AttemptError(Struct):
 
 
 class Errors(Struct):
-    """What has ended the job, and up to 100 different errors of its attempts, the most frequent first."""
+    """The error that failed the job, and up to 100 different errors of its attempts, the most frequent first."""
 
     error: str | None
     traceback: str
@@ -159,7 +159,7 @@ class Window(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Bar(Struct):
-    """An attempt in a time line. ``lane`` is an index of ``lanes``."""
+    """An attempt in a timeline. ``lane`` is an index of ``lanes``."""
 
     task: str
     phase: str
@@ -171,7 +171,7 @@ class Bar(Struct):
 
 
 class Timeline(Struct):
-    """The attempts in a window of time. Its size has a bound, however many there are.
+    """The attempts in a window of time. The response size is bounded.
 
     Attributes:
         end_s: of the job, or now.

@@ -72,7 +72,7 @@ class ViewShelf:
             raise Refusal(404, "no_view", f"no view {name[:200]}{did_you_mean(name[:200], self._folders)}: {remedy}")
         if len(folders) > 1:
             where = ", ".join(map(shown, folders))
-            raise Refusal(409, "several_views", f"several views of one name: {where}: give one of them another name")
+            raise Refusal(409, "several_views", f"duplicate view name: {where}: rename one of them")
         if name not in self._open:
             self._open[name] = ServedView(folders[0])
         return self._open[name].now()

@@ -72,5 +72,5 @@ def microseconds_of(time: Any) -> int:
             )
         return (time.astimezone(datetime.UTC).replace(tzinfo=None) - _EPOCH) // _MICROSECOND
     if isinstance(time, bool) or not isinstance(time, int):
-        raise UsageError(f"{time!r} is no time: write microseconds since 1970, or a datetime with a zone")
+        raise UsageError(f"{time!r} is not a time: write microseconds since 1970, or a datetime with a zone")
     return time

@@ -76,7 +76,7 @@ def _apply_to_register(value: Hashable, action: tuple[Any, ...]) -> tuple[Any, H
             return None, new
         case ("cas", expected, new):
             return value == expected, new if value == expected else value
-    raise ValueError(f"no action of a register: {action!r}")
+    raise ValueError(f"not a register operation: {action!r}")
 
 
 REGISTER = Model(None, _apply_to_register, lambda action, result: action[0] == "get" or result is False)

@@ -46,7 +46,7 @@ def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
     """Returns a dataset for a :class:`StreamDriver`, whose rows have these columns, by name and type.
 
     Raises:
-        UsageError: there is no column, or no such type.
+        UsageError: there are no columns, or a type is unknown.
     """
     if not isinstance(columns, dict) or not columns:
         raise UsageError(f"stream_source(columns={columns!r}): write a dict of types, such as {{'user': str}}")
@@ -54,22 +54,22 @@ def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
 
 
 class StreamDriver:
-    """Plays rows to a dataset that begins at :func:`stream_source` and has a ``window()`` with aggregates.
+    """Feeds test rows to a dataset that is built on :func:`stream_source` and has a ``window()`` with aggregates.
 
-    Times are microseconds since 1970, or datetimes with a zone. Partitions have numbers from 0 on; one exists from the
+    Times are microseconds since 1970, or datetimes with a zone. Partitions are numbered from 0; one exists from the
     first call that names it.
 
     Raises:
-        UsageError: the dataset has other steps than rows, windows and functions of single rows.
+        UsageError: the dataset has transformations other than row operations, windows and per-row functions.
     """
 
     def __init__(self, dataset: Dataset[Any]) -> None:
         if not isinstance(dataset, Dataset):
-            raise UsageError(f"StreamDriver({dataset!r}): a dataset that begins at mrcore.testing.stream_source()")
+            raise UsageError(f"StreamDriver({dataset!r}): pass a dataset built on mrcore.testing.stream_source()")
         steps = row_steps(state_columns(dataset.plan))
         self._before, source = steps_behind(steps.before, Table, [])
         if not isinstance(source, Table) or source.paths != (PLAYED,):
-            raise UsageError("StreamDriver: a dataset that begins at mrcore.testing.stream_source()")
+            raise UsageError("StreamDriver: pass a dataset built on mrcore.testing.stream_source()")
         self._columns, self._has_finished = source.columns, False
         self._between, self._after = steps.between, steps.after
         windows, groups = steps.windows, steps.groups
@@ -89,14 +89,14 @@ class StreamDriver:
         self._rows: list[tuple[tuple[int, Any], dict[str, Any]]] = []  # each with what it is sorted by
 
     def push(self, value: Any, *, time: int | datetime.datetime | None = None, partition: int = 0) -> None:
-        """Gives the next element of a partition to the program.
+        """Feeds the next row of a partition to the program.
 
         Args:
             value: a row; columns that it lacks are None. A datetime without a zone is in UTC there, as in files.
-            time: when it happened; by default as its column of ``with_time()`` says.
+            time: the event time; by default the value of its ``with_time()`` column.
 
         Raises:
-            UsageError: the row or the time is none, or :meth:`finish` was called.
+            UsageError: the row or the time is invalid, or :meth:`finish` was called.
         """
         given, read = None if time is None else microseconds_of(time), row_of(value, self._columns)
         if len(value) < len(read):
@@ -126,7 +126,7 @@ class StreamDriver:
         return bool(is_new)
 
     def advance(self, partition: int = 0, *, to: int | datetime.datetime) -> None:
-        """Moves the watermark of a partition: no row up to this time is expected there any more. It never falls."""
+        """Advances a partition's watermark: no more rows up to this time are expected. It never moves back."""
         floor = min(microseconds_of(to), TIME_MAX - 1)
         clock = self._clock(partition)
         clock.raise_floor(floor)
@@ -134,7 +134,7 @@ class StreamDriver:
         self._pass()
 
     def idle(self, partition: int = 0, *, silence: str | Timedelta = "0s") -> None:
-        """Says that no row has come in a partition for so long, so that it holds the others up no more."""
+        """Marks a partition as idle for this long, so that it stops holding back the watermark."""
         clock, rested = self._clock(partition), parse_duration(silence, "silence")
         clock.believe_last()
         self._watermarks.change(f"{partition:09}", "advanced", clock.watermark)
@@ -151,15 +151,14 @@ class StreamDriver:
         self._take(self._windows.advance(TIME_MAX))
 
     def rows(self) -> list[dict[str, Any]]:
-        """Returns the rows that have come out since the last call, by the end of their windows and by key, and those of
-        one window and key as they came.
+        """Returns the rows emitted since the last call, ordered by window end, key and time of emission.
 
         Each has ``window_start``, ``window_end``, the columns of the key, the aggregates, and ``pane``: ``on_time``, or
         ``late`` for the new value of a window that had a row before. A row of a session that has grown also has
-        ``replaces``, the bounds of the windows whose rows it takes the place of.
+        ``replaces``, the bounds of the windows whose rows it replaces.
 
         With ``window(..., early=)``, windows that are open and have changed since the last call give a row, too, whose
-        ``pane`` is ``early``. A test has no clock: each call stands for the end of that time.
+        ``pane`` is ``early``. A test has no clock: each call counts as the end of that interval.
         """
         if self._has_early and not self._has_finished:
             self._take(self._windows.look())
@@ -173,7 +172,7 @@ class StreamDriver:
 
     def _clock(self, partition: int) -> PartitionClock:
         if self._has_finished:
-            raise UsageError("the stream has finished: make another StreamDriver, or call finish() behind all rows")
+            raise UsageError("the stream has finished: make another StreamDriver, or call finish() after the last row")
         whole_number(partition, 0, "partition")
         if partition not in self._clocks:
             disorder, future = [None if one < 0 else one for one in (self._step.disorder, self._step.future)]

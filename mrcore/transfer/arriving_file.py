@@ -76,13 +76,13 @@ class ArrivingFile:
         digest = self._wanted.digest
         if self._wanted.partition == WHOLE:
             if digest and output_digest(self._part) != digest:
-                raise CorruptionError(f"a fetched file is not what workers have agreed on: {shown(self.path)}")
+                raise CorruptionError(f"a fetched file differs from the verified result: {shown(self.path)}")
         else:
             if digest:
                 check_slice(self._part, self._wanted.partition, self.proof, digest)
             with RunReader(self._part) as reader:
                 if any(segment.partition != self._wanted.partition for segment in reader.check_footer()):
-                    raise CorruptionError(f"a fetched slice is one of another partition: {shown(self.path)}")
+                    raise CorruptionError(f"a fetched slice belongs to another partition: {shown(self.path)}")
         if self._sync:
             with writing(self.path):
                 sync_file(self._part)

@@ -216,5 +216,5 @@ class FetchConnection:
 
 def _some(count: int) -> int:
     if not count:
-        raise ProtocolError("the holder ended the connection")
+        raise ProtocolError("the serving worker closed the connection")
     return count

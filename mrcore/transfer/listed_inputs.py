@@ -70,7 +70,7 @@ def answer_input(out: Outgoing, end: ServerEnd, request: Request, files: Sequenc
     """
     fetch, (number, *others) = request.fetch, request.fetch.names
     if others or not number.isdecimal() or int(number) >= len(files) or fetch.partition >= _BYTES:
-        raise InputError("a request for no file of the list")
+        raise InputError("a request for a file that is not in the list")
     file, has_begun = files[int(number)], False
     try:
         with open_input(file.path, file.state) as fd:

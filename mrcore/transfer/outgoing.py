@@ -64,5 +64,5 @@ class Outgoing:
 
 def _more(count: int) -> int:
     if not count:
-        raise InputError("a file became shorter while it was sent")
+        raise InputError("a file was truncated while it was sent")
     return count

@@ -134,8 +134,8 @@ class PartReader:
                 is_round = failures % len(self._addresses) == 0
                 if len(lacking) == len(self._addresses) or (is_round and time.monotonic() >= give_up):
                     raise InputError(
-                        f"cannot read: {shown(self._path)}: no worker gives it: {error}: see if 'mrcore cluster ls' "
-                        "still has it, and start the workers that have its parts"
+                        f"cannot read: {shown(self._path)}: no worker serves it: {error}: check that 'mrcore cluster "
+                        "ls' still lists it, and start the workers that hold its parts"
                     ) from error
             except MrcoreError:
                 self._hang_up()

@@ -184,7 +184,7 @@ class DataLine:
         """Fills the beginning of a buffer with the bytes that are there, and returns how many: at least one."""
         count = self._peer.recv_into(view)
         if not count:
-            raise ProtocolError("it ended the connection")
+            raise ProtocolError("it closed the connection")
         return count
 
     def close(self) -> None:

@@ -214,7 +214,7 @@ class SegmentServer:
 
     def _listen(self, peer: socket.socket, end: ServerEnd, told: Told) -> None:
         if told.key not in self._members.values():
-            raise AuthenticationError("somebody who may only read outputs speaks like a member")
+            raise AuthenticationError("a peer with read-only access sent a membership message")
         if told.body:
             process_clock().receive(told.stamp)
             self._hear(told.body)

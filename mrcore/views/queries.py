@@ -50,7 +50,7 @@ class ViewQuestion(NamedTuple):
 
 
 class ViewAsOf(msgspec.Struct, frozen=True):
-    """What an answer is made of.
+    """The snapshot that a response was read from.
 
     Attributes:
         version: of the view; each switch makes a new one.
@@ -66,11 +66,11 @@ class ViewAsOf(msgspec.Struct, frozen=True):
 
 
 class ViewRows(msgspec.Struct, frozen=True):
-    """Rows of a view, all as of one moment.
+    """Rows of a view, all from one snapshot.
 
     Attributes:
         rows: of counts and other pairs, each has ``key`` and ``value``.
-        next: ``after`` of the question for the rows that follow; null: none follow.
+        next: the ``after`` value that requests the next page; null: there is none.
     """
 
     name: str
@@ -88,7 +88,7 @@ class ViewParts(msgspec.Struct, frozen=True):
 
 
 class ViewFacts(msgspec.Struct, frozen=True):
-    """What a view is.
+    """The description of a view.
 
     Attributes:
         switched: when this version became the current one.

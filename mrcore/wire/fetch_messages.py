@@ -159,7 +159,7 @@ class Request(NamedTuple):
             ProtocolError: it is none that wants something.
         """
         if not isinstance(self.asked, Fetch):
-            raise ProtocolError("somebody gives bytes where none are taken")
+            raise ProtocolError("unexpected upload on a read-only data connection")
         return self.asked
 
 
@@ -219,7 +219,7 @@ def nonce_of(greeting: bytes) -> bytes:
         ProtocolError: it is none.
     """
     if greeting[: len(MAGIC)] != MAGIC:
-        raise ProtocolError(f"the peer does not speak this version of the data port ({greeting[: len(MAGIC)]!r})")
+        raise ProtocolError(f"the peer does not use this version of the data port protocol ({greeting[:len(MAGIC)]!r})")
     return greeting[len(MAGIC) :]
 
 
@@ -293,10 +293,10 @@ class ReaderEnd:
         asked, head = self._asked[0], data[: _HEAD.size]
         seal = self._seals.of_answer(self._key, asked.number, asked.place, head)
         if not hmac.compare_digest(seal, data[_HEAD.size :]):
-            raise AuthenticationError("an answer of the data port does not prove that its sender holds the job's key")
+            raise AuthenticationError("a data port response is not authenticated with the job's key")
         number, value = _HEAD.unpack(head)
         if number not in asked.kinds or value > INT64_MAX:
-            raise ProtocolError(f"the data port has no answer of kind {number}")
+            raise ProtocolError(f"unknown data port response kind {number}")
         behind = bytes_behind(value, asked.offset, asked.left) if number == Kind.FILE else 0
         answer = Answer(asked.number, asked.place, Kind(number), value, behind)
         self._pass(asked, answer)
@@ -350,7 +350,7 @@ class ServerEnd:
         # Without a key the work is the same, so nobody learns from its time which jobs there are.
         seal = seals.of_request(key or bytes(KEY_BYTES), self._count, payload)
         if not hmac.compare_digest(seal, mac) or key is None:
-            raise AuthenticationError("a request does not prove that its sender holds the job's key")
+            raise AuthenticationError("a request is not authenticated with the job's key")
         self._count += 1
         if isinstance(message, Tell):
             return Told(self._count - 1, message.body, key, message.stamp)

@@ -125,7 +125,7 @@ def encode_hello(hello: Hello) -> bytes:
     identity = hello.identity.encode("utf-8", "surrogatepass")
     if not _is_identity(identity):
         said = shown(hello.identity[:80])
-        raise UsageError(f"identity {said}: give 1 to {IDENTITY_BYTES_MAX} printable ASCII characters, no blanks")
+        raise UsageError(f"identity {said}: use 1 to {IDENTITY_BYTES_MAX} printable ASCII characters, no spaces")
     assert len(hello.nonce) == NONCE_BYTES
     head = _HELLO.pack(_KIND_HELLO, hello.role.value, *hello.versions.oldest, *hello.versions.newest, hello.nonce)
     return head + identity
@@ -156,14 +156,14 @@ def decode_greeting(payload: bytes) -> Hello | Proof | Refusal:
     if kind == _KIND_REFUSAL and len(payload) == _REFUSAL.size:
         _, reason, *numbers = _REFUSAL.unpack(payload)
         return Refusal(reason, _decode_versions(*numbers))
-    raise ProtocolError(f"the handshake has no message of kind {kind} and {len(payload)} bytes")
+    raise ProtocolError(f"invalid handshake message of kind {kind} and {len(payload)} bytes")
 
 
 def _decode_hello(payload: bytes) -> Hello:
     _, role, *numbers, nonce = _HELLO.unpack_from(payload)
     identity = payload[_HELLO.size :]
     if role not in _ROLES:
-        raise ProtocolError(f"a hello of role {role}: there is none")
+        raise ProtocolError(f"a hello with unknown role {role}")
     if not _is_identity(identity):
         raise ProtocolError("a hello with an identity that is too long or not printable")
     return Hello(_ROLES[role], identity.decode("ascii"), _decode_versions(*numbers), nonce)
@@ -172,7 +172,7 @@ def _decode_hello(payload: bytes) -> Hello:
 def _decode_versions(*numbers: int) -> Versions:
     versions = Versions(Version(*numbers[:2]), Version(*numbers[2:]))
     if versions.oldest > versions.newest:
-        raise ProtocolError(f"versions {versions}: the first is the newer one")
+        raise ProtocolError(f"invalid version range {versions}: the first is the newer one")
     return versions
 
 

@@ -246,7 +246,7 @@ class Handshake:
             return data[len(found) :]
         if len(found) == len(due) and due[:-1] == found[:-1]:
             raise ProtocolError(
-                f"the peer's handshake has layout {found[-1]}, ours {MAGIC[-1]}: install the same mrcore on both sides"
+                f"the peer uses handshake format {found[-1]}, not {MAGIC[-1]}: install the same mrcore on both sides"
             )
         raise ProtocolError(f"the peer does not speak mrcore's protocol ({found!r}): check address and port")
 
@@ -286,17 +286,17 @@ def error_of(
         case Event.HELLO_REFLECTED if peer and peer.role.dials is own.role.dials:
             return AuthenticationError(f"the peer is a {title}: connect workers and drivers to a coordinator")
         case Event.HELLO_REFLECTED:
-            return AuthenticationError(f"{name} sent our own nonce back: somebody between the two plays with the words")
+            return AuthenticationError(f"{name} sent our own nonce back: possible reflection attack")
         case Event.PROOF_FAILED:
-            return AuthenticationError(f"{name} does not hold our token: start both sides with the same one")
+            return AuthenticationError(f"{name} has a different token: start both sides with the same one")
         case Event.ENDED:
-            return AuthenticationError(f"{name} closed the connection before it proved who it is: see its messages")
+            return AuthenticationError(f"{name} closed the connection before it authenticated: see its log")
         case Event.EXPIRED:
-            return AuthenticationError(f"{name} did not prove who it is in time: check address and network")
+            return AuthenticationError(f"{name} did not authenticate in time: check address and network")
         case Event.EXHAUSTED:
-            return AuthenticationError(f"{name} sent more than {STEPS_MAX} pieces and did not prove who it is")
+            return AuthenticationError(f"{name} sent more than {STEPS_MAX} fragments without authenticating")
         case _:
-            return ProtocolError(f"{name} sent a part of the handshake that was not due")
+            return ProtocolError(f"{name} sent a handshake message out of order")
 
 
 def _versions_error(name: str, title: str, theirs: Versions, own: Hello) -> ProtocolError:
@@ -314,4 +314,4 @@ def _refusal_error(name: str, title: str, refusal: Refusal, own: Hello) -> Authe
         return AuthenticationError(f"{name} refused our token: start both sides with the same one")
     if refusal.reason == Reason.ROLE:
         return AuthenticationError(f"{name} refused us: connect workers and drivers to a coordinator")
-    return ProtocolError(f"{name} refused us, reason {refusal.reason}, which is unknown here: install the same release")
+    return ProtocolError(f"{name} refused us with unknown reason {refusal.reason}: install the same release")

@@ -6,7 +6,7 @@ import msgspec
 
 from mrcore.wire.cluster_fields import Text
 
-NOBODY_LEADS = "no coordinator leads: more than half of them must be up, and reach each other"
+NOBODY_LEADS = "no coordinator is the leader: a majority must be up and able to reach each other"
 
 
 class LedBy(msgspec.Struct, frozen=True, array_like=True, tag="led_by"):

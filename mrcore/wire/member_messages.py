@@ -86,14 +86,14 @@ class SpeakingEnd:
             if len(self._heard) < ANSWER_BYTES:
                 return Step(State.PROVED)
             if not hmac.compare_digest(self._heard, self._seals.answer(self._key, 0, 0, Kind.HEARD, 0)):
-                raise AuthenticationError("it does not have the key of our cluster: it may belong to another one")
+                raise AuthenticationError("it does not have this cluster's key: it may belong to another cluster")
         except (AuthenticationError, ProtocolError) as error:
             return Step(State.REFUSED, error=error)
         return Step(State.AUTHENTICATED, peer=Peer(Role.WORKER, "member", SPOKEN.newest, is_newer=False))
 
     def handle_end(self) -> Step:
         """Takes the end of the stream."""
-        why = "it does not take us for a member: it may belong to another cluster"
+        why = "it does not accept us as a member: it may belong to another cluster"
         return Step(State.REFUSED, error=AuthenticationError(why))
 
     def handle_time(self, now_ns: int) -> Step:

@@ -18,7 +18,7 @@ def test_a_full_disk_is_met_with_an_option_that_a_coordinator_has(tmp_path, monk
     def start(options):
         if moment == "at the start":
             raise full
-        options.note(f"the coordinator ends: {full}")
+        options.note(f"the coordinator is stopping: {full}")
         return 1
 
     monkeypatch.setattr(server, "ClusterServer", start)

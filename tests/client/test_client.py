@@ -121,7 +121,7 @@ def test_a_token_goes_only_where_it_is_safe(service, monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_STATE_HOME", service.env["XDG_STATE_HOME"])
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     assert mr.Client().is_local
-    with pytest.raises(mr.InputError, match="no token"):
+    with pytest.raises(mr.InputError, match="no service token"):
         mr.Client("http://127.0.0.1:1")
     with pytest.raises(mr.UsageError, match="in the clear"):
         mr.Client("http://jobs.example.org", token_file=service.state / "token")

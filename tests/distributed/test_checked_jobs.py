@@ -89,8 +89,8 @@ def test_readers_refuse_bytes_on_which_nobody_agreed(tmp_path):
             lines = lines_of([result.output for half, result in found if half == 1])
         assert sorted(lines) == work.answer()
         assert cluster.workers[0].swapped
-        said = [note for note in cluster.notes if "other bytes of" in note]  # none if the lot gave it no output to hold
-        assert all(f"worker {cluster.workers[0].name} gives" in note for note in said)
+        said = [note for note in cluster.notes if "verified result" in note]  # none if it happens to hold no output
+        assert all(f"worker {cluster.workers[0].name} serves" in note for note in said)
 
 
 @pytest.mark.slow
@@ -124,5 +124,5 @@ def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_ref
 def test_output_in_several_folders_is_refused(tmp_path):
     (spec,) = Work(tmp_path).map_specs(1)
     spec = type(spec)(0, spec.source, spec.operators, PartWrite(folders=("a",)), CHECKED_BYTES)
-    with pytest.raises(UsageError, match="several folders"):
+    with pytest.raises(UsageError, match="single output folder"):
         check_targets([spec])

@@ -185,7 +185,7 @@ def test_a_worker_with_a_copy_of_a_directory_is_told_so_and_does_not_disturb_the
     with cluster.executor(work.folder) as executor:
         parts = [result.output for half, result in executor.run(work.count_step(6)) if half == 1]
     assert lines_of(parts) == work.answer()
-    assert not any("all attempts end" in note for note in cluster.notes)
+    assert not any("stopping all attempts" in note for note in cluster.notes)
 
 
 def test_a_worker_that_nobody_can_fetch_from_is_told_so_and_gets_no_task(cluster, tmp_path):

@@ -21,7 +21,7 @@ def test_a_result_that_does_not_parse_fails_the_job(tmp_path):
 
     link.say = lie
     work = Work(tmp_path / "job")
-    with pytest.raises(MrcoreError, match="a message of the cluster"), cluster.executor(work.folder) as executor:
+    with pytest.raises(MrcoreError, match="message from the cluster"), cluster.executor(work.folder) as executor:
         list(executor.run(work.count_step(2)))
     assert worker_pool().loop.is_alive
     cluster.close()

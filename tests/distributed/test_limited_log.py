@@ -12,4 +12,4 @@ def test_lines_that_come_too_fast_are_counted_and_left_out():
     now[0] += 1
     log("a")
     log("b")
-    assert lines[LINES_MAX:] == ["a (7 lines before this one were left out)", "b"]
+    assert lines[LINES_MAX:] == ["a (7 earlier lines were suppressed)", "b"]

@@ -142,7 +142,7 @@ def test_workers_read_a_growing_log_as_it_was_planned(cluster, tmp_path, monkeyp
 def test_a_chosen_data_port_is_not_swapped_for_another(tmp_path, monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as other:
         monkeypatch.setenv("MRCORE_DATA_PORT", str(other.getsockname()[1]))
-        with pytest.raises(mr.MrcoreError, match="another program listens there"):
+        with pytest.raises(mr.MrcoreError, match="the address is in use"):
             open_data_port(os.fsencode(tmp_path), socket.AF_INET, "127.0.0.1", chosen_data_port(), or_next=False)
     with pytest.raises(mr.UsageError, match="--data-port: '70000'"):
         chosen_data_port(70000)

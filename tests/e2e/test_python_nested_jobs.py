@@ -34,7 +34,7 @@ def test_a_job_started_by_a_module_that_a_worker_imports(shell):
     shell.write("script.py", UNGUARDED)
     shell.write("job.py", LATE)
     done = shell.run("run", "job.py", "in", "-o", "out", "-j", "1")
-    assert done.failed(2, 'put the start of a job under if __name__ == "__main__":')
+    assert done.failed(2, 'start jobs under if __name__ == "__main__":')
     assert not (shell.folder / "out").exists()
 
 

@@ -57,4 +57,4 @@ def test_an_error_comes_back_as_the_kind_it_was(name, text):
 def test_a_defect_is_called_one(name):
     error = error_of(name, "IndexError: 3", "trace")
     assert type(error) is MrcoreError
-    assert "defect of mrcore: IndexError: 3" in str(error)
+    assert "internal error in a task: IndexError: 3" in str(error)

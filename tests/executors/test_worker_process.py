@@ -206,7 +206,7 @@ def test_a_worker_starts_no_workers(monkeypatch):
         name = "mrcore.executors.worker"
 
     monkeypatch.setattr(sys.modules["__main__"], "__spec__", Spec())
-    with pytest.raises(UsageError, match='put the start of a job under if __name__ == "__main__":'):
+    with pytest.raises(UsageError, match='start jobs under if __name__ == "__main__":'):
         check_not_worker()
 
 

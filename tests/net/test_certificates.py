@@ -40,7 +40,7 @@ def test_the_command_makes_one_that_is_kept(tmp_path, only_openssl):
 
 def test_without_both_the_error_names_both(tmp_path, monkeypatch, only_openssl):
     monkeypatch.setenv("PATH", "")
-    with pytest.raises(MrcoreError, match=r"pip install 'mrcore\[cluster\]'.*openssl"):
+    with pytest.raises(MrcoreError, match=r"pip install '\.\[cluster\]'.*openssl"):
         own_certificate(os.fsencode(tmp_path))
     assert os.listdir(tmp_path) == []
 
@@ -53,7 +53,7 @@ def test_given_files_have_to_belong_together_and_to_be_a_secret(tmp_path):
     other = (tmp_path / "b" / os.fsdecode(NAME)).read_text()
     chain.write_text("-----BEGIN CERTIFICATE" + certificate + other[other.index("-----BEGIN CERTIFICATE") :])
     assert given_certificate(os.fsencode(chain), first_key).binding == first.binding
-    with pytest.raises(InputError, match=r"cannot use certificate and key: .*chain\.pem and .*belong together"):
+    with pytest.raises(InputError, match=r"cannot use certificate and key: .*chain\.pem and .*matching pair"):
         given_certificate(os.fsencode(chain), second_key)
     os.chmod(first_key, 0o644)
     with pytest.raises(InputError, match="secret file is accessible to other users"):

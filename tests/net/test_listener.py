@@ -70,7 +70,7 @@ def test_another_token_is_refused_and_an_old_one_as_soon_as_its_line_is_gone(gro
     error = ground.errors.pop()
     assert type(error) is AuthenticationError
     assert f"{ground.listener.addresses[0]}: the coordinator the-cluster refused our token" in str(error)
-    assert "the worker somebody does not hold our token" in ground.notes[0]
+    assert "the worker somebody has a different token" in ground.notes[0]
 
     (tmp_path / "old").write_bytes((tmp_path / "token").read_bytes())
     (tmp_path / "old").chmod(0o600)
@@ -113,7 +113,7 @@ def test_who_relays_the_words_of_both_sides_gets_no_proof_that_holds(tmp_path):
         told = worker.handle_bytes(carry(answer.send, back), 0)
         said = told.send
     assert worker.state is coordinator.state is State.REFUSED
-    assert "does not hold our token" in str(answer.error)
+    assert "has a different token" in str(answer.error)
     assert "refused our token" in str(told.error)
 
 
@@ -124,7 +124,7 @@ def test_a_pin_is_one_certificate(ground):
     ground.loop.until(lambda: ground.connected)
     ground.dial(pin=UNBOUND)
     ground.loop.until(lambda: ground.errors)
-    assert "not the one of --pin" in str(ground.errors[0])
+    assert "does not match --pin" in str(ground.errors[0])
     with pytest.raises(UsageError, match="not a pin: 'sha256:77': write"):
         parse_pin("sha256:77")
 
@@ -148,7 +148,7 @@ def test_one_who_does_not_answer_is_given_up(ground):
         ground.loop.turn(1000)
         assert 5 < dialler.timeout_s <= 10, "TCP has connected"
         dialler.tick(dialler._deadline_ns)
-    assert "the coordinator did not prove who it is in time" in str(ground.errors[0])
+    assert "the coordinator did not authenticate in time" in str(ground.errors[0])
     assert dialler.timeout_s is None
 
 
@@ -160,7 +160,7 @@ def test_one_who_speaks_another_protocol_is_named(ground):
         ground.loop.until(lambda: ground.errors)
         link.close()
     assert type(ground.errors[0]) is ProtocolError
-    assert "does not speak TLS 1.3" in str(ground.errors[0])
+    assert "TLS 1.3 handshake failed" in str(ground.errors[0])
 
 
 def test_other_machines_need_tls_or_a_port_for_data_that_is_said_to_be_plain(ground):
@@ -170,7 +170,7 @@ def test_other_machines_need_tls_or_a_port_for_data_that_is_said_to_be_plain(gro
         Listener(everywhere, Security(None), *rest)
     for where, security in ((everywhere, Security(None, is_plain_data=True)), (HERE, Security(None))):
         made = Listener(where, security, *rest)
-        assert "without TLS: whoever hears the network reads what is sent" in made.notes[0]
+        assert "without TLS: traffic can be read on the network" in made.notes[0]
         made.close()
     assert ground.certificate.pin in ground.listener.notes[0]
 
@@ -178,7 +178,7 @@ def test_other_machines_need_tls_or_a_port_for_data_that_is_said_to_be_plain(gro
 def test_a_second_worker_serves_its_data_at_the_next_free_port(ground, monkeypatch):
     taken = int(ground.listener.addresses[0].rpartition(":")[2])
     rest = (Security(ground.certificate), None, ground.loop.watch, None, None)
-    with pytest.raises(MrcoreError, match=f"cannot listen: 127.0.0.1:{taken}: another program listens there"):
+    with pytest.raises(MrcoreError, match=f"cannot listen: 127.0.0.1:{taken}: the address is in use"):
         Listener([Address("127.0.0.1", taken)], *rest)
     monkeypatch.setattr(listening, "DATA_PORT", taken)
     second = Listener([Address("127.0.0.1", taken)], *rest)

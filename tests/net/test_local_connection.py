@@ -100,7 +100,7 @@ def test_one_who_takes_nothing_is_given_up(ends, monkeypatch):
     monkeypatch.setattr(sys.modules[type(ends.connection).__module__], "QUEUE_BYTES_MAX", 2 * len(LARGE))
     ends.connection.send(LARGE)
     ends.connection.send(LARGE)
-    with pytest.raises(OSError, match="a worker takes nothing"):
+    with pytest.raises(OSError, match="a worker does not read"):
         ends.connection.send(LARGE)
 
 

@@ -114,7 +114,7 @@ def test_a_side_that_takes_too_little_is_cut_off_at_once(listening, monkeypatch)
     monkeypatch.setattr(tcp, "QUEUE_BYTES_MAX", 8 << 20)
     with socket.create_connection(listening.getsockname()):
         connection = accept(listening)
-        with pytest.raises(OSError, match="takes nothing"):
+        with pytest.raises(OSError, match="does not read"):
             while True:
                 connection.send(bytes(1 << 20))
         assert (connection.end, len(connection._queue), connection._link.fileno()) == (End.SILENT, 0, -1)

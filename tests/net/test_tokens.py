@@ -66,7 +66,7 @@ def test_a_secret_may_come_through_a_pipe():
     (b"# only a comment", "no token: here"),
     (b"\nsecret word", "no token: line 2 of here"),
     (OLD + b" " + NEW, "no token: line 1 of here"),
-    (OLD[:-1], "a token that is not whole: line 1 of here"),
+    (OLD[:-1], "an incomplete token: line 1 of here"),
     (b"\n".join([OLD, NEW, new_token(JOIN)]), "too many join tokens: here"),
 ])  # fmt: skip
 def test_what_is_no_token_is_refused_and_not_shown(text, why):

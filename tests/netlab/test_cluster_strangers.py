@@ -61,7 +61,7 @@ def test_who_stands_between_gets_no_proof_and_the_job_runs_without_him(cluster, 
     caught.reset_connections("dst", centre.address)
     between.join()
     until(lambda: "the coordinator refused our token" in cluster.log(caught))
-    until(lambda: f"the worker {cluster.name(caught)} does not hold our token" in cluster.log(centre))
+    until(lambda: f"the worker {cluster.name(caught)} has a different token" in cluster.log(centre))
     assert cluster.check(cluster.start(*COUNT_WORDS)).charged == 0
     caught.room.configure("ip", "route", "del", centre.address)
     cluster.restart(caught)

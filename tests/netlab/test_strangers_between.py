@@ -65,5 +65,5 @@ def test_who_stands_between_with_a_certificate_of_his_own_gets_no_proof_that_hol
     thread.join()
     assert type(centre.errors[0]) is AuthenticationError
     assert "refused our token" in str(centre.errors[0])
-    assert "does not hold our token" in centre.notes[0]
+    assert "has a different token" in centre.notes[0]
     assert not (centre.admitted or centre.connected)

@@ -126,7 +126,7 @@ class RunningService:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
             time.sleep(0.01)
-        assert "defect" not in self.log and "Traceback" not in self.log, self.log
+        assert "internal error" not in self.log and "Traceback" not in self.log, self.log
 
     def connect(self):
         if self.tls is not None:

@@ -144,7 +144,7 @@ def test_the_history_outlives_the_database(start, trouble):
             file.write(b"\xff" * 20_000)
     service.start()
     wait_for(lambda: service.ask("GET", "/readyz").status == 200)
-    assert trouble in service.log and "jobs that waited, tokens and the audit log are lost" in service.log
+    assert trouble in service.log and "queued jobs, tokens and the audit log are lost" in service.log
     (listed,) = service.get("jobs?search=kept")["jobs"]
     assert listed == {name: job[name] for name in listed} and service.ask("GET", "me", token=old).status == 401
 
@@ -160,7 +160,7 @@ def test_a_damaged_row_costs_at_most_its_own_job(start):
     service.start()
     wait_for(lambda: service.ask("GET", "/readyz").status == 200 and service.get("jobs")["total"] == 2)
     assert [(one["id"], one["state"]) for one in service.get("jobs")["jobs"]] == [(kept, "queued"), (held, "running")]
-    assert f"job {lost} waited" in service.log
+    assert f"job {lost} was queued" in service.log
 
 
 @pytest.mark.slow

@@ -223,10 +223,10 @@ def liar():
 @pytest.mark.parametrize(
     ("make", "said"),
     [
-        (lambda: zip_of(("../escaped", b"")), "no path inside"),
-        (lambda: zip_of(("/absolute", b"")), "no path inside"),
+        (lambda: zip_of(("../escaped", b"")), "not a path inside"),
+        (lambda: zip_of(("/absolute", b"")), "not a path inside"),
         (link, "a link"),
-        (lambda: zip_of(("zeros", bytes(8 << 20))), "unpack to"),
+        (lambda: zip_of(("zeros", bytes(8 << 20))), "decompress to"),
         (liar, "damaged"),
         (lambda: zip_of(*[(str(number), b"") for number in range(10_001)], method=0), "10,000 entries"),
         (lambda: zip_of(method=zipfile.ZIP_BZIP2), "another method"),

@@ -62,7 +62,7 @@ def test_views_that_are_switched_damaged_doubled_and_removed(served):
     next((many / "changing").glob("batch-*")).write_bytes(b"")
     assert served.ask("GET", "views/changing?key=the").is_problem(503, "bad_view", "corrupt key file", "write the view")
     counts.write_view(many / "twin", name="changing", executor=INLINE)
-    assert "several views of one name" in served.get("views")["problems"]["changing"]
+    assert "duplicate view name" in served.get("views")["problems"]["changing"]
     assert served.ask("GET", "views/changing").is_problem(409, "several_views")
     shutil.rmtree(many / "changing")
     assert keys_of(served.get("views/changing?key=the")) == ["the"]

@@ -101,8 +101,8 @@ def counting(windows, columns=None, *, by=("user",), disorder=None, **how):
 @pytest.mark.parametrize("mistake", [
     (lambda driver: driver.push({}, time=EPOCH), "has no zone"),
     (lambda driver: driver.advance(to=EPOCH), "has no zone"),
-    (lambda driver: driver.push({}, time=1.5), "1.5 is no time"),
-    (lambda driver: driver.push({}, time=True), "True is no time"),
+    (lambda driver: driver.push({}, time=1.5), "1.5 is not a time"),
+    (lambda driver: driver.push({}, time=True), "True is not a time"),
     (lambda driver: driver.push({}, partition=-1), "at least 0, got -1"),
     (lambda driver: driver.idle("a"), "at least 0, got 'a'"),
     (lambda driver: driver.idle(silence=5), "not a duration"),

@@ -58,7 +58,7 @@ def test_only_outputs_are_opened(port, tmp_path):
             assert others == [(Kind.MISSING, 0)] * len(names)
             assert last[0] is Kind.FILE
         port.server.forget(JOB)
-    with connected(port) as connection, pytest.raises(Exception, match=r"ended the connection|reset"):
+    with connected(port) as connection, pytest.raises(Exception, match=r"closed the connection|reset"):
         connection.ask(ask([output.name]))
         list(answers(connection))
 

@@ -122,7 +122,7 @@ def test_nothing_is_valid_twice_or_elsewhere():
 ])  # fmt: skip
 def test_who_does_not_hold_the_key_of_the_job_gets_nothing(how):
     reader, server = ends(**how)
-    with pytest.raises(AuthenticationError, match="does not prove"):
+    with pytest.raises(AuthenticationError, match="not authenticated"):
         list(server.feed(reader.ask(3, ["p0.0.0.1"], 0, 9)))
 
 
@@ -138,7 +138,7 @@ def test_a_request_has_room_for_as_many_names_as_a_reader_puts_in():
 
 def test_a_stranger_is_refused_before_much_of_it_is_kept():
     for sent in (b"GET / HTTP/1.1\r\n", b"mrcwire\x01", b"mrcdata\x01", b"\x16\x03"):
-        with pytest.raises(ProtocolError, match="does not speak"):
+        with pytest.raises(ProtocolError, match="does not use this version"):
             list(ServerEnd(b"s" * 32, KEYS.get).feed(sent))
     _, server = ends()
     with pytest.raises(ProtocolError, match="the limit is"):

@@ -102,7 +102,7 @@ def test_a_dialler_is_known_by_a_token_for_its_role_and_by_the_certificate_that_
     else:
         assert (ours[-1].state, theirs[-1].state) == (State.REFUSED, State.REFUSED)
         assert "refused our token" in str(ours[-1].error)
-        assert f"the {role.title} {SIDES[role][0]} does not hold our token" in str(theirs[-1].error)
+        assert f"the {role.title} {SIDES[role][0]} has a different token" in str(theirs[-1].error)
 
 
 def test_a_coordinator_with_one_token_takes_no_driver():
@@ -311,7 +311,7 @@ def test_a_reason_that_only_a_newer_release_knows():
     worker.handle_start(0)
     step = worker.handle_bytes(MAGIC + encode_frame(encode_refusal(Refusal(77, SPOKEN))), 0)
     assert isinstance(step.error, ProtocolError)
-    assert "reason 77, which is unknown here" in str(step.error)
+    assert "unknown reason 77" in str(step.error)
 
 
 @each("token", [b"", b"fifteen bytes.."])

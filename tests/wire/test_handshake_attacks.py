@@ -103,7 +103,7 @@ def test_a_worker_that_is_played_back_later_is_refused():
     victim.handle_bytes(hello, 0)
     step = victim.handle_bytes(proof, 0)
     assert isinstance(step.error, AuthenticationError)
-    assert "does not hold our token" in str(step.error)
+    assert "has a different token" in str(step.error)
 
 
 def test_a_coordinator_that_is_played_back_later_is_refused():
@@ -140,7 +140,7 @@ def test_a_proof_sent_back_does_not_serve_for_the_other_direction():
     proof = victim.handle_bytes(MAGIC + encode_frame(mirror), 0).send
     step = victim.handle_bytes(proof, 0)
     assert isinstance(step.error, AuthenticationError)
-    assert "does not hold our token" in str(step.error)
+    assert "has a different token" in str(step.error)
 
 
 def test_a_proof_of_one_session_does_not_serve_in_one_that_runs_beside_it():
@@ -158,7 +158,7 @@ def test_who_sits_between_two_tls_connections_can_pass_on_words_but_no_proof():
     """The dialler sees the certificate of the one in between, and the coordinator knows its own."""
     ours, theirs, told, refused = relay(lambda speaker, turn, word: word, worker(binding=b"x" * 32), coordinator())
     assert ours.state is theirs.state is State.REFUSED
-    assert "does not hold our token" in str(refused.error)
+    assert "has a different token" in str(refused.error)
     assert "refused our token" in str(told.error)
 
 
@@ -176,7 +176,7 @@ def test_a_wrong_token_is_said_on_both_sides():
     word = theirs.handle_bytes(ours.handle_start(0).send, 0).send
     refused = theirs.handle_bytes(ours.handle_bytes(word, 0).send, 0)
     assert isinstance(refused.error, AuthenticationError)
-    assert str(refused.error) == "the worker worker-1 does not hold our token: start both sides with the same one"
+    assert str(refused.error) == "the worker worker-1 has a different token: start both sides with the same one"
     told = ours.handle_bytes(refused.send, 0)
     assert isinstance(told.error, AuthenticationError)
     assert str(told.error) == "the coordinator cluster refused our token: start both sides with the same one"
@@ -243,7 +243,7 @@ def test_empty_pieces_are_counted():
     hearer = coordinator()
     for _ in range(STEPS_MAX):
         assert hearer.handle_bytes(b"", 0).error is None
-    assert f"more than {STEPS_MAX} pieces" in str(hearer.handle_bytes(b"", 0).error)
+    assert f"more than {STEPS_MAX} fragments" in str(hearer.handle_bytes(b"", 0).error)
 
 
 @each("length", [HANDSHAKE_FRAME_MAX + 1, 1 << 20, (1 << 32) - 1])

@@ -31,7 +31,7 @@ def test_what_is_said_arrives_once_and_in_order():
     assert (step.error, step.peer.identity) == (None, "member")
     said = speaker.tell(b"one") + speaker.tell(b"two" * 1000)
     assert [told.body for told in listener.feed(said)] == [b"one", b"two" * 1000]
-    with pytest.raises(AuthenticationError, match="does not prove"):
+    with pytest.raises(AuthenticationError, match="not authenticated"):
         list(listener.feed(said[: len(speaker.tell(b"one"))]))
     with pytest.raises(ProtocolError):
         speaker.tell(bytes(BODY_BYTES_MAX + 1))
@@ -49,7 +49,7 @@ def test_members_with_and_without_stamps_understand_each_other():
 
 @each("keys", [{}, {NAME: b"k" * 32}, {name_of(key_of_members(b"secret", b"mrcore-join-b")): KEY}])
 def test_a_listener_refuses_who_has_another_key(keys):
-    with pytest.raises(AuthenticationError, match="does not prove"):
+    with pytest.raises(AuthenticationError, match="not authenticated"):
         meet(keys)
 
 

@@ -41,7 +41,7 @@ class ChordConfig(msgspec.Struct, frozen=True):
             per_host[member.host] = per_host.get(member.host, 0) + 1
         if len(per_host) <= self.hosts or len(members) <= self.entries:
             raise UsageError(
-                f"ring: {len(members)} members on {len(per_host)} hosts: it takes {self.entries + 1} members on "
+                f"ring: {len(members)} members on {len(per_host)} hosts: it needs {self.entries + 1} members on "
                 f"{self.hosts + 1} hosts"
             )
         if max(per_host.values()) > self.members_per_host:

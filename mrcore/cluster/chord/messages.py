@@ -125,10 +125,10 @@ def decode(payload: bytes) -> Message:
     try:
         message: Message = _decode(payload)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise ProtocolError(f"no message of the ring: {error}") from None
+        raise ProtocolError(f"invalid ring message: {error}") from None
     members, place = members_in(message), getattr(message, "place", 0)
     if len(members) > 2 * NEIGHBOURS_MAX or not all(0 <= number < SIZE for number in (place, *(m.id for m in members))):
-        raise ProtocolError("a message of the ring with too many members, or with a place that there is not")
+        raise ProtocolError("a ring message has too many members, or a position out of range")
     return message
 
 

@@ -98,7 +98,7 @@ class ValueNode(ChordNode):
     def __init__(self, me: Member, config: ChordConfig, rng: random.Random, join: Join, copies: int = 2) -> None:
         super().__init__(me, config, rng)
         if not 1 <= copies <= config.hosts:
-            raise UsageError(f"ring: {copies} copies, where a list of successors names {config.hosts} hosts")
+            raise UsageError(f"ring: {copies} copies, but a successor list has only {config.hosts} hosts")
         self._join, self._copies = join, copies
         self.values: dict[int, bytes] = {}
         self._stores = 0

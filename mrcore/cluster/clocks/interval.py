@@ -33,7 +33,7 @@ class IntervalClock:
 
     def __init__(self, uncertainty_ns: int, *, is_exact: bool = False) -> None:
         if uncertainty_ns < 0 or not (uncertainty_ns or is_exact):
-            raise ValueError(f"a clock that is wrong by {uncertainty_ns} ns at most: say what the system says of it")
+            raise ValueError(f"invalid clock uncertainty of {uncertainty_ns} ns: pass the system's error bound")
         self.uncertainty_ns = uncertainty_ns
 
     def now(self, now_ns: int) -> Interval:

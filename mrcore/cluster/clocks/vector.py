@@ -37,7 +37,7 @@ class VectorClock:
     def __init__(self, counts: Mapping[str, int] | None = None) -> None:
         self._counts = {node: count for node, count in sorted((counts or {}).items()) if count}
         if self._counts and min(self._counts.values()) < 0:
-            raise ValueError(f"a node has had less than no event: {self._counts}")
+            raise ValueError(f"negative event count in a vector clock: {self._counts}")
 
     def __getitem__(self, node: str) -> int:
         return self._counts.get(node, 0)

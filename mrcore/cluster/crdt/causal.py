@@ -103,7 +103,7 @@ class Causal(Lattice):
         for place, number, parts in form.live:
             dot, path = (replicas[place], number), tuple(map(read_value, parts))
             if dot not in state.context or dot in state._live or len(path) != self.depth:
-                raise ValueError("it has something twice, that it has not seen, or of another kind")
+                raise ValueError("it has a duplicate, an entry outside its causal context, or one of another kind")
             state._put(dot, path)
         return state
 

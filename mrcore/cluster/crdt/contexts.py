@@ -57,7 +57,7 @@ class DotContext:
         number = self.counts.get(replica, 0) + 1
         is_reused = any(other == replica for other, _ in self.cloud)
         if is_reused or replica.incarnation < self.pruned_below or number > NUMBER_MAX:
-            raise ValueError(f"{replica} needs a new incarnation: others know more of its changes, or it was pruned")
+            raise ValueError(f"{replica} needs a new incarnation: others have newer updates of it, or it was pruned")
         return replica, number
 
     def add(self, dot: Dot) -> None:

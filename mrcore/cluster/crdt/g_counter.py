@@ -77,7 +77,7 @@ class GCounter(Lattice):
         form, state = msgspec.msgpack.decode(data, type=_Form), type(self)()
         state._pruned, state._counts = form.pruned, dict(form.counts)
         if any(replica.incarnation < form.pruned[0] for replica in state._counts):
-            raise ValueError("it counts what was pruned")
+            raise ValueError("it counts a pruned replica")
         return state
 
     def _forget(self, pruned: tuple[int, int]) -> None:

@@ -118,7 +118,7 @@ class HyperLogLog(Lattice):
     def _check(self) -> None:
         number, rank = max(self._ranks, default=0), max(self._ranks.values(), default=0)
         if number >> self._precision or rank > 65 - self._precision:
-            raise ValueError(f"a register that no sketch of precision {self._precision} has")
+            raise ValueError(f"a register is out of range for precision {self._precision}")
 
 
 def _sigma(empty: float) -> float:

@@ -64,7 +64,7 @@ def check_resendable(algebra: Algebra) -> None:
     """
     for name in ("commutative", "idempotent"):
         if not getattr(algebra, name, False):
-            raise ValueError(f"{algebra!r} is not {name}: its states cannot be sent until they arrive")
+            raise ValueError(f"{algebra!r} is not {name}: its states cannot be retransmitted safely")
 
 
 class Lattice(ABC):
@@ -103,9 +103,9 @@ class Lattice(ABC):
         try:
             state = self._read(data)
             if state.encode() != data:  # doubles, a wrong order, zeros: all that has a shorter or another spelling
-                raise ValueError("it is spelt in another way than ours")
+                raise ValueError("its encoding is not canonical")
         except (ValueError, RecursionError) as error:
-            raise ProtocolError(f"{len(data)} bytes are no {type(self).__name__}: {plain_text(str(error))}") from None
+            raise ProtocolError(f"{len(data)} bytes: invalid {type(self).__name__}: {plain_text(str(error))}") from None
         return state
 
     @abstractmethod
@@ -127,7 +127,7 @@ def check_value(value: Any) -> Value:
         else:
             is_fine = type(part) is bytes
         if not is_fine:
-            raise ValueError(f"{value!r:.100} is neither text, bytes, a number of 64 bits nor a tuple of them")
+            raise ValueError(f"{value!r:.100} is not a string, bytes, a 64-bit number or a tuple of them")
     found: Value = value
     return found
 

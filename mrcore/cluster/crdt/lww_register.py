@@ -59,7 +59,7 @@ class LWWRegister(Lattice):
         """
         later = max(stamp, self.stamp + 1)
         if stamp < 0 or later > NUMBER_MAX:
-            raise ValueError(f"no write can have the stamp {later}")
+            raise ValueError(f"timestamp out of range: {later}")
         delta = type(self)()
         delta._write = self._write = _Write(later, replica, check_value(value))
         return delta

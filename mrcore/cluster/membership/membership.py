@@ -114,7 +114,7 @@ class Membership:
         config: MembershipConfig = MembershipConfig(),  # noqa: B008 - it is frozen
     ) -> None:
         if incarnation > JUMP_MAX:
-            raise ValueError(f"incarnation {incarnation:,} is too large: take the time in milliseconds")
+            raise ValueError(f"incarnation {incarnation:,} is too large: use the time in milliseconds")
         me = Member(name, incarnation, MemberStatus.ALIVE, address)
         decode(encode(Message(Kind.NEWS, me, None)))
         self._config, self._rng, self.name, self._now_ns = config, rng, name, now_ns

@@ -64,8 +64,8 @@ def decode(payload: bytes) -> Message:
         ProtocolError: it is too long, or no message.
     """
     if len(payload) > MESSAGE_BYTES_MAX:
-        raise ProtocolError(f"a message of the membership has {len(payload):,} bytes: at most {MESSAGE_BYTES_MAX:,}")
+        raise ProtocolError(f"a membership message has {len(payload):,} bytes: the limit is {MESSAGE_BYTES_MAX:,}")
     try:
         return _decode(payload)
     except msgspec.MsgspecError as error:
-        raise ProtocolError(f"no message of the membership: {error}") from None
+        raise ProtocolError(f"invalid membership message: {error}") from None

@@ -38,7 +38,7 @@ class PbftConfig(msgspec.Struct, frozen=True):
         if self.interval > INTERVAL_MAX or self.batch_max > BATCH_MAX:
             raise UsageError(f"pbft: interval goes up to {INTERVAL_MAX}, and batch_max up to {BATCH_MAX}")
         if self.size % 3 != 1 or not 4 <= self.size <= SIZE_MAX:
-            raise UsageError(f"pbft: {self.size} replicas: take 4, 7, 10 or another 3f + 1, up to {SIZE_MAX}")
+            raise UsageError(f"pbft: {self.size} replicas: use 4, 7, 10 or another 3f + 1, up to {SIZE_MAX}")
 
     @property
     def faulty(self) -> int:

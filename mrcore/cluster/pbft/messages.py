@@ -153,7 +153,7 @@ def decode(payload: bytes) -> Message:
     try:
         return _message(payload)
     except _ERRORS as error:
-        raise ProtocolError(f"no message of a replica: {error}") from None
+        raise ProtocolError(f"invalid replica message: {error}") from None
 
 
 def decode_request(payload: bytes) -> Request:
@@ -161,7 +161,7 @@ def decode_request(payload: bytes) -> Request:
     try:
         return _request(payload)
     except _ERRORS as error:
-        raise ProtocolError(f"no request: {error}") from None
+        raise ProtocolError(f"invalid request: {error}") from None
 
 
 def read_body(body: bytes, kind: type[_Body]) -> _Body | None:

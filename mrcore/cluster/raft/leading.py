@@ -98,13 +98,13 @@ class Leading:
         """
         node, old = self._node, self._node.log.group
         if node.commit < max(self._first, node.log.group_index):
-            raise UsageError("the group is changing, or has just got its leader: try again soon")
+            raise UsageError("a membership change is in progress, or the leader is new: try again soon")
         changed = set(group.voters) ^ set(old.voters)
         if len(changed) > 1 or not group.voters or set(group.voters) & set(group.learners):
-            raise UsageError("more than one voter comes or goes: change the group step by step")
+            raise UsageError("more than one voter is added or removed: change one at a time")
         for name in sorted(changed - set(old.voters)):
             if name not in self._peers or self._peers[name].match + node.config.lag_max < node.log.last:
-                raise UsageError(f"{name} lacks entries: let it be a learner until it has them")
+                raise UsageError(f"{name} is behind: keep it a learner until it has caught up")
         self._put([Entry(node.term, Kind.GROUP, encode_group(group))])
         return node.log.last
 

@@ -93,5 +93,5 @@ def decode(payload: bytes) -> Message:
     try:
         message: Message = _decode(payload)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise ProtocolError(f"no message of a replicated log: {error}") from None
+        raise ProtocolError(f"invalid Raft message: {error}") from None
     return message

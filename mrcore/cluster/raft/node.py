@@ -343,7 +343,7 @@ class RaftNode:
 
     def put(self, start: int, entries: Sequence[Entry]) -> None:
         """Has these entries from ``start`` on."""
-        assert start > self.commit, "a final entry would be cut"
+        assert start > self.commit, "a committed entry would be truncated"
         self.log.put(start, entries)
         self.write(start, tuple(entries))
 

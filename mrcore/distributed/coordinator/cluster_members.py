@@ -149,7 +149,7 @@ class ClusterMembers:
                 port, number = open_data_port(self._folder, endpoint.family, host, number)
             except MrcoreError:  # it is another program's
                 port, number = open_data_port(self._folder, endpoint.family, host, 0)
-                self._server.note(f"hears workers at port {number}, because port {endpoint.place[1] - 1} is not free")
+                self._server.note(f"membership uses port {number}, because port {endpoint.place[1] - 1} is in use")
             ports.append(port)
             if host in ("0.0.0.0", "::") and towards:
                 host = own_host(resolve(parse_addresses(towards[0].removeprefix(PLAIN), 0)[0])[0])
@@ -160,7 +160,7 @@ class ClusterMembers:
         for port in ports:
             port.close()
         self._is_opening, self._next_try = False, time.monotonic() + AGAIN_S
-        self._server.note(f"workers do not know of each other yet: {error}")
+        self._server.note(f"membership has not started yet: {error}")
 
     def _begin(self, addresses: tuple[str, ...], ports: list[SegmentServer]) -> None:
         host = socket.gethostname()
@@ -236,7 +236,7 @@ def _fault(ends: list[EndVisit]) -> str:
             return f"{end.member.host} does not answer"
         behind = ends[(index + 1) % len(ends)].member
         if end.successors[0] != behind or end.predecessor != ends[index - 1].member:
-            return f"{end.member.host} does not know its neighbours yet"
+            return f"{end.member.host} does not know its ring neighbours yet"
     return ""
 
 

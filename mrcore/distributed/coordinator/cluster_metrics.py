@@ -55,8 +55,8 @@ class ClusterMetrics:
         self._finished, self._losses = Counter[str](), Counter[str]()
         self._input_bytes = self._next_look_ns = 0
         self._was_complete = False  # whether the step is that is being ended
-        self._attempt_seconds = Histogram("mrcore_cluster_attempt_seconds", "Time of attempts.", "phase")
-        self._job_seconds = Histogram("mrcore_cluster_job_seconds", "Time of jobs, from their first step on.")
+        self._attempt_seconds = Histogram("mrcore_cluster_attempt_seconds", "Duration of attempts.", "phase")
+        self._job_seconds = Histogram("mrcore_cluster_job_seconds", "Duration of jobs, from their first step.")
 
     # ---- what happens -----------------------------------------------------------------------------
 
@@ -138,23 +138,23 @@ class ClusterMetrics:
 
     def _gauges(self) -> Iterator[Metric]:
         view, workers = view_of(self._server, None), self._server.coordinator.scheduler.workers()
-        yield Metric("mrcore_cluster_info", "Always 1; the label says what runs.", "version").set(1, __version__)
+        yield Metric("mrcore_cluster_info", "Always 1; the label has the version.", "version").set(1, __version__)
         drivers, states = Counter(job.driver for job in view.jobs), Counter(one.state for one in view.workers)
         yield _each("mrcore_cluster_jobs", "Jobs, by their driver.", "state", ("here", "away", "detached"), drivers)
         running = Counter(_phase_of(attempt) for worker in workers for attempt in worker.attempts)
-        yield _each("mrcore_cluster_tasks_running", "Attempts that run.", "phase", PHASES, running)
+        yield _each("mrcore_cluster_tasks_running", "Running attempts.", "phase", PHASES, running)
         waiting = sum(max(0, job.tasks - job.done - job.running) for job in view.jobs)
-        yield Metric("mrcore_cluster_tasks_waiting", "Tasks of submitted steps that are still to run.").set(waiting)
-        yield _each("mrcore_workers", "Workers that the coordinator remembers.", "state", STATES, states)
+        yield Metric("mrcore_cluster_tasks_waiting", "Pending tasks of submitted steps.").set(waiting)
+        yield _each("mrcore_workers", "Workers known to the coordinator.", "state", STATES, states)
         free = sum(max(0, one.slots - one.busy) for one in view.workers if one.state == "live")
         slots = Counter(busy=running.total(), free=free)
         yield _each("mrcore_slots", "Slots; only live workers have free ones.", "state", slots, slots)
         here = [one.name for one in view.workers if one.state in ("live", "avoided", "draining")]
         disks = [self._beats[name].disk for name in here if name in self._beats]
         disk = Counter(used=sum(used for used, _ in disks), free=sum(room for _, room in disks))
-        yield _each("mrcore_disk_bytes", "Files of workers, and room for more.", "kind", disk, disk)
+        yield _each("mrcore_disk_bytes", "Disk space of workers, used and free.", "kind", disk, disk)
         least = min([room for _, room in disks], default=0)
-        yield Metric("mrcore_disk_least_free_bytes", "Room on the worker that has the least.").set(least)
+        yield Metric("mrcore_disk_least_free_bytes", "Lowest free disk space of any worker.").set(least)
 
     def _counters(self) -> Iterator[Metric]:
         yield _each("mrcore_cluster_jobs_finished_total", "Jobs that ended.", "outcome", JOB_OUTCOMES, self._finished)
@@ -166,19 +166,19 @@ class ClusterMetrics:
         yield Metric("mrcore_cluster_input_bytes_total", "Input of committed tasks.").set(self._input_bytes)
         yield _each("mrcore_outputs_lost_total", "Committed outputs that were lost.", "reason", LOSSES, self._losses)
         expired = self._server.coordinator.scheduler.lost_count
-        yield Metric("mrcore_lease_expired_total", "Leases of workers that ran out.").set(expired)
+        yield Metric("mrcore_lease_expired_total", "Worker leases that expired.").set(expired)
 
     def _transfers(self) -> Iterator[Metric]:
         counts = self._counts
         moved = Metric("mrcore_shuffle_bytes_total", "Bytes of outputs that workers fetched and served.", "direction")
         yield moved.set(counts["bytes_in"], "in").set(counts["bytes_out"], "out")
-        yield _each("mrcore_fetches_total", "Outputs and slices that workers asked for.", "outcome", FETCHES, counts)
+        yield _each("mrcore_fetches_total", "Outputs and slices that workers requested.", "outcome", FETCHES, counts)
         bounds = [bound_ns / 1e9 for bound_ns in FIRST_BYTE_NS]
-        waits = Histogram("mrcore_fetch_first_byte_seconds", "Time from a request to its answer.", bounds=bounds)
+        waits = Histogram("mrcore_fetch_first_byte_seconds", "Latency of fetch requests.", bounds=bounds)
         waits.merge([counts[name] for name in _BUCKETS], counts["first_byte_ns"] / 1e9)
         yield waits
-        yield Metric("mrcore_fetch_hedged_total", "Requests that went to a second holder.").set(counts["hedged"])
-        yield Metric("mrcore_fetch_hedge_won_total", "Of these, those answered first.").set(counts["hedge_won"])
+        yield Metric("mrcore_fetch_hedged_total", "Hedged requests to a second replica.").set(counts["hedged"])
+        yield Metric("mrcore_fetch_hedge_won_total", "Hedged requests that won.").set(counts["hedge_won"])
 
 
 def _each(name: str, about: str, label: str, values: Iterable[str], numbers: Counter[str]) -> Metric:

@@ -94,8 +94,8 @@ class ClusterNews(Observer):
                 output = parse_output_name(message.name)
                 found = server.coordinator.scheduler.output(output)
                 if message.reason is LossReason.CORRUPT and found is not None and found.digest:
-                    what = f"other bytes of {output} than workers have agreed on"
-                    server.note(f"worker {found.holder} gives {what}, says worker {worker}")
+                    what = f"a copy of {output} that differs from the verified result"
+                    server.note(f"worker {found.holder} serves {what}, as reported by worker {worker}")
                 server.ports.doubt(server.coordinator, output, message.reason)
             case wire.AttemptNoted() | wire.AttemptFailed() if runs(worker, message.attempt):
                 server.tell(message.attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(message), stamp))

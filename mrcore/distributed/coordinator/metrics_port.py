@@ -86,13 +86,13 @@ class MetricsPort:
             with loop.holding():  # somebody may come at once
                 self._listener = Listener(
                     addresses, Security(certificate), lambda binding, deadline_ns: _Request(), loop.watch,
-                    self._answer, lambda text: note(f"port of metrics: {text}"),
+                    self._answer, lambda text: note(f"metrics port: {text}"),
                 )  # fmt: skip
                 loop.soon(lambda: loop.add(self))
             undo.pop_all()
         self.addresses = self._listener.addresses
         scheme = "http" if certificate is None else "https"
-        note(f"tells its metrics at {', '.join([f'{scheme}://{one}/metrics' for one in self.addresses])}")
+        note(f"serving metrics at {', '.join([f'{scheme}://{one}/metrics' for one in self.addresses])}")
 
     @property
     def is_alive(self) -> bool:
@@ -163,7 +163,7 @@ class MetricsPort:
         for connection in self._answering:
             connection.abort()
         if error is not None:
-            self._note(f"tells no metrics any more: {type(error).__name__}: {error}")
+            self._note(f"stopped serving metrics: {type(error).__name__}: {error}")
 
 
 class _Request:
@@ -181,7 +181,7 @@ class _Request:
         return Step(State.ACCEPTED, peer=_ANYBODY if end else None, rest=head)
 
     def handle_end(self) -> Step:
-        return Step(State.REFUSED, error=ProtocolError("it has left without a whole request"))
+        return Step(State.REFUSED, error=ProtocolError("it disconnected before completing its request"))
 
     def handle_time(self, now_ns: int) -> Step:
-        return Step(State.REFUSED, error=AuthenticationError("it has not sent a whole request in time"))
+        return Step(State.REFUSED, error=AuthenticationError("it did not complete its request in time"))

@@ -11,7 +11,7 @@ class ProcessTimes:
     """Two histograms. All calls are made on the thread of the coordinator's loop."""
 
     def __init__(self) -> None:
-        self._loop = Histogram("mrcore_loop_seconds", "Rounds of the coordinator's thread.", bounds=BOUNDS)
+        self._loop = Histogram("mrcore_loop_seconds", "Iterations of the coordinator's loop.", bounds=BOUNDS)
         self._sync = Histogram("mrcore_journal_sync_seconds", "Time until records were durable.", bounds=BOUNDS)
         self._is_used = False
 

@@ -90,7 +90,7 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
     def leave(self, error: BaseException | None) -> None:
         """Marks the coordinator as stopped, and logs the error that stopped it or its event loop."""
         if error is not None:
-            self._options.note(f"the coordinator ends: {type(error).__name__}: {error}")
+            self._options.note(f"the coordinator is stopping: {type(error).__name__}: {error}")
         self._is_over = True
 
     def close(self) -> None:

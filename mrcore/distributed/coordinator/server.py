@@ -333,7 +333,7 @@ class ClusterServer:
             return
         if desk.is_over or now - desk.seen > DRIVER_TIMEOUT_S:
             if not desk.is_over:
-                self._note(f"job {desk.job} ends: its driver has been gone for {DRIVER_TIMEOUT_S:g} s")
+                self._note(f"stopping job {desk.job}: its driver has been gone for {DRIVER_TIMEOUT_S:g} s")
             self._give_up(desk)
 
     def _give_up(self, desk: DriverDesk) -> None:
@@ -377,7 +377,7 @@ class ClusterServer:
         """Notes the error that ended the thread, if there was one."""
         self._is_over = True
         if error is not None:
-            self._note_end(f"the coordinator ends: {type(error).__name__}: {error}")
+            self._note_end(f"the coordinator is stopping: {type(error).__name__}: {error}")
 
     def close(self) -> None:
         """Ends the coordinator in order. Another one can go on with its state directory."""

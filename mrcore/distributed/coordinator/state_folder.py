@@ -31,11 +31,11 @@ def claim_state(folder: bytes, log: bytes) -> int:
     if found != log and (found, log) != (FILE, RAFT):  # a coordinator that was alone can found a group
         option = f"--log {'file' if found == FILE else found.decode()}"
         how = f"start it with {option}, or name another directory with --state"
-        raise UsageError(f"the state directory has another log: {shown(folder)}: {how}")
+        raise UsageError(f"the state directory has another kind of log: {shown(folder)}: {how}")
     lock = lock_folder(folder)
     if lock is None:
         how = "stop it first, or name another directory with --state"
-        raise UsageError(f"another coordinator has the state directory {shown(folder)}: {how}")
+        raise UsageError(f"another coordinator is using the state directory {shown(folder)}: {how}")
     return lock
 
 

@@ -80,7 +80,7 @@ class ForeignCluster:
             try:
                 error = self._ready.get(timeout=BEGIN_S)
             except queue.Empty:
-                raise MrcoreError(f"no answer: {self._pool.title}: look whether it works") from None
+                raise MrcoreError(f"no answer: {self._pool.title}: check that it is running") from None
             if error is not None:
                 raise error
             self._stack = stack.pop_all()

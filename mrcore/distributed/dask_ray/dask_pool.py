@@ -73,7 +73,7 @@ class DaskPool:
         try:
             self._client = await self._dask.Client(self._address, asynchronous=True, timeout=CONNECT_S, name="mrcore")
         except ValueError as error:
-            raise UsageError(f"no address of Dask: {self._address}: {error}: write tcp://HOST:8786") from error
+            raise UsageError(f"invalid Dask address: {self._address}: {error}: write tcp://HOST:8786") from error
         except OSError as error:
             raise MrcoreError(f"no answer: {self.title}: check the address, and whether its scheduler runs") from error
 
@@ -99,7 +99,7 @@ class DaskPool:
         try:
             await self._dask.wait([future])
             if future.status != "finished":
-                raise ConnectionError(f"{self.title} has ended a task")
+                raise ConnectionError(f"{self.title} stopped a task")
         finally:
             if not future.done():
                 await self._client.cancel([future])

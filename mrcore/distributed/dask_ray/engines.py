@@ -25,5 +25,5 @@ def pool_of(place: EnginePlace) -> ForeignPool:
 
         return RayPool(place.address)
     except ImportError as error:
-        title, how = place.engine.title(), f"pip install 'mrcore[{place.engine}]'"
-        raise UsageError(f"{title} is not installed: {error}: run \"{how}\", also where its workers run") from error
+        title, how = place.engine.title(), f"pip install '.[{place.engine}]'"
+        raise UsageError(f"{title} is not installed: {error}: run {how} in the checkout, also on workers") from error

@@ -75,7 +75,7 @@ class Nodes:
                 answered = time.monotonic()
             except Exception as error:
                 if time.monotonic() - answered > GONE_S:
-                    raise MrcoreError(f"{self._pool.title} does not answer any more: run the job again") from error
+                    raise MrcoreError(f"{self._pool.title} has stopped responding: run the job again") from error
 
     async def close(self) -> None:
         """Ends all workers, and leaves the engine."""

@@ -64,7 +64,7 @@ class RayPool:
                 self._address, log_to_driver=False, logging_level=logging.ERROR, namespace="mrcore"
             ))  # fmt: skip
         except ConnectionError as error:
-            how = "look whether it runs, or name the address that 'ray start --head' has printed"
+            how = "check that it is running, or use the address that 'ray start --head' printed"
             raise MrcoreError(f"no answer: {self.title}: {how}") from error
         except (RuntimeError, ValueError) as error:  # which say what to do, as about its token
             raise MrcoreError(f"cannot connect to {self.title}: {error}") from error

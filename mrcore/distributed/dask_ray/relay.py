@@ -88,7 +88,7 @@ class Relay:
                 while (wanted := await self._pool.call(self._name, "wanted")) != ENDED:
                     for name in wanted.decode().split():
                         group.create_task(self._hold(f"mrcore-{name}"))
-                raise ConnectionError(f"mrcore's worker on {self._node.host} has ended")
+                raise ConnectionError(f"mrcore's worker on {self._node.host} has exited")
         except ExceptionGroup as errors:
             raise errors.exceptions[0] from None
         finally:
@@ -108,7 +108,7 @@ class Relay:
 
     async def _start(self) -> Greeting:
         answer = await self._pool.call(self._name, "start", *self._node, self._driver.token_text)
-        greeting = msgspec.json.decode(answer, type=Greeting) if answer else Greeting(error="it ended at once")
+        greeting = msgspec.json.decode(answer, type=Greeting) if answer else Greeting(error="it exited immediately")
         if greeting.error:
             raise MrcoreError(f"no worker on {self._node.host}: {greeting.error}")
         return greeting
@@ -122,7 +122,7 @@ class Relay:
             return Address(host, greeting.port)
         except OSError:  # a TimeoutError is one, too
             title = self._pool.title
-            self._driver.note(f"this machine cannot reach the workers of {title}: all goes through that, more slowly")
+            self._driver.note(f"cannot reach the workers of {title} directly: data is relayed, which is slower")
         data_port = await self._tunnel.lead_to(greeting.data_port)
         self._driver.detours[str(Address(host, greeting.data_port))] = f"127.0.0.1:{data_port}"
         return Address("127.0.0.1", await self._tunnel.lead_to(greeting.port))

@@ -128,7 +128,7 @@ class SlotGate:
             self._owner.take(message)
         elif isinstance(message, wire.CancelAttempt):
             self._release(message.attempt)
-            self.say(wire.AttemptFailed(message.attempt, 1, FailureClass.CANCELLED, "MrcoreError", "it had not begun"))
+            self.say(wire.AttemptFailed(message.attempt, 1, FailureClass.CANCELLED, "MrcoreError", "it never started"))
         else:
             self._held[attempt].append(message)
 

@@ -122,7 +122,7 @@ class DatasetDesk:
             kept = self._kept.get(news.dataset)
             if kept is not None and not self._upkeep.places.sound(news.dataset, news.part, kept.parts):
                 name = self._names[news.dataset]
-                self._note(f"dataset {name}: nobody has a sound copy of part {news.part}: {worker}: {news.reason}")
+                self._note(f"dataset {name}: no intact copy of part {news.part} is left: {worker}: {news.reason}")
             return self._stir(news.dataset, news.part)
         if news.is_first:
             self._upkeep.begin_anew(worker)
@@ -372,7 +372,7 @@ class DatasetDesk:
         self._claims = {name: claim for name, claim in self._claims.items() if now < claim.until}
         for dataset in self._orphans.look(unknown, now):
             workers = self._upkeep.places.workers(dataset)
-            self._note(f"parts of a dataset that was removed or never written go from {', '.join(workers)}: {dataset}")
+            self._note(f"removing parts of a deleted or unfinished dataset from {', '.join(workers)}: {dataset}")
             for worker in workers:
                 self._coordinator.say(worker, wire.DropParts(dataset))
 

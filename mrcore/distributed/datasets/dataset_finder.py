@@ -62,8 +62,8 @@ def _find(cluster: Cluster, name: str) -> DatasetFound:
             return found
         if time.monotonic() >= give_up:
             raise InputError(
-                f"cannot read: cluster:{name}: no worker has a sound copy of {len(lost)} of its parts now, such as "
-                f"{lost[0]}: start the workers that had them; if these run, write the dataset again"
+                f"cannot read: cluster:{name}: no worker has an intact copy of {len(lost)} of its parts, such as "
+                f"{lost[0]}: start the workers that held them; if they are running, write the dataset again"
             )
         time.sleep(_PAUSE_S)
 
@@ -115,5 +115,5 @@ def _copy_part(file: RemoteFile, check: bytes, path: bytes) -> int:
             copy.write(piece[:count])
             at += count
         if copy.check != check.hex():
-            raise CorruptionError(f"corrupt part: cluster:{shown(file.place)}: it did not arrive as it was written")
+            raise CorruptionError(f"corrupt part: cluster:{shown(file.place)}: it differs from what was written")
     return at

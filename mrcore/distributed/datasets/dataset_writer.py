@@ -153,13 +153,13 @@ class DatasetWriter:
             wanted = self._commit(found, is_trial=is_trial)
             if not wanted:
                 return sum(one.size_bytes for one in found)
-        raise MrcoreError(f"workers have lost parts of the dataset {self._name} again and again: see their logs")
+        raise MrcoreError(f"workers repeatedly lost parts of the dataset {self._name}: see their logs")
 
     def _send(self, number: int, part: PartSource) -> PartFacts:
         give_up = time.monotonic() + WORKERS_S
         while not self._claimed.holders:  # the coordinator may have been started just now
             if time.monotonic() >= give_up:
-                raise MrcoreError("no worker is there to keep a dataset: start some with 'mrcore worker'")
+                raise MrcoreError("no worker is available to store a dataset: start one with 'mrcore worker'")
             time.sleep(PAUSE_S)
             self._claimed = self._ask_for_name()
         sent = send_part(self._claimed.holders, self._dataset, self._claimed.key, number, part.path, self._is_over)
@@ -181,18 +181,18 @@ class DatasetWriter:
                 self._is_written = True
                 if answer.hosts < self._replicas:
                     few = f"{answer.hosts} host{'s' * (answer.hosts != 1)}"
-                    self._note(f"dataset {self._name}: workers run on {few}, so its parts have no more copies for now")
+                    self._note(f"dataset {self._name}: workers run on only {few}, so it is under-replicated for now")
                 return []
             if answer.left != left or not answer.reason:
                 left, since = answer.left, time.monotonic()
             elif time.monotonic() - since >= STUCK_S:
-                raise MrcoreError(f"no copies of {left} parts of the dataset {self._name} can be made: {answer.reason}")
+                raise MrcoreError(f"cannot replicate {left} parts of the dataset {self._name}: {answer.reason}")
 
     def _ask_for_commit(self, message: CommitDataset) -> DatasetProgress:
         try:
             msgspec.msgpack.decode(msgspec.msgpack.encode(message), type=CommitDataset)
         except msgspec.ValidationError as error:
-            raise UsageError(f"a dataset cannot have these parts: {error}: name others, or fewer") from error
+            raise UsageError(f"invalid parts for a dataset: {error}: name other files, or fewer") from error
         give_up = time.monotonic() + ANSWER_S
         while True:
             try:
@@ -213,4 +213,4 @@ def check_name(name: str) -> None:
         msgspec.convert(name, Name)
     except msgspec.ValidationError:
         how = "use letters, digits, dots, dashes and underscores, and begin with a letter or digit"
-        raise UsageError(f"no name of a dataset: {name!r}: {how}") from None
+        raise UsageError(f"invalid dataset name: {name!r}: {how}") from None

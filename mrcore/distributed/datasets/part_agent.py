@@ -169,7 +169,7 @@ class PartAgent:
         if self._store.mend(facts):
             return
         if not order.sources:
-            raise InputError("no worker gives the part")
+            raise InputError("no worker serves the part")
         here = list_name(order.dataset)
         file = RemoteFile(
             CLUSTER, here.encode(), order.sources, here, order.key, order.part, order.size_bytes, 0, ("others",)

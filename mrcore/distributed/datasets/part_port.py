@@ -82,7 +82,7 @@ class PartPort:
             return out.flush()
         fetch, (number, *others) = request.fetch, request.fetch.names
         if others or not number.isdecimal() or int(number) >= PARTS_MAX or fetch.partition >= _BYTES:
-            raise InputError("a request for no part of the dataset")
+            raise InputError("a request for a part that is not in the dataset")
         has_begun = False
         try:
             with contextlib.closing(self._store.open(dataset, int(number))) as file:
@@ -121,7 +121,7 @@ class PartPort:
         if not is_next or dataset not in self._open:
             if writer is not None:
                 self._store.abandon(dataset, writer)
-            raise ProtocolError("a piece of a part that is not the next one, or of a dataset that nobody writes now")
+            raise ProtocolError("a chunk of a part is out of order, or its dataset is not being written")
         try:
             if writer is None:
                 writer = self._store.begin(dataset, piece.part, piece.upload)

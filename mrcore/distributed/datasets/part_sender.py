@@ -53,7 +53,7 @@ def send_part(
         MrcoreError: none of them takes it, or the file cannot be read.
     """
     addresses = [one for at in range(len(holders)) for one in holders[(at + number) % len(holders)].addresses]
-    give_up, last = math.inf, MrcoreError("no worker is there")
+    give_up, last = math.inf, MrcoreError("no worker is available")
     while addresses:
         for address in list(addresses):
             try:
@@ -84,7 +84,7 @@ def _send_on(line: DataLine, address: str, dataset: str, number: int, path: byte
     try:
         for piece in _pieces(path):
             if is_over.is_set():
-                raise MrcoreError("the dataset is not wanted any more")
+                raise MrcoreError("writing the dataset was cancelled")
             line.give(number, upload, size, piece)
             check.update(piece)
             size, ahead = size + len(piece), ahead + 1

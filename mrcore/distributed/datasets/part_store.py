@@ -71,7 +71,7 @@ class PartStore:
             except OSError:
                 found = None
             if found is None:
-                note(f"{shown(os.path.join(folder, name))} is no dataset, and stays as it is")
+                note(f"{shown(os.path.join(folder, name))} is not a dataset, and is left untouched")
             else:
                 self._find(name.decode(), found)
 
@@ -98,7 +98,7 @@ class PartStore:
             if status.st_nlink == 1:  # else it is the output of a job, too, and counted there
                 self._disk.give(-size)
             sums = read_sums(path)
-            reason = "it has lost its checksums, or some of its bytes"
+            reason = "its checksums or some of its bytes are missing"
         except (MrcoreError, OSError) as error:
             reason = str(error)
         is_damaged = sums is None or sums.size != size
@@ -250,7 +250,7 @@ class PartStore:
         with self._coming_to(facts.dataset), self._ends[facts.part % _ENDS]:  # or it could get the checksums of another
             if not replaces and self.has(facts.dataset, facts.part):
                 self.abandon(facts.dataset, writer)
-                raise CorruptionError(f"another part is there already: {shown(self.path(facts.dataset, facts.part))}")
+                raise CorruptionError(f"a different part already exists: {shown(self.path(facts.dataset, facts.part))}")
             self._count(facts.dataset, -1)  # of the writer
             writer.finish(self.path(facts.dataset, facts.part), facts.size_bytes, facts.check)
             return self._take(facts)

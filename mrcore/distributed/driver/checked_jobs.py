@@ -50,7 +50,7 @@ def check_targets(tasks: Sequence[TaskSpec]) -> None:
         UsageError: one writes into several folders, and its output lists files by the name of the attempt.
     """
     if any(isinstance(task.target, PartWrite) and task.target.folders for task in tasks):
-        raise UsageError("--verify-tasks with output in several folders: write into one, or leave out --verify-tasks")
+        raise UsageError("--verify-tasks needs a single output folder: write to one, or remove --verify-tasks")
 
 
 def hear_checks(

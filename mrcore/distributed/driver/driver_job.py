@@ -220,7 +220,7 @@ class DriverJob:
         except ProtocolError:  # the connection is of no more use
             raise
         except Exception as error:  # workers may give anything for a result
-            self.stuck(MrcoreError(f"a message of the cluster makes no sense: {told(error)}: see the workers' logs"))
+            self.stuck(MrcoreError(f"invalid message from the cluster: {told(error)}: see the workers' logs"))
 
     def _take(self, message: wire.ToDriver) -> None:
         match message:

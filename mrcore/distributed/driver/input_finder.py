@@ -56,7 +56,7 @@ def look_where_told() -> None:
 
 def _ask(cluster: Cluster, question: FindInputs) -> InputList:
     what = shown(b"%s:%s" % (question.host.encode(), question.path))
-    silence = InputError(f"cannot read: {what}: no answer: see whether the worker there runs")
+    silence = InputError(f"cannot read: {what}: no answer: check that a worker is running there")
     found = ask(cluster, question, InputsFound, FIND_S, silence)
     if found.error:
         raise InputError(f"{what}: {found.error}")

@@ -51,7 +51,7 @@ def parse_contact(text: str) -> Contact:
     """
     found = _CONTACT.fullmatch(text)
     if found is None or len(text) > ADDRESS_MAX:
-        raise ProtocolError(f"no contact of a member: {text[:ADDRESS_MAX]!r}")
+        raise ProtocolError(f"invalid member contact: {text[:ADDRESS_MAX]!r}")
     return Contact(found[1], int(found[2], 36), tuple(found[3].split(",")), int(found[4] or "0", 36))
 
 
@@ -66,7 +66,7 @@ def contact_of(host: str, life: int, addresses: tuple[str, ...]) -> Contact:
         contact = Contact(host, life, addresses[:count])
         if len(str(contact)) + _RING_CHARACTERS <= ADDRESS_MAX:
             return contact
-    raise UsageError(f"an address that is too long for other members: {addresses[:1]}: name a shorter one")
+    raise UsageError(f"address too long for membership messages: {addresses[:1]}: use a shorter one")
 
 
 def is_true(member: Member) -> bool:

@@ -67,4 +67,4 @@ def _parts(data: bytes) -> _Form:
     try:
         return _decoder.decode(data)
     except msgspec.MsgspecError as error:
-        raise ProtocolError(f"no entry of the ring: {error}") from None
+        raise ProtocolError(f"invalid ring entry: {error}") from None

@@ -143,7 +143,7 @@ class MemberLines:
         self._lines[addresses] = line
         if isinstance(error, AuthenticationError) and addresses not in self._refused:
             self._refused[addresses] = None
-            self._note(f"cannot speak to another member of the cluster: {error}")
+            self._note(f"cannot send to another cluster member: {error}")
 
     def _end(self, addresses: tuple[str, ...], line: _Line) -> None:
         if line.dialler is not None:

@@ -161,7 +161,7 @@ class MemberNode:
             elif kind == _INVITATION:
                 self._accept(*_invitations.decode(body))
         except Exception as error:
-            self._note(f"another member says what makes no sense: {clipped(told(error), TEXT_MAX)}")
+            self._note(f"invalid message from another member: {clipped(told(error), TEXT_MAX)}")
 
     def _accept(self, ring: int, first: Iterable[str], contacts: Iterable[str]) -> None:
         if self._keeper is not None:
@@ -210,7 +210,7 @@ class MemberNode:
             self._work(now_ns)
         except Exception as error:
             self._quiet_until = time.monotonic() + ERROR_S
-            self._note(f"something was not said to other members: {clipped(told(error), TEXT_MAX)}")
+            self._note(f"a message to other members was not sent: {clipped(told(error), TEXT_MAX)}")
 
     def _work(self, now_ns: int) -> None:
         if now_ns >= self._gossip.due_ns:

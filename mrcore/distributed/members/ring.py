@@ -193,7 +193,7 @@ class Ring:
         (number,) = _RING.unpack_from(body)
         message = messages.decode(body[_RING.size :])
         if not all(_is_known(one) for one in messages.members_in(message) if one.name):
-            raise ProtocolError("a message of the ring names a member at a place that is not its own")
+            raise ProtocolError("a ring message names a member at the wrong position")
         if number == self.number:
             self._do(self.node.handle_message(message))
 
@@ -222,7 +222,7 @@ class Ring:
 
         def hear(end: EndLookup) -> None:
             if node is self.node and self.is_member and end.owner not in (None, node.me):
-                self._note("the ring has lost this worker, which joins it again")
+                self._note("this worker dropped out of the ring, and is rejoining it")
                 self.join_anew(self.number, contacts)
 
         self._do(node.look_up(node.me.id, self._expect(EndLookup, hear), contacts))

@@ -51,7 +51,7 @@ class WorkerMember:
         try:
             return cls(loop, me, (port,), note)
         except UsageError as error:
-            note(f"other workers will not know this one: {error}")
+            note(f"this worker cannot join the membership: {error}")
             return None
 
     def look_after(self, jobs: Iterable[Seeker], *, has_coordinator: bool) -> None:

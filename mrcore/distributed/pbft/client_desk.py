@@ -155,7 +155,7 @@ class ClientDesk:
             case Order():
                 request = decode_request(message.request)
                 if request.client != line.client:  # a client has one request at a time, whatever it calls itself
-                    raise ProtocolError("it asks in the name of another one")
+                    raise ProtocolError("it sent a request in another client's name")
                 self._owner.take_request(request)
             case AskProof():
                 if signature := self._owner.prove(message.step):
@@ -170,9 +170,9 @@ class ClientDesk:
     def _listen(self, line: _Line, message: Listen) -> None:
         public = key_of_client(message.client)
         if not self._signatures.holds(public, listening(self._binding), message.proof):
-            raise AuthenticationError("it listens for another one")
+            raise AuthenticationError("it subscribed in another client's name")
         if line.client not in ("", message.client):
-            raise ProtocolError("it has two names")
+            raise ProtocolError("it uses two names")
         client = self._clients.setdefault(message.client, _Client())
         if client.link is not line:
             self._owner.meet(message.client)

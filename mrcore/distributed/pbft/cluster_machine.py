@@ -249,7 +249,7 @@ class ClusterMachine:
             self.restore(msgspec.msgpack.encode(_State(self._life, self._steps, b"")))
             if len(requests) > 1:
                 return [self.execute(time_ns, [one])[0] for one in requests]
-            self._outside.note(f"a request is left out, because it cannot be run: {told(error)}")
+            self._outside.note(f"skipped a request that cannot be executed: {told(error)}")
             self._begin_again()
             return [REFUSED]
         self._keep(step)

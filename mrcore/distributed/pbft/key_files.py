@@ -60,14 +60,14 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
         OutputExistsError: there are files already, or they cannot be written.
     """
     if len(addresses) % 3 != 1 or len(addresses) < 4:
-        raise UsageError(f"--peers names {len(addresses)} coordinators: name 4 if 1 may lie, 7 for 2, 10 for 3")
+        raise UsageError(f"--peers names {len(addresses)} coordinators: use 4 for 1 Byzantine fault, 7 for 2, 10 for 3")
     if len({*addresses}) < len(addresses):
         raise UsageError("--peers names a coordinator twice: give each its own address")
     owner, serial, state = (
         _earlier(folder, len(addresses)) if replace else (SigningKey(), 1, secrets.token_bytes(KEY_BYTES))
     )
     if not replace and os.path.lexists(os.path.join(folder, OWNER.encode())):
-        raise OutputExistsError(f"there are keys already: {shown(folder)}: name another directory, or use --replace")
+        raise OutputExistsError(f"keys already exist: {shown(folder)}: name another directory, or use --replace")
     coordinators, join, submit = [SigningKey() for _ in addresses], SigningKey(), SigningKey()
     members = Membership(
         serial, tuple(map(str, addresses)), tuple([one.public for one in coordinators]), join.public, submit.public,
@@ -92,10 +92,10 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
 
 
 _WHAT = {
-    "worker": "For the machines of workers.",
-    "driver": "For those who run jobs. Whoever has this file can run any code on all workers.",
+    "worker": "For worker machines.",
+    "driver": "For users who run jobs. This file allows running any code on all workers.",
     "coordinator": "For one coordinator. No other machine may have this file.",
-    "owner": "Signs the list of coordinators. Keep it where no network is.",
+    "owner": "Signs the list of coordinators. Keep it offline.",
 }
 
 
@@ -107,6 +107,6 @@ def _earlier(folder: bytes, size: int) -> tuple[SigningKey, int, bytes]:
     tokens = TokenSource(path)
     members = decode_membership(tokens.secret(GROUP), tokens.where)
     if size != len(members.addresses):  # what the old ones have agreed on would be no quorum's word any more
-        how = "name as many, or make a new cluster without --replace"
+        how = "name the same number, or create a new cluster without --replace"
         raise UsageError(f"--peers names {size} coordinators, and the cluster has {len(members.addresses)}: {how}")
     return SigningKey(tokens.secret(SIGN)), members.serial + 1, tokens.secret(STATE)

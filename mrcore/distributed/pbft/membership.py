@@ -86,12 +86,12 @@ def decode_membership(data: bytes, where: str) -> Membership:
         signed = msgspec.msgpack.decode(data, type=_Signed)
         found = msgspec.msgpack.decode(signed.list, type=Membership)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise InputError(f"no list of coordinators: {where}: {error}: copy the file again") from None
+        raise InputError(f"invalid list of coordinators: {where}: {error}: copy the file again") from None
     size = len(found.coordinators)
     if size != len(found.addresses) or size % 3 != 1:
         raise InputError(f"{size} keys for {len(found.addresses)} coordinators: {where}: copy the file again")
     if not SignatureBook().holds(found.owner, _DOMAIN + signed.list, signed.signature):
-        raise InputError(f"a list of coordinators that its owner has not signed: {where}: copy the file again")
+        raise InputError(f"the list of coordinators is not signed by its owner: {where}: copy the file again")
     return found
 
 

@@ -268,11 +268,11 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         """
         mine = self._introduction(self.number)
         if not isinstance(message, Introduce) or message.name not in [str(number) for number in self._links]:
-            raise ProtocolError("it does not say who it is")
+            raise ProtocolError("it did not identify itself")
         if message.release != mine.release:
             raise ProtocolError(f"it runs mrcore {message.release}, and this one {mine.release}: install the same")
         if message.group != mine.group:
-            raise ProtocolError("it has another list of coordinators: give all the files of one 'coordinator keys'")
+            raise ProtocolError("it has another list of coordinators: use the files of one 'coordinator keys' run")
         return message.name
 
     def _take(self, name: str, message: Introduce | Ordered | Copying) -> None:
@@ -298,10 +298,10 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         replica = self.runner.replica
         ahead_ns = replica.execution.time_ns - time.time_ns()
         if ahead_ns > replica.config.clock_ns_max and not self._was_behind:
-            how = "if this clock is right, time passes at half the speed until it has caught up, and jobs go on"
+            how = "if this clock is right, log time runs at half speed until the clock catches up; jobs continue"
             if ahead_ns > AWAY_NS:
                 how = "if this clock is right, workers and drivers are refused: give all coordinators an empty --state"
-            self._options.note(f"the time of the log is {ahead_ns / 1e9:,.0f} s ahead of the clock here: {how}")
+            self._options.note(f"the log's time is {ahead_ns / 1000000000.0:,.0f} s ahead of the clock here: {how}")
             self._was_behind = True
         elif ahead_ns <= 0:
             self._was_behind = False

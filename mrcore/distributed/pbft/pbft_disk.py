@@ -70,7 +70,7 @@ class PbftDisk:
                 self._apply(changed.keep, changed.drop)
         except msgspec.DecodeError as error:
             self._journal.close()
-            what = f"a record that is not known: {shown(self._journal.path)}: {error}"
+            what = f"unknown log record: {shown(self._journal.path)}: {error}"
             raise CorruptionError(f"{what}: open it with the mrcore that wrote it, or a newer one") from error
 
     def _apply(self, keep: Sequence[tuple[str, bytes]], drop: Sequence[str]) -> None:
@@ -111,12 +111,12 @@ def open_disk(state: bytes, fingerprint: str, number: int) -> PbftDisk:
     mine = f"coordinator {number + 1} of the cluster {fingerprint}".encode()
     found = read_sealed(path)
     # Who has forgotten its votes counts as one that lies, so a person has to decide that.
-    anew = "start it with an empty --state, but only while all other coordinators are sound"
+    anew = "start it with an empty --state, but only while all other coordinators are healthy"
     if found not in (None, mine):
-        how = "start it with the token file of that one, or name another directory with --state"
-        raise UsageError(f"the state directory is that of {shown(found or b'')}: {shown(state)}: {how}")
+        how = "start it with that coordinator's token file, or name another directory with --state"
+        raise UsageError(f"the state directory belongs to {shown(found or b'')}: {shown(state)}: {how}")
     if found is not None and not os.path.exists(os.path.join(place, NAME.encode())):
-        raise UsageError(f"the log is gone: {shown(place)}: {anew}")
+        raise UsageError(f"the log is missing: {shown(place)}: {anew}")
     try:
         disk = PbftDisk(RealDisk(own_folder(state, PBFT)), int.from_bytes(os.urandom(8)))
     except CorruptionError as error:

@@ -124,7 +124,7 @@ class QuorumFiles:
             for step, offer in self._offers.items():
                 self._lines.say_to_all(offer.message)
                 have = f"{len(offer.have)} of {self._size} coordinators have the files of the job"
-                self.late(step, f"{have}, and {self._quorum} have to: look at their logs if this stays so")
+                self.late(step, f"{have}, but {self._quorum} are required: check their logs if this persists")
 
 
 class _Wanted(NamedTuple):

@@ -192,7 +192,7 @@ class QuorumLink:
         binding = None if connection is None else connection.binding
         is_it = isinstance(message, Identify) and self._verify(number, speaking(binding or b""), message.proof)
         if connection is None or not is_it:
-            raise ProtocolError("somebody else answers in the place of this coordinator")
+            raise ProtocolError("a different peer answers at this coordinator's address")
         self._met[number] = connection
         self._listen(number)
         self.files.met(number)
@@ -257,7 +257,7 @@ class QuorumLink:
         elif now - self._wanted_since >= MEET_S:
             self._next, size = NEVER, len(self._lines)
             down = ", ".join([one for at, one in enumerate(self._party.members.addresses) if not self._knows(at)])
-            few = MrcoreError(f"{up} of {size} coordinators answer, and {self._config.quorum} have to: start {down}")
+            few = MrcoreError(f"{up} of {size} coordinators answer, but {self._config.quorum} are needed: start {down}")
             refusals = list(self._refusals.values())  # a few may be liars, or just stand still
             self._tell_failed(refusals[0] if len(refusals) >= self._config.quorum else few)
 
@@ -302,7 +302,7 @@ class QuorumLink:
         if result in (UNKNOWN, REFUSED) and self._connection is not None:
             self._connection.arrive(b"", End.RESET)
             if result == REFUSED:
-                why = "the coordinators do not know who has signed this token file, or the clock here is wrong by hours"
+                why = "the coordinators do not know the signer of this token file, or the clock here is wrong by hours"
                 self._tell_failed(AuthenticationError(why))
         self._go_on()
 
@@ -361,7 +361,7 @@ def party_at(addresses: Sequence[Address], tokens: TokenSource, role: Role, iden
     unknown = [str(one) for one in addresses if str(one) not in members.addresses]
     if unknown:
         known = ", ".join(members.addresses)
-        raise UsageError(f"{unknown[0]} is no coordinator in the list of {tokens.where}: name {known}")
+        raise UsageError(f"{unknown[0]} is not a coordinator listed in {tokens.where}: name {known}")
     seed = tokens.secret(SIGN)
     authority = SigningKey(seed) if seed else None
     if authority is None or authority.public != (members.join if role is Role.WORKER else members.submit):

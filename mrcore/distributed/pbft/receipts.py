@@ -148,7 +148,7 @@ def check_receipt(path: bytes, folder: bytes) -> Checked:
     signed = _count(receipt, members)
     needed = 2 * members.faulty + 1
     if signed < needed:
-        raise CorruptionError(f"{signed} coordinators have signed this, and {needed} have to: {shown(path)}")
+        raise CorruptionError(f"{signed} coordinators have signed this, but {needed} are required: {shown(path)}")
     wrong = [*_differing(receipt, folder), *_unsigned(receipt, folder)] or [*_misdescribed(receipt, folder)]
     if wrong:
         more = f", and {len(wrong) - 1} more" if len(wrong) > 1 else ""
@@ -188,17 +188,17 @@ def _differing(receipt: _Receipt, folder: bytes) -> Iterable[str]:
         is_behind, last = number > last, number
         output = receipt.outputs[number] if 0 <= number < len(receipt.outputs) else Output(0, "")
         if PART.fullmatch(name) is None or "/" in name:
-            yield f"{name} is not the name of a part"
+            yield f"{name} is not a valid part name"
         elif not is_behind:  # it is there twice, or two have changed places
-            yield f"{name} is not in its place"
+            yield f"{name} is out of order"
         elif name != (due := f"part-{place:05d}{ending}"):  # names are not signed, but they follow from the order
-            yield f"{name} has to be called {due}"
+            yield f"{name} should be named {due}"
         elif not os.path.lexists(path := os.path.join(folder, os.fsencode(name))):
             yield f"{name} is missing"
         elif not os.path.isfile(path):
-            yield f"{name} is no regular file"
+            yield f"{name} is not a regular file"
         elif file_digest(path).hex() != output.digest:
-            yield f"{name} has other bytes"
+            yield f"{name} has different contents"
     found = set(receipt.parts.values())
     for number, output in enumerate(receipt.outputs):
         if output.bytes and number not in found:
@@ -222,9 +222,9 @@ def _misdescribed(receipt: _Receipt, folder: bytes) -> Iterable[str]:
     for part in parts:
         size, check, lines = measure_file(file := os.path.join(folder, os.fsencode(part.file)))
         if (size, check) != (part.bytes, part.xxh3):
-            yield f"{manifest} has another size or checksum for {part.file}"
+            yield f"{manifest} has a different size or checksum for {part.file}"
         elif has_lines and _lines_of_text(file, lines) != part.records:
-            yield f"{manifest} has another number of records for {part.file}"
+            yield f"{manifest} has a different record count for {part.file}"
 
 
 def _lines_of_text(path: bytes, lines: int) -> int:

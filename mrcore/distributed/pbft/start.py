@@ -37,12 +37,12 @@ def start_coordinator(
     members = decode_membership(group, tokens.where) if group else None
     key = SigningKey(seed) if seed else None
     if members is None or key is None or not state or key.public not in members.coordinators:
-        how = "make the files with 'mrcore coordinator keys', and give each coordinator its own"
-        raise UsageError(f"no keys of a coordinator: {tokens.where}: {how}")
+        how = "create the files with 'mrcore coordinator keys', and give each coordinator its own"
+        raise UsageError(f"no coordinator keys: {tokens.where}: {how}")
     place = members.coordinators.index(key.public)
     if (peers and tuple(map(str, peers)) != members.addresses) or number not in (None, place + 1):
         known = ",".join(members.addresses)
-        raise UsageError(f"{tokens.where} is for --id {place + 1} of --peers {known}: leave these options out")
+        raise UsageError(f"{tokens.where} is for --id {place + 1} of --peers {known}: remove these options")
     own = members.addresses[place]
     options = options._replace(addresses=options.addresses or parse_addresses(own, 0))
     return PbftCoordinator(options, members, key, state, config)

@@ -83,12 +83,12 @@ class Acquaintances:
         """
         known, is_joining = self._known, name == name_in_log(number, state, joins=True)
         if known.group and group not in ("", known.group):
-            return "it belongs to another group: look at --state of both"
+            return "it belongs to another Raft group: check --state of both"
         is_same = known.states.get(number) == state
         is_stranger = number not in known.states and group == known.group  # he knows the name of the group
         if not (is_same or is_joining or is_stranger) and (known.group or number in known.states):
-            how = "start it with the directory that it had, or with --join if it is new or that is lost"
-            return f"it may have forgotten a vote, because its state directory is another one: {how}"
+            how = "start it with its original directory, or with --join if it is new or that directory is lost"
+            return f"it may have forgotten a vote, because its state directory has changed: {how}"
         self._told[number] = group
         if not is_same or (self.joins and group and not known.group):
             known.states[number] = state
@@ -102,7 +102,7 @@ class Acquaintances:
         if known.group or self.joins:
             return ""
         if missing := [number for number in numbers if number not in {self.number: "", **known.states}]:
-            return f"the group begins when all have met: {', '.join(missing)} not yet"
+            return f"bootstrap needs all coordinators: waiting for {', '.join(missing)}"
         name = self._name_of(known.states)
         if any(group not in ("", name) for group in self._told.values()):
             return "the others have a log already: start this one with --join"

@@ -148,7 +148,7 @@ class PeerLinks:
         """Takes a connection of another coordinator."""
         name = known.peer.identity
         if name not in self._others:
-            self.complain(name, "refused, because it says that it has this number: look at its --id and --peers")
+            self.complain(name, "refused, because it claims this coordinator's number: check its --id and --peers")
             known.connection.close()
             return
         frames = StampedFrames(process_clock(), FRAME_MAX)
@@ -187,7 +187,7 @@ class PeerLinks:
         """
         mine = self.introduction(self._group.me)
         if not isinstance(message, Introduce):
-            raise ProtocolError("it does not say who it is")
+            raise ProtocolError("it did not identify itself")
         if message.release != mine.release:
             theirs, ours = message.release, mine.release
             raise ProtocolError(f"it runs mrcore {theirs}, and this one {ours}: install the same on all")
@@ -196,16 +196,16 @@ class PeerLinks:
             theirs, ours = ",".join(message.coordinators), ",".join(mine.coordinators)
             raise ProtocolError(f"it was started with --peers {theirs}, and this one with {ours}: give all the same")
         if message.to != mine.to:
-            raise ProtocolError(f"it takes this one, which is number {mine.to}, for {message.to}: look at --id of both")
+            raise ProtocolError(f"it expects this coordinator, number {mine.to}, to be {message.to}: check both --id")
         if number_of(message.name) != number or (
             self.is_here(message.name) and self._processes[message.name] != message.process
         ):
-            raise ProtocolError("another process speaks for it: start each coordinator once, with a --state of its own")
+            raise ProtocolError("another process has its identity: start each coordinator once, with its own --state")
         if why := self.known.meet(number, message.state, message.name, message.group):
             raise ProtocolError(why)
         self._processes[message.name] = message.process
         if message.tokens != mine.tokens:
-            self.complain(number, "its tokens are others than here: copy the file to all coordinators")
+            self.complain(number, "its tokens differ from this coordinator's: copy the file to all coordinators")
         return message.name
 
 

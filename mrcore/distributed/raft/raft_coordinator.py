@@ -152,7 +152,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             one.told(0)
         self._files.soon(self._copies.forget)
         if self.server is not None:
-            self._note("does not lead any more: leaves all jobs to another coordinator")
+            self._note("no longer the leader: another coordinator takes over all jobs")
             self._stop_server()
 
     def fail(self, error: Exception) -> None:

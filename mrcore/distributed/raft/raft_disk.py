@@ -72,7 +72,7 @@ class RaftDisk:
                 self._apply(_RECORD.decode(record))
         except msgspec.DecodeError as error:
             self._journal.close()
-            what = f"a record that is not known: {shown(self._journal.path)}: {error}"
+            what = f"unknown log record: {shown(self._journal.path)}: {error}"
             raise CorruptionError(f"{what}: open it with the mrcore that wrote it, or a newer one") from error
 
     @property

@@ -45,7 +45,7 @@ def claim(folder: bytes, note: Callable[[str], None]) -> Claim:
     lock = lock_folder(folder)
     if lock is None:
         how = "give each worker its own with --dir"
-        raise UsageError(f"another worker has the folder {shown(folder)}: {how}")
+        raise UsageError(f"another worker is using the folder {shown(folder)}: {how}")
     name = os.read(lock, 128).decode()
     if not name:
         host = re.sub("[^A-Za-z0-9]+", "-", socket.gethostname().partition(".")[0]).strip("-")[:40]

@@ -145,7 +145,7 @@ class CoordinatorLink(ReconnectingConnection):
             try:
                 self._send_frame(FROM_WORKER.encode(message), stamp)
             except ProtocolError as error:  # the message itself is invalid, so resending cannot help
-                self._owner.link_changed(f"cannot tell the coordinator of {type(message).__name__}: {error}", error)
+                self._owner.link_changed(f"cannot send {type(message).__name__} to the coordinator: {error}", error)
 
     def _register(self) -> None:
         now_ns, facts = time.monotonic_ns(), self._facts
@@ -188,15 +188,15 @@ class CoordinatorLink(ReconnectingConnection):
                 self._lease.hear(message)
             case wire.LeaseLost():
                 if message.generation == self._lease.generation and self._is_registered:
-                    self._lose_lease("the coordinator has given this worker up")
+                    self._lose_lease("the coordinator has declared this worker lost")
                     self._register()
             case LedBy():
-                self._disconnect(f"another one leads, at {message.address}" if message.address else NOBODY_LEADS)
+                self._disconnect(f"the leader is at {message.address}" if message.address else NOBODY_LEADS)
                 if message.address:
                     self._redialler.turn_to(message.address)
             case wire.Goodbye():
                 if self._lease.ends_ns:
-                    self._lose_lease("the coordinator does not want this worker now")
+                    self._lose_lease("the coordinator refused this worker for now")
                 self._disconnect(message.reason, REFUSED_S)
             case _ if getattr(message, "generation", self._lease.generation) == self._lease.generation:
                 self._owner.take(message)
@@ -205,7 +205,7 @@ class CoordinatorLink(ReconnectingConnection):
         self._is_registered = False
         self._lease.give_up()
         self._pending.clear()
-        self._owner.link_changed(f"all attempts end: {reason}", None)
+        self._owner.link_changed(f"stopping all attempts: {reason}", None)
         self._owner.lose_lease()
 
     # ---- connections ------------------------------------------------------------------------------
@@ -246,7 +246,7 @@ class CoordinatorLink(ReconnectingConnection):
     def work(self, now_ns: int) -> None:
         """Expires the lease, sends a heartbeat, reconnects, and checks the clock skew."""
         if self._lease.ends_ns and now_ns >= self._lease.ends_ns:
-            self._lose_lease("the coordinator did not answer for as long as the lease")
+            self._lose_lease("the coordinator did not answer within the lease")
             self._disconnect("it does not answer")
         if self._is_registered and time.monotonic() >= self._next_beat:
             self._beat()

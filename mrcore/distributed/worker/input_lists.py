@@ -74,14 +74,14 @@ class InputLists:
                 threading.Thread(target=self._answer, args=(question,), name="find-inputs", daemon=True).start()
                 return
             self._waiting.release()
-        self._say(InputsFound(question.number, b"", "too many ask this worker for files: try again later"))
+        self._say(InputsFound(question.number, b"", "this worker has too many file listing requests: try again later"))
 
     def _answer(self, question: FindInputs) -> None:
         try:
             with self._room:
                 found = msgspec.msgpack.encode(self._list(question.path, is_raw=question.is_raw))
             if len(found) > LIST_BYTES_MAX:
-                raise InputError(f"too many files: {shown(question.path)}: name parts of them, such as folders in it")
+                raise InputError(f"too many files: {shown(question.path)}: name a subset, such as its subfolders")
             self._say(InputsFound(question.number, found))
         except (MrcoreError, OSError) as error:
             self._say(InputsFound(question.number, b"", clipped(str(error), TEXT_MAX)))
@@ -90,7 +90,7 @@ class InputLists:
 
     def _list(self, path: bytes, *, is_raw: bool) -> InputList:
         if not path.startswith(b"/"):
-            raise InputError(f"a path that does not begin with a slash: {shown(path)}: write all of it")
+            raise InputError(f"not an absolute path: {shown(path)}: write the full path")
         files = []
         for one in find_inputs([path], raw=True):
             if one.state is None:

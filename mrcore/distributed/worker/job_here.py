@@ -90,7 +90,7 @@ class JobHere:
         try:
             waiting = self._waiting[attempt] = WaitingAttempt(start)
         except Exception as error:
-            self._fail(attempt, FailureClass.DEFECT, MrcoreError(f"a task that this worker does not know: {error}"))
+            self._fail(attempt, FailureClass.DEFECT, MrcoreError(f"unknown task on this worker: {error}"))
             return
         self._times[attempt] = AttemptTimes()
         self.learn_keys(start.keys)
@@ -257,7 +257,7 @@ class JobHere:
     def _note_hedges(self, step: str, fetcher: Fetcher) -> None:
         if (sent := fetcher.hedges.sent) > 0:
             won = fetcher.hedges.won
-            self._place.note(f"{step}: outputs were late, and {sent} requests went to copies, too; {won} were faster")
+            self._place.note(f"{step}: outputs were slow, so {sent} hedged requests went to replicas; {won} won")
 
     def _hear(self, step: str, news: Fetched | ReportLost | MrcoreError) -> None:
         """Takes news of a fetcher."""

@@ -93,14 +93,14 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None]) -> RunningWorker
     server, port = open_data_port(plan.folder, towards.family, here, number, is_plain=plan.is_plain, or_next=or_next)
     reached = parse_addresses(plan.advertise, port) if plan.advertise else (Address(own, port),)
     if plan.is_plain:
-        note("gives outputs without TLS: whoever hears or changes what the network carries can read or change them")
+        note("serving outputs without TLS: they can be read or changed on the network")
     start = PLAIN if plan.is_plain else ""
     options = WorkerOptions(
         plan.folder, plan.slots, plan.memory_bytes, plan.disk_bytes, tuple([f"{start}{one}" for one in reached]), note,
         plan.host, has_members=True,
     )  # fmt: skip
-    leads = f", which must lead to port {port} here" if plan.advertise else ""
-    note(f"gives outputs at {', '.join(map(str, reached))}{leads}, {plan.slots} tasks at a time")
+    leads = f", which must be forwarded to port {port} here" if plan.advertise else ""
+    note(f"serving outputs at {', '.join(map(str, reached))}{leads}, {plan.slots} tasks at a time")
     if plan.tokens.secret(GROUP):
         from mrcore.distributed.pbft.worker_link import link_to_group
 
@@ -156,5 +156,5 @@ def own_host(towards: Endpoint) -> str:
         try:
             probe.connect(towards.place)  # of a datagram socket: nothing is sent
         except OSError as error:
-            raise MrcoreError(f"no way to another machine: {towards}: {error.strerror}: check the network") from error
+            raise MrcoreError(f"no route to another machine: {towards}: {error.strerror}: check the network") from error
         return str(probe.getsockname()[0])

@@ -221,7 +221,7 @@ class Worker:
         try:
             call()
         except Exception as error:
-            self._options.note(f"something was not done: {clipped(told(error), TEXT_MAX)}")
+            self._options.note(f"an operation failed: {clipped(told(error), TEXT_MAX)}")
 
     def _take(self, message: object) -> None:
         match message:
@@ -280,7 +280,7 @@ class Worker:
             self.puller.restart()
         elif now - self._errors.get(text, -math.inf) >= AGAIN_S:
             self._errors[text] = now
-            self._options.note(f"{text} (this worker goes on trying)")
+            self._options.note(f"{text} (this worker keeps retrying)")
 
     # ---- jobs -----------------------------------------------------------------------------------------
 
@@ -370,7 +370,7 @@ class Worker:
     def leave(self, error: BaseException | None) -> None:
         """Notes the error that ended the thread, if there was one. The process ends then."""
         if error is not None:
-            self._options.note(f"the worker ends: {type(error).__name__}: {error}")
+            self._options.note(f"the worker is stopping: {type(error).__name__}: {error}")
 
     # ---- the end ----------------------------------------------------------------------------------------
 

@@ -40,7 +40,7 @@ class ClockWatch:
         for name, wrong_ms in clocks:
             if wrong_ms and name not in self._told_ns:
                 self._told_ns[name] = now_ns
-                how = "work goes on, but lines of logs may be in the wrong order: does a time server set it?"
+                how = "jobs are not affected, but log lines may be out of order: check time synchronization (NTP)"
                 self._note(f"the clock of {name} is {offset_text(wrong_ms)} of ours: {how}")
             elif wrong_ms == 0:
                 self._told_ns.pop(name, None)

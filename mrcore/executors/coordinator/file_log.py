@@ -35,7 +35,7 @@ class FileLog:
             self.ledger = read_ledger(self.recovery.snapshot, self.recovery.records)
         except msgspec.DecodeError as error:  # undamaged, but written by another version of mrcore
             self._journal.close()
-            what = f"a record that is not known: {shown(self._journal.path)}: {error}"
+            what = f"unknown log record: {shown(self._journal.path)}: {error}"
             raise CorruptionError(f"{what}: open it with the mrcore that wrote it, or a newer one") from error
 
     @property

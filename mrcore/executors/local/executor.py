@@ -347,7 +347,7 @@ class LocalExecutor:
         while not done.wait(_POLL_S) and self._pool.loop.is_alive:  # a slow disk may take long, if nothing failed
             if kill and time.monotonic() > until:
                 self._job = None
-                raise WorkerLostError("worker processes do not end: the system does not end them: see ps")
+                raise WorkerLostError("worker processes cannot be killed: check them with ps")
         self._job = None  # only now: if a signal interrupts the wait, the next call has to wait again
         if wrong:
             raise wrong[0]

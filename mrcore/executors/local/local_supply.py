@@ -112,7 +112,7 @@ class LocalSupply:
         """
         while len(self.workers) < self._target and not self._closed:
             if self._silent_ends >= STARTS_MAX:
-                raise WorkerLostError(f"worker processes end before they begin: {self._how_lost}")
+                raise WorkerLostError(f"worker processes exit during start-up: {self._how_lost}")
             assert self._environment is not None
             try:
                 process = self._pool.take(self._environment, fresh=self._is_fresh)
@@ -239,7 +239,7 @@ class LocalSupply:
 
     def kill(self, slot: WorkerSlot) -> None:
         """Kills a process that is of no more use."""
-        self._how_lost = f"a worker process was ended: pid {slot.process.pid}, it did not answer"
+        self._how_lost = f"a worker process was killed: pid {slot.process.pid}, it did not respond"
         slot.process.kill()
         self._leave(slot, None)
 
@@ -319,7 +319,7 @@ class LocalSupply:
             except BlockingIOError:
                 return
             except OSError as error:
-                raise MrcoreError(f"cannot take a worker's connection: {reason(error)}: raise ulimit -n") from error
+                raise MrcoreError(f"cannot accept a worker's connection: {reason(error)}: raise ulimit -n") from error
             if not is_ours(peer):
                 peer.close()
                 continue

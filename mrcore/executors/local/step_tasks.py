@@ -98,8 +98,8 @@ class StepTasks:
                 if attempt[1:3] == (0, task):  # its first error says more than that it cannot be retried
                     raise error_of(said.error, said.text, said.traceback, said.user_traceback)
             raise WorkerLostError(
-                f"{self.how_lost or 'an attempt was lost'}, while it read a stream, which cannot be read again: "
-                "give it as a file, or run the job again"
+                f"{self.how_lost or 'an attempt was lost'}, while it read a stream, which cannot be read again: save "
+                "the input to a file, or run the job again"
             )
         self._streams_read.add(task)
 
@@ -248,7 +248,7 @@ class StepTasks:
         if not spans:
             return f"{kind} task {task}"
         first, last = spans[0], spans[-1]
-        where = f"bytes {first.start} to {last.stop}" if len(spans) == 1 else f"byte {first.start}, and what follows"
+        where = f"bytes {first.start} to {last.stop}" if len(spans) == 1 else f"from byte {first.start}"
         return f"{kind} task {task} ({shown(first.path)}, {where})"
 
 

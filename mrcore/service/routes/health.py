@@ -27,22 +27,22 @@ class Health(msgspec.Struct):
 
 
 class Version(msgspec.Struct):
-    """What runs the jobs."""
+    """The versions that run the jobs."""
 
     mrcore: str
     python: str
 
 
 async def check_health(call: Call) -> Health:
-    """Says that the service answers."""
+    """Liveness probe: the service responds."""
     return Health()
 
 
 async def check_readiness(call: Call) -> Health:
-    """Says that the service has its database, and that its lists have all jobs."""
+    """Readiness probe: the database is available, and the job history is loaded."""
     call.service.database.check()
     if not call.service.upkeep.is_indexed:
-        raise Refusal(503, "unavailable", "the service still reads its history: try again", {"Retry-After": "1"})
+        raise Refusal(503, "unavailable", "the service is still loading its history: try again", {"Retry-After": "1"})
     return Health()
 
 
@@ -52,7 +52,7 @@ async def show_version(call: Call) -> Version:
 
 
 async def show_metrics(call: Call) -> Response:
-    """Sends metrics for Prometheus: those of the service, and behind them those of its cluster."""
+    """Sends metrics for Prometheus: those of the service, followed by those of its cluster."""
     service, jobs = call.service, Metric("mrcore_jobs", "Jobs in the history.", "state")
     counts = await service.database.read(count_jobs)
     for state in get_args(State):

@@ -21,7 +21,7 @@ class Cancelling(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How to end a job.
 
     Attributes:
-        keep: interrupt it, as Ctrl-C does: its work stays, so that resuming it runs only what is missing.
+        keep: interrupt it, as Ctrl-C does: its work is kept, so that resuming runs only what is missing.
     """
 
     keep: bool = False
@@ -56,7 +56,7 @@ class Verbs(msgspec.Struct):
 async def submit_job(call: Call, body: Submission) -> Job:
     """Submits a job.
 
-    The answer comes when the job is on the disk. From then on it runs exactly once, even if the service is killed.
+    The response is sent once the job is on disk. From then on it runs exactly once, even if the service is killed.
     """
     return _located(call, await call.service.desk.submit(_traced(call), body, key_of(call)))
 
@@ -75,7 +75,7 @@ async def show_job(call: Call) -> JobDetail:
 
 
 async def cancel_job(call: Call, query: Cancelling) -> Job:
-    """Asks a job to end, and to remove what it has written.
+    """Cancels a job and removes its partial output.
 
     A submitter may do this with its own jobs, and an admin with all.
     """
@@ -83,9 +83,9 @@ async def cancel_job(call: Call, query: Cancelling) -> Job:
 
 
 async def resume_job(call: Call) -> Job:
-    """Goes on with a job that has failed, crashed, or was cancelled or interrupted.
+    """Resumes a job that has failed, crashed, or was cancelled or interrupted.
 
-    The answer is a new job. It runs only what the earlier one has not left in its output.
+    The response is a new job. It runs only the tasks that the earlier one did not complete.
     """
     return _located(call, await call.service.desk.resume(_traced(call), call.path["id"], key_of(call)))
 
@@ -96,7 +96,7 @@ async def delete_job(call: Call) -> None:
 
 
 async def add_blob(call: Call) -> Blob:
-    """Keeps a bundle of up to 64 MiB for submissions: a zip of JOB.py and its modules, or JOB.py alone."""
+    """Uploads a bundle of up to 64 MiB for submissions: a zip of JOB.py and its modules, or JOB.py alone."""
     call.service.lines.check_bundles()
     bundles = call.service.bundles
     with bundles.upload() as upload:

@@ -25,8 +25,8 @@ class Listening(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What to hear of.
 
     Attributes:
-        jobs: their IDs, with commas between; by default, all.
-        poll: end after the first events, for proxies that pass on only whole answers.
+        jobs: their IDs, separated by commas; by default, all.
+        poll: end after the first events, for proxies that buffer responses.
     """
 
     jobs: Annotated[str, msgspec.Meta(max_length=2300)] = ""
@@ -36,12 +36,12 @@ class Listening(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 async def listen(call: Call, query: Listening) -> Response:
     """Sends an event whenever a job changes.
 
-    ``job`` has a Job, and ``deleted`` an ``id``. ``reset`` says that changes may be missing: the caller reads again
-    what it shows. It comes first if there is no ``Last-Event-ID``, or one that is too old; the named jobs follow it.
-    A listener that is slow gets only the newest state of each job.
+    ``job`` has a Job, and ``deleted`` an ``id``. ``reset`` says that changes may be missing: the client must reload its
+    state. It comes first if there is no ``Last-Event-ID``, or one that is too old; the named jobs follow it. A listener
+    that is slow gets only the newest state of each job.
     """
     if call.service.listeners >= LISTENERS_MAX:
-        raise Refusal(429, "rate", f"{LISTENERS_MAX} are listening: try again later", {"Retry-After": "10"})
+        raise Refusal(429, "rate", f"already {LISTENERS_MAX} listeners: try again later", {"Retry-After": "10"})
     jobs = [one for one in query.jobs.split(",") if one]
     events = _counted(call, jobs, polls=query.poll or call.request.method == "HEAD")
     return StreamingResponse(events, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})

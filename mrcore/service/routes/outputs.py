@@ -38,7 +38,7 @@ class LogChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     Attributes:
         worker: its log as it grows, for following it with ``Range``. ``driver`` has the job's standard error.
-        attempt: what this one printed and said, such as ``p0.0.17.2``; of much, the last 8 MiB.
+        attempt: the log of this attempt, such as ``p0.0.17.2``; at most the last 8 MiB.
         task: what the attempts of a task printed, such as ``map/3``.
         failed: only of attempts that failed or were lost.
     """
@@ -56,7 +56,7 @@ class TraceChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 async def show_output(call: Call) -> Output:
-    """Lists the files of a job that has succeeded, as the manifest in its output has them now."""
+    """Lists the files of a job that has succeeded, from the manifest in its output."""
     return _output(call)[1]
 
 
@@ -76,7 +76,7 @@ async def read_output(call: Call) -> Response:
 def _output(call: Call) -> tuple[StoredJob, Output]:
     job, record = call.service.desk.detail(call.path["id"]), record_of(call)
     if job.state != "succeeded":
-        raise Refusal(409, "no_output", f"no output: job {job.id} is {job.state}: only one that succeeded has some")
+        raise Refusal(409, "no_output", f"no output: job {job.id} is {job.state}: only a job that succeeded has output")
     path = output_of(record)
     if path is not None and path.startswith("cluster:"):
         raise Refusal(409, "on_cluster", f"the output is on the disks of workers: {path}: submit a job that reads it")
@@ -144,7 +144,7 @@ async def read_trace(call: Call, query: TraceChoice) -> Response:
     """Sends the trace of a job, as ``mrcore trace`` makes it."""
     record, (media_type, ending) = record_of(call), _TRACES[query.format]
     if not record.id:
-        raise Refusal(409, "not_begun", f"job {call.path['id']} has not begun: ask again when it runs")
+        raise Refusal(409, "not_begun", f"job {call.path['id']} has not started: try again when it is running")
     with tempfile.TemporaryDirectory(prefix="mrcore-trace-") as folder:
         path = os.path.join(folder, "trace")
         await call.service.commands.text("trace", record.id, "--format", query.format, "-o", path)

@@ -38,7 +38,7 @@ def _files() -> dict[str, bytes]:
 def _file(call: Call, name: str) -> Response:
     content = _files().get(name)
     if content is None:
-        raise Refusal(404, "no_path", f"no such file: {name[:200]}: load the page again")
+        raise Refusal(404, "no_path", f"no such file: {name[:200]}: reload the page")
     headers = {"ETag": f'"{hashlib.sha256(content).hexdigest()[:32]}"', "Cache-Control": "private, no-cache"}
     if call.request.headers.get("if-none-match") == headers["ETag"]:
         return Response(status_code=304, headers=headers)
@@ -88,7 +88,7 @@ async def sign_in(call: Call) -> Response:
     # After a redirect, a browser would not send a strict cookie if the link was on another site.
     page = '<!doctype html><html lang="en"><title>mrcore</title><meta http-equiv="refresh" content="0; url=./">'
     cookie = _cookie(call, await service.access.begin_session(who), SESSION_S)
-    return HTMLResponse(f'{page}<a href="./">Go on</a>', headers={"Set-Cookie": cookie})
+    return HTMLResponse(f'{page}<a href="./">Continue</a>', headers={"Set-Cookie": cookie})
 
 
 async def sign_out(call: Call) -> None:

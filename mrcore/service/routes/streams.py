@@ -18,7 +18,7 @@ class Stopping(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How to stop a stream.
 
     Attributes:
-        kill: for one that does not react. It is ``crashed`` then, and still gives each row once when it goes on.
+        kill: for an unresponsive stream. It becomes ``crashed``, and its output stays exactly-once on restart.
     """
 
     kill: bool = False
@@ -31,9 +31,9 @@ class LogEnd(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 async def start_stream(call: Call, body: NewStream) -> Stream:
-    """Starts a stream, which runs until somebody ends it, even if the service ends. If it crashes, it is restarted.
+    """Starts a stream, which runs until it is stopped, even if the service exits. If it crashes, it is restarted.
 
-    The answer comes when its process is there. If the stream cannot begin, it is ``failed`` soon, and says why.
+    The response is sent once its process exists. If the stream cannot start, it becomes ``failed`` with an error.
     """
     stream = await call.service.streams.start(call.who, body, key_of(call))
     call.headers["Location"] = call.link(f"{API}/streams/{stream.id}")
@@ -57,12 +57,12 @@ async def show_stream_log(call: Call, query: LogEnd) -> Response:
 
 
 async def restart_stream(call: Call) -> Stream:
-    """Starts a stream again as it was started last. It goes on from its state."""
+    """Restarts a stream with its last settings. It resumes from its state."""
     return await call.service.streams.start_again(call.who, call.path["id"], key_of(call))
 
 
 async def stop_stream(call: Call, query: Stopping) -> Stream:
-    """Asks a stream to end, so that it can go on later. The service does not restart it.
+    """Stops a stream so that it can be resumed later. The service does not restart it.
 
     A submitter may do this with its own streams, and an admin with all.
     """
@@ -70,12 +70,12 @@ async def stop_stream(call: Call, query: Stopping) -> Stream:
 
 
 async def drain_stream(call: Call) -> Stream:
-    """Asks a running stream to read what is there, close all windows, and end for good."""
+    """Drains a running stream: it reads the available input, closes all windows, and ends permanently."""
     return await call.service.streams.end(call.who, call.path["id"], "drain")
 
 
 async def delete_stream(call: Call) -> None:
-    """Forgets a stream that has ended, with its log. Its state and its output stay."""
+    """Deletes a stream that has ended, and its log. Its state and its output are kept."""
     await call.service.streams.delete(call.who, call.path["id"])
 
 

@@ -28,7 +28,7 @@ STAGES_MAX, WORKERS_MAX = 200, 1000
 
 
 class Counters(msgspec.Struct):
-    """What a job has counted, once it has succeeded. Each task counts once, whatever was tried again."""
+    """The counters of a job that has succeeded. Each task counts once, regardless of retries."""
 
     counters: dict[str, int]
 
@@ -37,7 +37,7 @@ class EventRange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Which events to list.
 
     Attributes:
-        after: ``next`` of the page before.
+        after: ``next`` of the previous page.
     """
 
     after: Annotated[int, msgspec.Meta(ge=0, le=1 << 40)] = 0
@@ -106,7 +106,7 @@ async def list_errors(call: Call) -> Errors:
 
 
 async def list_events(call: Call, query: EventRange) -> EventPage:
-    """Lists the events of a job, as its record has them."""
+    """Lists the recorded events of a job."""
     tail, events = EventTail(record_of(call), query.after), list[dict[str, Any]]()
     for at, line in tail.read(query.limit * 512):
         if len(events) == query.limit:

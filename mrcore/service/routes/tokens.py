@@ -33,7 +33,7 @@ class Code(msgspec.Struct):
 
 
 class AuditLine(msgspec.Struct):
-    """Who did what. ``who`` is the name of a token; empty for a stranger, or for a command on the service's machine."""
+    """An audit entry. ``who`` is a token's name; empty for an unauthenticated client or a local command."""
 
     at: str
     who: str
@@ -57,7 +57,7 @@ class AuditRange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 async def show_me(call: Call) -> Me:
-    """Says who the caller is."""
+    """Shows the caller's identity."""
     return Me(call.who.name, call.who.scope)
 
 
@@ -67,22 +67,22 @@ async def list_tokens(call: Call) -> Tokens:
 
 
 async def make_token(call: Call, body: NewToken) -> Token:
-    """Makes a token. Only this answer has it."""
+    """Creates a token. Only this response contains it."""
     return await call.service.database.write(lambda db: access.make_token(db, call.who, body))
 
 
 async def revoke_token(call: Call) -> None:
-    """Ends a token and its sessions at once. Its jobs go on."""
+    """Revokes a token and its sessions immediately. Its jobs keep running."""
     await call.service.database.write(lambda db: access.revoke_token(db, call.who, call.path["name"]))
 
 
 async def make_code(call: Call) -> Code:
-    """Makes a code with which a browser signs in, once."""
+    """Creates a one-time sign-in code for a browser."""
     return Code(call.service.access.new_code(call.who.hash), access.CODE_S)
 
 
 async def list_audit(call: Call, query: AuditRange) -> AuditPage:
-    """Lists who has changed what, and who was refused. The log keeps a million lines."""
+    """Lists the audit log of changes and refused requests. It keeps a million lines."""
 
     def read(db: sqlite3.Connection) -> AuditPage:
         bounds = int(query.cursor or 1 << 62), query.limit + 1

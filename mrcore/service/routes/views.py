@@ -34,10 +34,10 @@ class ViewQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         key: a word; or, repeated, the values of the first columns of the key. Times are like ``2026-01-31T12:30:00``.
         prefix: what the word, or the next column of the key, begins with.
-        top: so many of these rows with the largest values, largest first.
+        top: the number of rows with the largest values to return, largest first.
         by: the column of these values, if there are several.
-        limit: most rows, without ``top``.
-        after: ``next`` of the last answer.
+        limit: the maximum number of rows, without ``top``.
+        after: ``next`` of the previous response.
     """
 
     key: list[str] = []
@@ -60,10 +60,10 @@ async def list_views(call: Call) -> ViewList:
 
 
 async def read_view(call: Call, query: ViewQuery) -> ViewRows:
-    """Answers for a key, for a prefix, or with the rows that have the largest values.
+    """Queries a view by key, by prefix, or for the rows with the largest values.
 
-    The batch part and the live part are merged. For a key that the view does not have, the answer has no rows, and
-    still says as of which cut and watermark that is so.
+    The batch part and the live part are merged. For a key that the view does not have, the response has no rows, but
+    still has the cut and the watermark.
     """
     shelf, (key, prefix) = call.service.views, _bytes_of(call, query)
     question = ViewQuestion(key, prefix, query.top, query.by, query.limit, query.after)

@@ -50,8 +50,8 @@ function App() {
         <button class="quiet" onClick=${signOut}>Sign out</button>`}
     <//>
     <main ref=${main} tabindex="-1">
-      ${state === "away" && html`<${Notice} tone="warn"><b>The service does not answer.</b> Its jobs go on.
-        ${" "}This page shows what it knew last, and catches up when the service is back.<//>`}
+      ${state === "away" && html`<${Notice} tone="warn"><b>The service does not answer.</b> Its jobs keep running.
+        ${" "}This page shows the last known state, and updates when the service is back.<//>`}
       ${state === "ended" && html`<${Notice} tone="warn"><b>Your session has ended.</b>
         ${" "}<a href="login">Sign in again</a> to see what has changed.<//>`}
       ${leaving.error && html`<${Notice} tone="bad">${leaving.error}<//>`}
@@ -62,13 +62,13 @@ function App() {
 
 function Guarded({ page, ...given }) {
   const [error] = useErrorBoundary(reportError);
-  if (error) return html`<${Notice} tone="bad">This page has a defect: ${String(error)}. Load it again.<//>`;
+  if (error) return html`<${Notice} tone="bad">Internal error on this page: ${String(error)}. Reload it.<//>`;
   return html`<${page} ...${given} />`;
 }
 
 function NoPage() {
   return html`<h1>No such page</h1>
-    <div class="card"><${Empty} title="This address leads nowhere."><a href="#/jobs">Go to the jobs</a><//></div>`;
+    <div class="card"><${Empty} title="There is no page at this address."><a href="#/jobs">Go to the jobs</a><//></div>`;
 }
 
 render(html`<${App} />`, document.getElementById("app"));

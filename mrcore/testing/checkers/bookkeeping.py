@@ -72,7 +72,7 @@ def _of_job(core: Core, job: Job) -> Iterator[str]:
     if job.unpublished != sum(holder != SHARED for stage in finals for holder in stage.ledger.holders):
         yield f"{job.ledger.name}: {job.unpublished} outputs to be published"
     if not (job.finals or job.unpublished or job.ledger.options.hold):
-        yield f"{job.ledger.name}: it has all its outputs, and does not end"
+        yield f"{job.ledger.name}: it has all its outputs, but does not end"
     yield from _of_links(core, job)
     for stage in job.stages:
         for text in _of_stage(core, stage):
@@ -121,9 +121,9 @@ def _of_stage(core: Core, stage: Stage) -> Iterator[str]:
     for task, holder in enumerate(stage.ledger.holders):
         worker = core.workers.get(core.ledger.holders[holder]) if holder != SHARED else None
         if worker is not None and worker.state == workers_of.LOST:
-            yield f"task {task} has an output, and who holds it is lost"
+            yield f"task {task} has an output, but its holder is lost"
     if states[tasks_of.VANISHED] and stage.readers and stage.is_needed():  # who read a final output may have ended
-        yield "outputs have vanished that somebody has to read"
+        yield "needed outputs have vanished"
     if stage.state == stages_of.OPEN and not stage.inputs_complete():
         yield "open, but inputs are missing"
     if stage.state in (stages_of.CLOSED, stages_of.FETCHING) and stage.inputs_complete():

@@ -43,7 +43,7 @@ class CausesFirst(Law):
         if not isinstance(message, AttemptFinished | AttemptFailed):
             return
         if self._stamp(COORDINATOR) <= self._begun.get(message.attempt, 0):
-            self.broken(f"the end of {message.attempt} is heard before it begins on {worker}")
+            self.broken(f"the end of {message.attempt} is reported before it starts on {worker}")
 
     def _stamp(self, machine: str) -> int:
         return self.cluster.context.clock_of(machine).stamp()

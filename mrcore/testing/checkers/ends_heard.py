@@ -34,4 +34,4 @@ class EndsHeard(Promise):
         process = self._begun.get(run.id) if is_vanished else None
         holds = process is not None and process.alive and process.generation == run.worker.generation
         if process is not None and holds and not process.remembers(run.id):
-            self.broken(f"{run.worker.name} ran {run.id}, and nobody hears how that ended")
+            self.broken(f"{run.worker.name} ran {run.id}, and its outcome was never reported")

@@ -36,6 +36,6 @@ class EndsInTime(Law):
             if not outcome:
                 self.broken(f"{plan.name} has not ended after {story.ended_ns / 1e9:.0f} s")
             if outcome not in plan.outcomes and not (outcome == "failed" and self._has_ended_by_full_disk):
-                self.broken(f"{plan.name} {outcome}, and may have {' or '.join(plan.outcomes)}")
+                self.broken(f"{plan.name} {outcome}, but the expected outcome is {' or '.join(plan.outcomes)}")
             if told.get(plan.name, outcome) != outcome:
-                self.broken(f"{plan.name} {outcome}, and somebody was told that it {told[plan.name]}")
+                self.broken(f"{plan.name} {outcome}, but a client was told that it {told[plan.name]}")

@@ -63,7 +63,7 @@ class Fenced(Law):
         if not holds and resumes >> LIFE_SHIFT >= life:
             for action in actions:
                 if isinstance(action, ResumeAttempt):
-                    self.broken(f"{worker} goes on from generation {resumes}, which is over: {action}")
+                    self.broken(f"{worker} resumes from expired generation {resumes}: {action}")
         self._resumed[worker] = resumes
 
     def _check_speaker(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:

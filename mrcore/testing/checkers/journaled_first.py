@@ -90,4 +90,4 @@ class JournaledFirst(Law):
 
     def _check(self, follows: bool, action: Action) -> None:
         if not follows:
-            self.broken(f"done before what it follows from is durable: {action}")
+            self.broken(f"performed before its journal record was durable: {action}")

@@ -88,7 +88,7 @@ class LimitsKept(Promise):
                 self.broken(f"{name} failed, and that is not counted: {event}")
         for job, what in self._wanted:
             if (what not in records) if isinstance(what, RecordSkipped) else (job not in ended):
-                self.broken(f"{job} goes on as it was: {what}")
+                self.broken(f"{job} continues unchanged: {what}")
         wanted = [what for _, what in self._wanted]
         doomed = {job for job, what in self._wanted if isinstance(what, str)}
         if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.DISK_FULL:

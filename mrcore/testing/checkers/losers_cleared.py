@@ -74,7 +74,7 @@ class LosersCleared(Promise):
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
         """Checks that the answer held all that was expected, and discards no output of a task."""
         for name, reason in self._to_stop.items():
-            self.broken(f"{name} goes on: {reason.value}")
+            self.broken(f"{name} keeps running: {reason.value}")
         for name in self._again:
             self.broken(f"{name} was told to stop, and its worker may not have heard that")
         for action in actions:
@@ -86,7 +86,7 @@ class LosersCleared(Promise):
                 if holder is not None and holder != action.holder:
                     self.broken(f"{action}, and it is on {holder or 'the disk that all share'}")
         for name in self._to_discard:
-            self.broken(f"the output of {name} is nobody's, and it stays")
+            self.broken(f"the output of {name} is unused, but was not removed")
 
     def _holder(self, run: Run) -> str:
         return run.worker.name if run.worker.keeps_outputs else ""

@@ -92,7 +92,7 @@ class LostForAReason(Promise):
         number = scheduler.ledger.holder_number(holder)
         for name, job in scheduler._core.jobs.items():
             if number is not None and any(number in stage.ledger.holders for stage in job.stages):
-                self.broken(f"nobody can fetch from {holder}, and outputs of {name} still count as there")
+                self.broken(f"{holder} is unreachable, but outputs of {name} still count as available")
 
     def _check_avoided(self, actions: Sequence[Action]) -> None:
         """Checks that a worker which serves nobody gets no work, if another one can take it."""
@@ -101,7 +101,7 @@ class LostForAReason(Promise):
         others = [name for name, worker in known.items() if worker.state == LIVE and worker.build == build]
         gets_work = any(isinstance(action, StartAttempt) and action.worker == holder for action in actions)
         if set(others) - {holder} and gets_work:
-            self.broken(f"nobody can fetch from {holder}, and it gets work")
+            self.broken(f"{holder} is unreachable, but is given work")
 
     def _is_lost(self, holder: str) -> bool:
         worker = self.model.scheduler._core.workers.get(holder)

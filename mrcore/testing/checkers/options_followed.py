@@ -40,13 +40,13 @@ class OptionsFollowed(Promise):
             return
         model, job = self.model, self.model.jobs[run.id.job]
         if not self._said[run.id.job].speculate:
-            self.broken(f"the job wants no second attempts: {action}")
+            self.broken(f"the job disables speculative attempts: {action}")
         twins = model.of_task.get(run.id[:3], [])
         if len(twins) != 1 or twins[0].worker is run.worker:
             self.broken(f"{action} is the second of {[(twin.id, twin.worker.name) for twin in twins]}")
         seconds = sum(other.is_speculative and other.id.job == run.id.job for other in model.runs.values())
         if seconds >= max(1, job.running * self.cluster.scenario.config.speculation_percent // 100):
-            self.broken(f"{seconds} of {job.running} attempts are second ones: {action}")
+            self.broken(f"{seconds} of {job.running} attempts are speculative: {action}")
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
         """Checks that new options are journaled."""
@@ -61,7 +61,7 @@ class OptionsFollowed(Promise):
         elif event.options != known and not check_job(job.specs, event.options) and not self._was_over(event, actions):
             self._said[event.job] = event.options
             if AppendJournal(OptionsChanged(event.job, event.options)) not in actions:
-                self.broken(f"{event.job} is to be treated otherwise from now on, and nobody writes it down")
+                self.broken(f"the options of {event.job} changed, but were not journaled")
         self._compare()
         build = self._said[event.job].build
         left = [run for run in self.model.runs.values() if run.id.job == event.job and not run.is_stopping]

@@ -28,7 +28,7 @@ class ResumedRightly(Promise):
         if not isinstance(event, of.WorkerRegistered) or run.id not in dict(event.running):
             return
         if event.resumes in (run.worker.generation, run.worker.resumed):
-            self.broken(f"{run.worker.name} goes on with {run.id}, and it is taken for lost")
+            self.broken(f"{run.worker.name} still runs {run.id}, but it is considered lost")
 
     def on_resume(self, run: Run, action: ResumeAttempt) -> None:
         """Checks that an attempt hears of all inputs, and is adopted only if its task has no other, and no output."""
@@ -39,7 +39,7 @@ class ResumedRightly(Promise):
         if run.id not in self.model.runs and (
             job.is_over or run.id[:3] in self.model.of_task or run.id.task in job.committed[run.id.stage]
         ):
-            self.broken(f"adopted, and nobody needs it: {action}")
+            self.broken(f"adopted, but not needed: {action}")
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
         """Checks that each attempt goes on, is stopped, or has the output that counts."""
@@ -55,9 +55,9 @@ class ResumedRightly(Promise):
                 if name in stopped:
                     self.broken(f"{event.worker} is to remove the output of {name}, which counts")
             elif name not in stopped and not self._succeeded(name.job):
-                self.broken(f"{event.worker} goes on with {name}, and nobody knows of it")
+                self.broken(f"{event.worker} still runs {name}, unknown to the coordinator")
             elif name[:3] in begun and self._is_fresh(name, event):
-                self.broken(f"{name} is stopped, and its task begins anew")
+                self.broken(f"{name} is stopped, and its task restarts")
 
     def _counts(self, name: AttemptId) -> bool:
         job = self.model.jobs.get(name.job)

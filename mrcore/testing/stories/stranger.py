@@ -48,7 +48,7 @@ class Stranger:
         """Goes on with the handshake, if its kind has begun one."""
         if self._kind == "wrong_token":
             step = self._handshake.handle_bytes(data, self._world.clock.now_ns)
-            assert step.peer is None, "the coordinator took a stranger for a worker"
+            assert step.peer is None, "the coordinator accepted an unauthenticated peer as a worker"
             if step.send and end.open:
                 end.send(step.send)
 

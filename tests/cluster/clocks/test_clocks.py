@@ -90,8 +90,8 @@ def test_after_a_commit_wait_every_clock_is_later_than_the_stamp(one, other, off
 
 
 def test_nobody_knows_the_time_exactly_by_accident():
-    with pytest.raises(ValueError, match="wrong by 0 ns"):
+    with pytest.raises(ValueError, match="uncertainty of 0 ns"):
         IntervalClock(0)
     assert IntervalClock(0, is_exact=True).now(5) == (5, 5)
-    with pytest.raises(ValueError, match="less than no event"):
+    with pytest.raises(ValueError, match="negative event count"):
         VectorClock({"a": -1})

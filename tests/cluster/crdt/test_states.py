@@ -71,7 +71,7 @@ def test_other_values_are_refused(value):
         lambda: GSet().add(value), lambda: ORSet().add(A, value), lambda: MVRegister().write(A, value),
         lambda: LWWRegister().write(A, value, 1), lambda: ORMap(ORSet()).update(value, ORSet.add, A, 1),
     ):  # fmt: skip
-        with pytest.raises(ValueError, match="neither text"):
+        with pytest.raises(ValueError, match="is not a string"):
             change()
 
 

@@ -154,7 +154,7 @@ def test_a_worker_that_nobody_can_dial_is_there_by_the_coordinators_word():
 
 
 def test_names_and_addresses_are_checked_at_once():
-    with pytest.raises(ProtocolError, match="no message"):
+    with pytest.raises(ProtocolError, match="invalid membership message"):
         Membership("a b", "@a", random.Random(1), 0)
 
 

@@ -229,17 +229,17 @@ def test_who_is_led_votes_for_nobody_and_begins_no_term():
 def test_a_group_changes_step_by_step():
     node = node_of()
     begun = lead(node)
-    with pytest.raises(UsageError, match="just got its leader"):
+    with pytest.raises(UsageError, match="the leader is new"):
         node.change(Group(("a", "b")), node.now_ns)
     write(node, begun)
     node.receive("b", Appended(1, 0, 1, True), node.now_ns)
     for wrong in (Group(("a",)), Group(("a", "b", "d")), Group(("a", "b", "c"), ("c",)), Group(())):
-        with pytest.raises(UsageError, match="step by step"):
+        with pytest.raises(UsageError, match="one at a time"):
             node.change(wrong, node.now_ns)
-    with pytest.raises(UsageError, match="let it be a learner"):
+    with pytest.raises(UsageError, match="keep it a learner"):
         node.change(Group(("a", "b", "c", "d")), node.now_ns)
     assert node.change(Group(("a", "b", "c"), ("d",)), node.now_ns)[0] == 2
-    with pytest.raises(UsageError, match="is changing"):
+    with pytest.raises(UsageError, match="change is in progress"):
         node.change(GROUP, node.now_ns)
 
 

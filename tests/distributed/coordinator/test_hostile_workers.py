@@ -207,5 +207,5 @@ def test_an_error_within_the_scheduler_ends_the_coordinator_because_its_books_ma
     assert isinstance(worker.next(), wire.Registered)
     worker.say(wire.Drain(1, 1))
     wait_for(lambda: not cluster.server.is_alive)
-    assert any("the coordinator ends: RuntimeError: a defect" in note for note in cluster.notes)
+    assert any("the coordinator is stopping: RuntimeError: a defect" in note for note in cluster.notes)
     cluster.server.ends["w"]._connection.abort()  # as the end of its process would

@@ -190,7 +190,7 @@ def test_an_engine_that_is_gone_ends_the_job(pool, tmp_path, monkeypatch):
 
     with ForeignCluster(pool, os.fsencode(tmp_path)) as engine, executor_on(engine, work.folder) as running:
         step = Step("map", [work.endless_spec(0)])
-        with pytest.raises(MrcoreError, match="the engine of this test does not answer any more"):
+        with pytest.raises(MrcoreError, match="the engine of this test has stopped responding"):
             list(running.run(step, OnBegin(1, leave)))
 
 
@@ -211,5 +211,5 @@ def test_an_engine_that_is_not_installed_names_its_extra(monkeypatch, tmp_path, 
     for module in ("dask_pool", "ray_pool"):
         monkeypatch.delitem(sys.modules, f"mrcore.distributed.dask_ray.{module}", raising=False)
     (tmp_path / "in").write_text("a b")
-    with pytest.raises(UsageError, match=r"is not installed: .* run \"pip install 'mrcore\[(dask|ray)\]'\""):
+    with pytest.raises(UsageError, match=r"is not installed: .* run pip install '\.\[(dask|ray)\]' in the checkout"):
         mr.read_text(tmp_path / "in").words().count().collect(executor=target)

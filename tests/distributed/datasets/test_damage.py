@@ -107,4 +107,4 @@ def test_a_reader_hears_that_no_copy_is_sound(put, cluster, say, tmp_path, monke
     Path(f"{path}{os.fsdecode(SUMS)}").unlink()
     cluster.workers[number] = cluster.start_worker(number)
     wait_for(lambda: any("the copy of part 0" in note for note in cluster.notes))
-    assert "no worker has a sound copy of 1 of its parts" in say("get", "logs", tmp_path / "back")[2]
+    assert "no worker has an intact copy of 1 of its parts" in say("get", "logs", tmp_path / "back")[2]

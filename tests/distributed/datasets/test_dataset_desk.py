@@ -117,7 +117,7 @@ def test_parts_that_nobody_has_written_go_and_the_log_says_so(office, monkeypatc
     office.hold("a", held())
     office.desk.look()
     assert office.orders(wire.DropParts) == [("a", ())]
-    assert office.notes == [f"parts of a dataset that was removed or never written go from a: {ID}"]
+    assert office.notes == [f"removing parts of a deleted or unfinished dataset from a: {ID}"]
 
 
 def test_a_worker_that_has_lost_the_key_gets_it_again(office):

@@ -115,7 +115,7 @@ def test_a_name_that_is_taken_is_refused_before_the_job_runs(cluster, there, wor
     words.words().count().top(1).write_tsv("cluster:counts", executor=there, overwrite=True)
     say("get", "counts", tmp_path / "counts")
     assert len(lines_of(tmp_path / "counts")) == 1
-    with pytest.raises(UsageError, match="no name of a dataset"):
+    with pytest.raises(UsageError, match="invalid dataset name"):
         counts.write_tsv("cluster:a/b", executor=there)
     with pytest.raises(UsageError, match="single=True"):
         counts.write_tsv("cluster:counts", executor=there, single=True)

@@ -126,7 +126,7 @@ def test_a_driver_hears_why_there_are_no_copies(cluster, tmp_path, say, monkeypa
     monkeypatch.setattr(part_store.PartStore, "begin", _begin)
     (tmp_path / "a").write_bytes(b"a")
     status, _, err = say("put", "logs", tmp_path / "a", "--replicas", 2)
-    assert status == 1 and "no copies of 1 parts" in err and "no space left" in err
+    assert status == 1 and "cannot replicate 1 parts" in err and "no space left" in err
     assert say("ls")[1] == "no dataset\n"
     assert say("put", "logs", tmp_path / "a")[0] == 0
 
@@ -137,7 +137,7 @@ def test_without_workers_nobody_keeps_a_dataset(cluster, tmp_path, say, monkeypa
         cluster.stop_worker(number)
     cluster.workers.clear()
     (tmp_path / "a").write_bytes(b"a")
-    assert "no worker is there" in say("put", "logs", tmp_path / "a")[2]
+    assert "no worker is available" in say("put", "logs", tmp_path / "a")[2]
 
 
 @pytest.mark.slow
@@ -146,7 +146,7 @@ def test_there_are_no_more_copies_than_hosts_and_one_line_says_so(cluster, tmp_p
     (tmp_path / "a").write_bytes(b"a")
     status, out, err = say("put", "logs", tmp_path / "a", "--replicas", 4)
     assert (status, out) == (0, "cluster:logs: 1 part, 1 bytes\n")
-    assert err == "dataset logs: workers run on 3 hosts, so its parts have no more copies for now\n"
+    assert err == "dataset logs: workers run on only 3 hosts, so it is under-replicated for now\n"
     assert "3 of 4" in say("ls")[1]
 
 

@@ -18,7 +18,7 @@ def test_names(cluster, say, tmp_path, monkeypatch):
         assert say(*words)[0] == 2
     monkeypatch.chdir(tmp_path)
     for name in ("cluster:_tmp", "cluster:"):
-        with pytest.raises(UsageError, match="no name of a dataset"):
+        with pytest.raises(UsageError, match="invalid dataset name"):
             mr.read_text(tmp_path / "a[1].txt").words().count().write_tsv(name, executor=mr.Cluster())
     assert not [name for name in os.listdir(tmp_path) if name.startswith("cluster:")]
     assert mr.read_text("cluster:texts/a[1].txt").words().count().collect(executor=mr.Cluster()) == [(b"one", 1)]

@@ -90,7 +90,7 @@ def test_a_part_goes_to_a_worker_with_room(machines, tmp_path):
     found.close()
     large.store.drop(ID)
     assert large.disk.held == 0
-    with pytest.raises(InputError, match="no worker gives it"):
+    with pytest.raises(InputError, match="no worker serves it"):
         reader(machines, len(data)).read(view, 0)
 
 

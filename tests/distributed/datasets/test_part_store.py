@@ -99,7 +99,7 @@ def test_strange_names_are_in_nobodys_way(shelf):
     shelf.start()
     assert [part.part for part in shelf.parts()] == [0]
     assert sorted(path.name for path in (folder / ID).iterdir()) == ["0", "0.sums", "99999", "key"]
-    assert len(shelf.notes) == 2 and all("no dataset" in note for note in shelf.notes)
+    assert len(shelf.notes) == 2 and all("not a dataset" in note for note in shelf.notes)
 
 
 def test_a_part_that_is_sent_again_takes_the_place_of_other_bytes(shelf):

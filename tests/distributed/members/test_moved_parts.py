@@ -76,6 +76,6 @@ def test_without_membership_there_is_no_ring_and_the_same_job_fails(start, tmp_p
     nodes = [worker._members.node for worker in cluster.workers]
     wait_for(lambda: all(node._gossip in unheard for node in nodes))  # the coordinator has greeted each of them
     put_and_move(cluster, tmp_path, monkeypatch)
-    with pytest.raises(mr.MrcoreError, match=r"cannot read: cluster:words/part-.: no worker gives it"):
+    with pytest.raises(mr.MrcoreError, match=r"cannot read: cluster:words/part-.: no worker serves it"):
         count_words()
     assert not any(node.ring.number for node in nodes)

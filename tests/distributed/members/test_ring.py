@@ -140,7 +140,7 @@ def test_a_member_that_the_others_have_lost_joins_again(bus, monkeypatch):
     lost._next_look = 0
     life = lost.me.life
     bus.run(lambda: bus.notes)
-    assert "lost this worker" in bus.notes[0]
+    assert "dropped out of the ring" in bus.notes[0]
     bus.run(lambda: lost.is_member)
     assert lost.me.life > life
 
@@ -154,5 +154,5 @@ def test_other_rings_and_false_places_count_for_nothing(bus):
     one.hear(module._RING.pack(7) + messages.encode(question))
     assert len(bus.said) == 1
     for false in (two.node.me._replace(id=1), make_member("x", "h1", 0)):
-        with pytest.raises(ProtocolError, match="not its own"):
+        with pytest.raises(ProtocolError, match="wrong position"):
             one.hear(module._RING.pack(7) + messages.encode(messages.Fetch(false, one.node.me, 1, 5)))

@@ -30,7 +30,7 @@ def test_a_coordinator_with_a_strange_number_ends_no_other_one(group, name):
     liar.on_connected = ask
     liar.loop.soon(lambda: liar._links[1]._disconnect())
     until = time.monotonic() + 20
-    while other.is_alive and not any("does not say who it is" in one for one in group.notes):
+    while other.is_alive and not any("did not identify itself" in one for one in group.notes):
         assert time.monotonic() < until
         time.sleep(0.01)
     assert other.is_alive

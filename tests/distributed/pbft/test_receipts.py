@@ -74,7 +74,7 @@ def test_an_output_is_what_was_signed(output):
 
 def test_the_records_of_a_compressed_part_are_the_lines_of_its_text(keys, tmp_path):
     assert check(write_output(keys, tmp_path / "one", {"part-00000.gz": gzip.compress(b"a\t1\n", mtime=0)})).parts == 1
-    with pytest.raises(CorruptionError, match="another number of records"):
+    with pytest.raises(CorruptionError, match="different record count"):
         check(write_output(keys, tmp_path / "two", {"part-00000.gz": gzip.compress(b"a\t1\nb\t2\n", mtime=0)}))
 
 
@@ -99,12 +99,12 @@ def change(output, edit, name="_receipt.json"):
 @pytest.mark.parametrize(
     ("how", "why"),
     [
-        ("another byte", "part-00001 has other bytes"), ("a missing part", "part-00000 is missing"),
+        ("another byte", "part-00001 has different contents"), ("a missing part", "part-00000 is missing"),
         ("a part left out", "the output of task 1 is in no part"), ("another digest", "0 coordinators have signed"),
         ("too few signatures", "2 coordinators have signed"), ("one signature twice", "2 coordinators have signed"),
-        ("a path", "is not the name of a part"), ("another list", "its owner has not signed"),
-        ("parts that have changed places", "part-00001 is not in its place"), ("no base64", "no list of coordinators"),
-        ("a part twice", "part-00002 is not in its place"), ("a file more", "part-00002 is not in the receipt"),
+        ("a path", "is not a valid part name"), ("another list", "not signed by its owner"),
+        ("parts that have changed places", "part-00001 is out of order"), ("no base64", "invalid list of coordinators"),
+        ("a part twice", "part-00002 is out of order"), ("a file more", "part-00002 is not in the receipt"),
     ],
 )  # fmt: skip
 def test_a_receipt_that_does_not_hold_says_why(output, how, why):
@@ -146,9 +146,9 @@ def test_a_receipt_that_does_not_hold_says_why(output, how, why):
     ("edit", "why"),
     [
         (lambda parts: parts.pop(), "does not list the parts"), (lambda parts: parts.reverse(), "does not list"),
-        (lambda parts: parts[0].clear(), "does not list"), (lambda parts: parts[1].update(bytes=9), "another size"),
+        (lambda parts: parts[0].clear(), "does not list"), (lambda parts: parts[1].update(bytes=9), "different size"),
         (lambda parts: parts[1].update(xxh3="0" * 16), "checksum for part-00001"),
-        (lambda parts: parts[1].update(records=2), "number of records for part-00001"),
+        (lambda parts: parts[1].update(records=2), "record count for part-00001"),
     ],
     ids=["a part less", "another order", "damaged", "bytes", "checksum", "records"],
 )  # fmt: skip
@@ -163,7 +163,7 @@ def test_a_part_cannot_get_another_name(output, name):
     (output / "_manifest.json").unlink()
     (output / "part-00001").rename(output / name)
     change(output, lambda receipt: receipt["parts"].update({name: receipt["parts"].pop("part-00001")}))
-    with pytest.raises(CorruptionError, match=f"{name} has to be called part-00001"):
+    with pytest.raises(CorruptionError, match=f"{name} should be named part-00001"):
         check(output)
 
 
@@ -185,11 +185,11 @@ def test_each_file_is_for_one_role(keys, tmp_path):
     party_at(ADDRESSES[:1], tokens(keys, WORKER), Role.WORKER, "w")
     with pytest.raises(UsageError, match=r"worker\.keys"):
         party_at(ADDRESSES[:1], tokens(keys, DRIVER), Role.WORKER, "w")
-    with pytest.raises(UsageError, match="no coordinator in the list"):
+    with pytest.raises(UsageError, match="not a coordinator listed"):
         party_at((Address("10.0.0.9", 1),), tokens(keys, WORKER), Role.WORKER, "w")
     for name in (WORKER, DRIVER, OWNER):
         options = ServerOptions(os.fsencode(tmp_path / "state"), (), tokens(keys, name), print)
-        with pytest.raises(UsageError, match="no keys of a coordinator"):
+        with pytest.raises(UsageError, match="no coordinator keys"):
             start_coordinator(options)
     options = ServerOptions(os.fsencode(tmp_path / "state"), (), tokens(keys, coordinator_file(2)), print)
     with pytest.raises(UsageError, match="is for --id 2"):
@@ -198,7 +198,7 @@ def test_each_file_is_for_one_role(keys, tmp_path):
 
 def test_new_tokens_do_not_take_the_place_of_keys(keys):
     path = os.fsencode(keys / coordinator_file(1))
-    with pytest.raises(UsageError, match="make all files anew"):
+    with pytest.raises(UsageError, match="regenerate all files"):
         make_file(path, replace=True)
     assert TokenSource(path).secret(SIGN)
 
@@ -211,10 +211,10 @@ def test_coordinators_notice_that_they_have_other_lists_of_the_same_number(keys)
 
 
 def test_keys_are_made_for_a_number_of_coordinators_that_helps(keys, tmp_path):
-    for count, why in ((3, "name 4 if 1 may lie"), (5, "name 4 if 1 may lie")):
+    for count, why in ((3, "use 4 for 1 Byzantine fault"), (5, "use 4 for 1 Byzantine fault")):
         with pytest.raises(UsageError, match=why):
             make_keys(os.fsencode(tmp_path / "more"), [Address("h", number) for number in range(count)])
-    with pytest.raises(MrcoreError, match="there are keys already"):
+    with pytest.raises(MrcoreError, match="keys already exist"):
         make_keys(os.fsencode(keys), ADDRESSES)
     with pytest.raises(UsageError, match="no keys to replace"):
         make_keys(os.fsencode(tmp_path / "other"), ADDRESSES, replace=True)

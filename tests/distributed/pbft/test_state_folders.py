@@ -39,7 +39,7 @@ def run(tmp_path):
 )
 def test_the_directory_of_another_log_is_refused(run, own, other):
     run(own)
-    with pytest.raises(UsageError, match=f"has another log: .*: start it with --log {own}"):
+    with pytest.raises(UsageError, match=f"has another kind of log: .*: start it with --log {own}"):
         run(other)
     run(own)
 
@@ -54,7 +54,7 @@ def test_a_coordinator_that_may_not_found_a_group_goes_on_alone(run):
 @pytest.mark.parametrize(("keys", "number"), [("others", 1), ("keys", 2)])
 def test_the_directory_of_another_coordinator_is_refused(run, keys, number):
     run("pbft")
-    with pytest.raises(UsageError, match="is that of coordinator 1 of the cluster"):
+    with pytest.raises(UsageError, match="belongs to coordinator 1 of the cluster"):
         run("pbft", keys, number)
     run("pbft")
 
@@ -65,7 +65,7 @@ def test_a_coordinator_does_not_forget_its_votes_unnoticed(run, tmp_path):
     with pytest.raises(CorruptionError, match=r"corrupt journal: .*: start it with an empty --state"):
         run("pbft")
     shutil.rmtree(tmp_path / "state" / "pbft")
-    with pytest.raises(UsageError, match=r"the log is gone: .*: start it with an empty --state"):
+    with pytest.raises(UsageError, match=r"the log is missing: .*: start it with an empty --state"):
         run("pbft")
     shutil.rmtree(tmp_path / "state")
     run("pbft")

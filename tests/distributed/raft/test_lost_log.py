@@ -26,7 +26,7 @@ def test_who_has_lost_its_log_is_refused_until_it_joins_as_a_new_voter(group, ho
     else:
         shutil.rmtree(folder)
     for _ in range(2):  # a refusal changes nothing
-        with pytest.raises(UsageError, match=r"the log is gone: .*--join"):
+        with pytest.raises(UsageError, match=r"the log is missing: .*--join"):
             group.start_seat(number)
     name = group.start_seat(number, joins=True).links.me
     assert name.startswith(f"{number}.")

@@ -53,7 +53,7 @@ def test_a_list_is_the_same_for_the_same_files_and_outlives_the_worker(tmp_path)
     assert lists_in(tmp_path)[0].lists == {}
 
 
-@pytest.mark.parametrize("path, why", [("/no/such", "No such file"), ("a/b", "slash"), ("/dev/zero", "save it as")])
+@pytest.mark.parametrize("path, why", [("/no/such", "No such file"), ("a/b", "absolute"), ("/dev/zero", "save it as")])
 def test_what_cannot_be_read_is_said_in_words(tmp_path, path, why):
     _, find = lists_in(tmp_path)
     assert why.lower() in find(path).lower()
@@ -62,7 +62,7 @@ def test_what_cannot_be_read_is_said_in_words(tmp_path, path, why):
 def test_a_worker_that_is_asked_too_much_says_so_at_once(tmp_path, monkeypatch):
     monkeypatch.setattr(input_lists, "WAITING_MAX", 0)
     _, find = lists_in(tmp_path)
-    assert "too many ask" in find("/")
+    assert "too many file" in find("/")
 
 
 def test_a_worker_without_a_thread_for_a_question_says_so(tmp_path, monkeypatch):
@@ -71,4 +71,4 @@ def test_a_worker_without_a_thread_for_a_question_says_so(tmp_path, monkeypatch)
 
     _, find = lists_in(tmp_path)
     monkeypatch.setattr(threading.Thread, "start", fail)
-    assert ["too many ask" in find("/") for _ in range(2)] == [True, True]
+    assert ["too many file" in find("/") for _ in range(2)] == [True, True]

@@ -12,6 +12,6 @@ def test_each_attempt_sends_the_end_of_what_it_printed(tmp_path):
     assert logs.printed("w1", (0, 6)) == "first\n"
     assert logs.printed("w1", (6, 6)) == ""
     cut = logs.printed("w1", (6, long))
-    assert cut.startswith("[mrcore: 6 bytes before this were left out]\n") and cut.endswith("xend \\xff\n")
+    assert cut.startswith("[mrcore: 6 earlier bytes were omitted]\n") and cut.endswith("xend \\xff\n")
     assert logs.printed("w1", None) == "last words\n"  # of an attempt whose process has died
     assert logs.printed("w2", None) == ""  # which never had a file

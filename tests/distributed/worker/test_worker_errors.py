@@ -41,7 +41,7 @@ def test_what_cannot_be_done_for_one_job_does_not_end_the_worker(tmp_path, monke
 
     loop.soon(take)
     assert done.wait(10)
-    assert any("something was not done" in note for note in cluster.notes)
+    assert any("an operation failed" in note for note in cluster.notes)
     cluster.close()
 
 

@@ -332,6 +332,6 @@ def test_a_journal_with_records_of_a_newer_coordinator_is_refused_by_its_name(ro
     journal, _ = open_journal(room.disk.directory(b"/journal"), 7)
     journal.append([record])
     journal.close()
-    with pytest.raises(CorruptionError, match=r"not known: /journal/journal: .*: open it with"):
+    with pytest.raises(CorruptionError, match=r"unknown log record: /journal/journal: .*: open it with"):
         room.start()
     room.disk.directory(b"/journal").lock()  # it was let go

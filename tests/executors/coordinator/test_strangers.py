@@ -44,7 +44,7 @@ def hello():
 
 
 def test_garbage_ends_a_connection_at_once(ground):
-    wrong = {b"GET / HTTP/1.1\r\n\r\n": "does not speak TLS 1.3", MAGIC: "does not speak TLS 1.3"}
+    wrong = {b"GET / HTTP/1.1\r\n\r\n": "TLS 1.3 handshake failed", MAGIC: "TLS 1.3 handshake failed"}
     for said, why in wrong.items():
         link = ground.stranger(said)
         ground.listener._noted_ns = 0  # each is to be told of
@@ -77,7 +77,7 @@ def test_who_says_nothing_more_has_ten_seconds_and_then_all_of_them_are_gone(gro
     ground.time_is_up()
     assert (len(ground.listener._strangers), ground.listener.refused) == (0, 4)
     assert ground.listener.timeout_s is None
-    assert "did not prove who it is in time" in ground.notes[0]
+    assert "did not authenticate in time" in ground.notes[0]
 
 
 def test_who_sends_too_much_before_a_proof_is_refused(ground):

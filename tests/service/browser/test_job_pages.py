@@ -134,14 +134,14 @@ def test_the_list_is_live_and_has_pages_filters_and_reasons(window, start):
     for number in range(51):
         last = service.submit(name=f"waiting-{number}")
     see(window, "1–50 of 52")  # noqa: RUF001
-    see(window, "as many jobs run as --running allows")
+    see(window, "the --running limit is reached")
     press(window, "Next")
     see(window, "51–52 of 52")  # noqa: RUF001
     check_looks(window)
     window.get_by_label("Search").fill("waiting-50")
     see(window, "1 of 1", "footer")
     window.get_by_label("State").select_option("cancelled")
-    see(window, "No job fits.")
+    see(window, "No matching jobs.")
     service.ask("POST", f"jobs/{last}/cancel")
     see(window, "waiting-50", "table")
 

@@ -23,7 +23,7 @@ def test_a_stream_is_watched_stopped_started_drained_and_deleted(page, service):
     see(page, "1970-01-01 00:00:11")
     check_looks(page)
     press(page, "<i>clicks</i>", "link")
-    page.get_by_role("img", name="Rows in, a second").wait_for()
+    page.get_by_role("img", name="Rows in per second").wait_for()
     page.get_by_role("progressbar", name="source: backpressure").wait_for()
     see(page, "planning", "pre")
     check_looks(page)

@@ -91,13 +91,13 @@ function Hosts({ cluster, workers }) {
     Term: log?.term, View: log?.view,
   };
   return html`<div class="card padded"><${Facts} facts=${facts} large /></div>
-    ${Object.entries(cluster.missing).map(([name, why]) => html`<${Notice} tone="warn">No word of ${name}: ${why}<//>`)}
+    ${Object.entries(cluster.missing).map(([name, why]) => html`<${Notice} tone="warn">No data for ${name}: ${why}<//>`)}
     ${!hosts.length && html`<div class="card"><${Empty} title="No workers.">Start one
       with <code>mrcore worker --coordinator ${cluster.coordinator}</code>.<//></div>`}
     <${Listing} title="Jobs of the cluster" columns=${JOBS} rows=${cluster.jobs} />
     <${Listing} title="Hosts" columns=${HOSTS} rows=${hosts} />
     <${Listing} title="Coordinators" columns=${COORDINATORS} rows=${cluster.coordinators}
-      tools=${log && html`<span class="soft">${count(log.final)} entries of the log are final</span>`} />
+      tools=${log && html`<span class="soft">${count(log.final)} log entries are committed</span>`} />
     ${cluster.ring && html`<${Ring} ring=${cluster.ring} />`}
     <${Listing} title="Datasets" columns=${DATASETS} rows=${cluster.datasets} />
     <${Listing} title="Workers" columns=${WORKERS} rows=${workers} />

@@ -25,7 +25,7 @@ export function Ring({ ring }) {
   ];
   return html`<${Card} title="Ring">${ring.fault && html`<${Notice} tone="warn">${ring.fault}<//>`}
     ${seats.length ? html`<div class="seats"><${Drawing} seats=${seats} toneAt=${toneAt} />
-        <${Table} label="Seats of the ring" columns=${columns} rows=${seats} /></div>`
+        <${Table} label="Hosts in the ring" columns=${columns} rows=${seats} /></div>`
       : html`<${Empty} title="No ring.">It forms when ${ring.hosts_min} hosts have workers. The cluster
           has ${plural(ring.hosts, "host")}.<//>`}<//>`;
 }
@@ -33,7 +33,7 @@ export function Ring({ ring }) {
 /** A host owns the arc that ends at its seat. A curve leads to its first successor, so a wrong one stands out. */
 function Drawing({ seats, toneAt }) {
   return html`<svg class="ring" viewBox="-170 -140 340 280" role="img"
-    aria-label="A ring of ${plural(seats.length, "seat")}. The table has the same facts.">
+    aria-label="A ring of ${plural(seats.length, "seat")}. The table has the same data.">
     ${seats.map((seat, at) => {
       const [from, to] = [turnOf(seats.at(at - 1)), turnOf(seat)];
       const part = (to - from + 1) % 1 || 0.999;

@@ -13,14 +13,14 @@ export function Errors({ job }) {
   const columns = [
     ["Error", (one) => one.error, "prose"],
     ["Attempts", (one) => count(one.count), "number"],
-    ["Log of the first", ({ attempt }) => html`<a class="mono"
+    ["First attempt's log", ({ attempt }) => html`<a class="mono"
       href=${hrefOf("jobs", job.id, { tab: "logs", log: `attempt:${attempt}` })}>${attempt}</a>`, "number"],
   ];
   return html`
     <${Traceback} of=${job} />
-    <${Card} title="Errors of attempts" tools=${html`<${Reading} answer=${answer} />`}>
+    <${Card} title="Attempt errors" tools=${html`<${Reading} answer=${answer} />`}>
       <${Answered} answer=${answer}>${({ attempts }) => (attempts.length
-        ? html`<${Table} label="Errors of attempts" columns=${columns} rows=${attempts} />`
+        ? html`<${Table} label="Attempt errors" columns=${columns} rows=${attempts} />`
         : html`<${Empty} title="No attempt has failed." />`)}<//><//>`;
 }
 

@@ -67,13 +67,13 @@ function Heading({ job, me, deleted }) {
         ${maySubmit(me) && job.submission && !canStop && html`<a class="button"
           href=${hrefOf("submit", "", { like: job.id })}>Edit and run again</a>`}
         ${may && canStop && html`<${Careful} label="Cancel" question="Cancel this job?" yes="Cancel the job"
-          act=${() => stop("")}>The job ends, and removes what it has written so far.<//>`}
+          act=${() => stop("")}>The job stops, and its partial output is removed.<//>`}
         ${may && !canStop && html`<${Careful} label="Delete" question="Delete this job?" yes="Delete the job"
           act=${() => deed.run(() => send("DELETE", pathOf(job)).then(deleted))}>
-          Its record and its logs leave the history, with what it has printed. Its output folder stays.<//>`}
+          Its record, logs and printed output are deleted. Its output folder is kept.<//>`}
       </div></div>
     ${deed.error && html`<${Notice} tone="bad">${deed.error}<//>`}
-    ${asked && canStop && html`<${Notice}>The job was asked to end.<//>`}`;
+    ${asked && canStop && html`<${Notice}>Cancellation was requested.<//>`}`;
 }
 
 function Summary({ job }) {
@@ -97,22 +97,22 @@ function Summary({ job }) {
     ${job.pending_reason && html`<${Notice} tone="warn">${capital(job.pending_reason)}<//>`}
     ${job.error && html`<${Notice} tone=${isFault(job) ? "bad" : ""}>${error}
       ${job.traceback && html` <a href=${hrefOf("jobs", job.id, { tab: "errors" })}>see its traceback</a>`}<//>`}
-    ${job.damage.map((line) => html`<${Notice} tone="warn">Its record is not whole: ${line}<//>`)}
+    ${job.damage.map((line) => html`<${Notice} tone="warn">Its record is incomplete: ${line}<//>`)}
     <div class="card padded stack"><${Facts} facts=${facts} />
       ${job.phases.length > 0 && html`<div class="phases">${job.phases.map(({ name, done, tasks, percent }) => html`
         <span>${name}</span><${Meter} share=${percent / 100} label=${name} tone=${toneOf(name)} />
         <span class="number" data-done=${name}>${count(done)} of ${count(tasks)}</span>
         <span class="number soft">${Math.min(Math.floor(percent), done < tasks ? 99 : 100)} %</span>`)}</div>`}
-      ${job.status && html`<p class="soft clipped">It says: ${job.status}</p>`}
+      ${job.status && html`<p class="soft clipped">Status: ${job.status}</p>`}
       ${runs && job.slow_records.map((one) => html`<p class="warn">
-        ${one.worker} has been at one record for ${duration(one.seconds)}: ${one.file}, byte ${count(one.offset)}</p>`)}
+        ${one.worker} has been processing one record for ${duration(one.seconds)}: ${one.file}, byte ${count(one.offset)}</p>`)}
     </div>`;
 }
 
 function Overview({ job }) {
   if (!job.started) {
     return html`<div class="card">
-      <${Empty} title=${isLive(job) ? "The job has not begun." : "The job never began."} /></div>`;
+      <${Empty} title=${isLive(job) ? "The job has not started." : "The job never started."} /></div>`;
   }
   return html`<${Timeline} job=${job} /><${Stages} job=${job} /><${SlowTasks} job=${job} />`;
 }

@@ -51,8 +51,8 @@ export function JobList({ query, me }) {
         rows=${jobs.map((job) => latest(job, heard.get(job.id)))} />`}
       ${total ? html`<${Pager} pages=${pages} limit=${LIMIT} shown=${jobs.length} total=${total}
           next=${!answer.isStale && next} />`
-        : queryOf(filter) ? html`<${Empty} title="No job fits."><a href="#/jobs">Show all jobs</a><//>`
-        : html`<${Empty} title="No jobs yet.">Jobs appear here as soon as somebody submits them, from this page or
+        : queryOf(filter) ? html`<${Empty} title="No matching jobs."><a href="#/jobs">Show all jobs</a><//>`
+        : html`<${Empty} title="No jobs yet.">Jobs appear here as soon as they are submitted, from this page or
           with <code>mrcore submit</code>.<//>`}`}<//></div>`;
 }
 

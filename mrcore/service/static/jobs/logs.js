@@ -33,7 +33,7 @@ function Chosen({ job, workers, wanted }) {
   const answer = useTail(url, follows, job.state);
   const tools = html`
     ${follows && html`<span class="soft">following</span>`}
-    ${!follows && isLive(job) && html`<button onClick=${answer.again}>Read again</button>`}
+    ${!follows && isLive(job) && html`<button onClick=${answer.again}>Refresh</button>`}
     <${Choice} label="Log" value=${log} options=${options} choose=${(value) => setQuery({ log: value })} />
     <a class="button" href=${url} download="${job.id}.log">Download</a>`;
   return html`<${Card} title="Log" tools=${tools}><${Answered} answer=${answer}>${(tail) =>

@@ -10,7 +10,7 @@ export function Plan({ job }) {
   return html`
     <${Card} title="Plan">${job.plan.length
       ? html`<${Graph} plan=${job.plan} />`
-      : html`<${Empty} title="The job has no plan.">It makes one when it begins.<//>`}<//>
+      : html`<${Empty} title="The job has no plan.">It is planned when it starts.<//>`}<//>
     ${job.command.length > 0 && html`<${Card} title="Command">
       <div class="padded"><pre class="wraps">${job.command.map(quoted).join(" ")}</pre></div><//>`}`;
 }

@@ -29,7 +29,7 @@ export function Stages({ job }) {
   return html`<${Card} title="Stages" tools=${html`<${Reading} answer=${answer} />`}>
     <${Answered} answer=${answer}>${({ stages, total }) => html`
       ${total ? html`<${Table} label="Stages" columns=${COLUMNS} rows=${stages} />`
-        : html`<${Empty} title="No stage has begun." />`}
+        : html`<${Empty} title="No stage has started." />`}
       ${total > stages.length && html`<footer class="row soft">The last ${stages.length} of ${count(total)}</footer>`}
     `}<//><//>`;
 }

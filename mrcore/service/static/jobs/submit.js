@@ -18,7 +18,7 @@ export function SubmitPage({ query, me }) {
   const form = (known, job) =>
     html`<${Form} key=${query.like} known=${known} like=${job?.submission ?? {}} me=${me} />`;
   return html`<h1>Submit a job</h1>
-    ${me && !maySubmit(me) && html`<${Notice} tone="warn">Your token may only look. Ask for one of a submitter.<//>`}
+    ${me && !maySubmit(me) && html`<${Notice} tone="warn">Your token is read-only. Ask for one with the submitter scope.<//>`}
     <${Answered} answer=${verbs}>${(known) =>
       query.like ? html`<${Answered} answer=${like}>${(job) => form(known, job)}<//>` : form(known)}<//>`;
 }
@@ -81,13 +81,13 @@ function Form({ known, like, me }) {
         : "JOB.py, or a zip of it and its modules."} />`}
     ${isCode && html`<div class="fields">
       ${field("file", "Job file", `JOB.py or JOB.py:NAME${elsewhere}.`, { required: true })}
-      ${field("arguments", "Arguments", "For its class or function, one a line.", { tag: "textarea", rows: 1 })}</div>`}
-    ${field("inputs", "Inputs", `Files, folders or patterns, one a line, under ${known.roots.join(" or ")}.`,
+      ${field("arguments", "Arguments", "For its class or function, one per line.", { tag: "textarea", rows: 1 })}</div>`}
+    ${field("inputs", "Inputs", `Files, folders or patterns, one per line, under ${known.roots.join(" or ")}.`,
       { tag: "textarea", rows: 2, required: !isCode })}
     ${field("output", "Output", "A folder for part files. Without one, the service keeps what the job prints.")}
     <div class="fields">
       ${field("reducers", "Reducers", "", { type: "number", min: 1, max: 4096, placeholder: "automatic" })}
-      ${field("workers", "Workers", "", { type: "number", min: 0, max: 4096, placeholder: "one a core" })}
+      ${field("workers", "Workers", "", { type: "number", min: 0, max: 4096, placeholder: "one per core" })}
       ${field("memory", "Memory", "", { placeholder: "such as 4GiB" })}
       ${field("priority", "Priority", "", { type: "number", min: -1000, max: 1000, placeholder: "0" })}
     </div>
@@ -120,7 +120,7 @@ function Options({ known, chosen, change }) {
           onClick=${() => change(without(name))}>Remove</button></div>
       ${kind !== "switch" && html`<${kind === "list" ? "textarea" : "input"} aria-labelledby="option-${name}" required
         value=${chosen[name]} onInput=${(event) => change({ ...chosen, [name]: event.target.value })} />`}
-      <span class="soft small">${capital(help)}${kind === "list" && " (one a line)"}</span></div>`)}
+      <span class="soft small">${capital(help)}${kind === "list" && " (one per line)"}</span></div>`)}
     <div class="field"><label for="option">Add an option</label>
       <div class="row"><${Choice} id="option" value=${next?.name} choose=${setWanted}
           options=${[["", "Choose one"], ...free.map(({ name }) => [name, `--${name}`])]} />

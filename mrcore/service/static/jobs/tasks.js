@@ -11,7 +11,7 @@ import { following, pathOf } from "./states.js";
 
 const LIMIT = 25;
 const OUTCOMES = ["running", "committed", "failed", "lost", "cancelled", "discarded", "unknown"];
-const ORDERS = [["", "First begun"], ["-start", "Last begun"], ["-seconds", "Longest"], ["-bytes_in", "Largest input"]];
+const ORDERS = [["", "Started first"], ["-start", "Started last"], ["-seconds", "Longest"], ["-bytes_in", "Largest input"]];
 
 const link = (job, query, text) => html`<a class="mono" href=${hrefOf("jobs", job.id, query)}>${text}</a>`;
 
@@ -31,18 +31,18 @@ export function SlowTasks({ job }) {
   return html`<${Card} title="Slowest tasks" tools=${html`<${Reading} answer=${answer} /><a href=${all}>See all</a>`}>
     <${Answered} answer=${answer}>${({ tasks }) => (tasks.length
       ? html`<${Table} label="Slowest tasks" columns=${columns} rows=${tasks} />`
-      : html`<${Empty} title="No task has begun." />`)}<//><//>`;
+      : html`<${Empty} title="No task has started." />`)}<//><//>`;
 }
 
 function attemptColumns(job, attempts) {
   const ended = (show) => (one) => (one.state === "running" ? NONE : show(one));
-  const notes = (one) => [one.speculative && "a twin of a slow attempt", ...one.why_slow].filter(Boolean).join("; ");
+  const notes = (one) => [one.speculative && "speculative attempt", ...one.why_slow].filter(Boolean).join("; ");
   return [
     ["Attempt", ({ attempt }) => link(job, { tab: "logs", log: `attempt:${attempt}` }, attempt)],
     ["State", (one) => html`<${Badge} state=${one.state} />`],
     ["Phase", (one) => one.phase],
     ["Worker", (one) => one.worker || "driver"],
-    ["Began at", (one) => duration(one.start_s), "number"],
+    ["Started at", (one) => duration(one.start_s), "number"],
     ["Time", (one) => duration(one.seconds), "number"],
     ["Input", ended((one) => size(one.bytes_in)), "number"],
     ["Output", ended((one) => size(one.bytes_out)), "number"],
@@ -73,7 +73,7 @@ export function Tasks({ job, query }) {
       (total ? html`<${Table} label="Attempts" columns=${attemptColumns(job, attempts)} rows=${attempts} />
         <${Pager} pages=${pages} limit=${LIMIT} shown=${attempts.length} total=${total}
           next=${!answer.isStale && next} />`
-      : html`<${Empty} title=${queryOf(filter) ? "No attempt fits." : "No task has begun."} />`)}<//><//>
+      : html`<${Empty} title=${queryOf(filter) ? "No matching attempts." : "No task has started."} />`)}<//><//>
     <${Workers} job=${job} workers=${workers} />`;
 }
 
@@ -88,7 +88,7 @@ function Workers({ job, workers }) {
     ["Log", (one) => (one.log_bytes ? link(job, { tab: "logs", log: `worker:${one.name}` }, size(one.log_bytes))
       : NONE),
       "number"],
-    workers.some((one) => one.ended) && ["Its end", (one) => one.ended ?? NONE, "prose"],
+    workers.some((one) => one.ended) && ["Exit", (one) => one.ended ?? NONE, "prose"],
   ];
   return html`<${Listing} title="Workers" columns=${columns} rows=${workers} />`;
 }

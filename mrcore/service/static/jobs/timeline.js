@@ -45,9 +45,9 @@ export function Timeline({ job }) {
     <button aria-label="Zoom in" onClick=${() => change(0.5, 0)}>+</button>
     <button aria-label="Zoom out" disabled=${!view} onClick=${() => change(2, 0)}>−</button>
     <button disabled=${!view} onClick=${() => setView(null)}>Show all</button>`;
-  return html`<${Card} title="Time line" tools=${tools}><${Answered} answer=${answer}>${(line) => (line.lanes.length
+  return html`<${Card} title="Timeline" tools=${tools}><${Answered} answer=${answer}>${(line) => (line.lanes.length
     ? html`<${Picture} job=${job} line=${sorted} view=${view} change=${change} />`
-    : html`<${Empty} title="No task has begun." />`)}<//><//>`;
+    : html`<${Empty} title="No task has started." />`)}<//><//>`;
 }
 
 function Picture({ job, line, view, change }) {
@@ -90,7 +90,7 @@ function Picture({ job, line, view, change }) {
   const told = `${plural(line.total, "attempt")} from ${duration(line.from_s)} to ${duration(line.to_s)}`
     + (line.cells.length ? ", counted: zoom in to see each" : "");
   return html`<div class="padded stack tight">
-    <canvas ref=${canvas} class="timeline" tabindex="0" role="application" aria-label="Time line. ${HELP}"
+    <canvas ref=${canvas} class="timeline" tabindex="0" role="application" aria-label="Timeline. ${HELP}"
       aria-describedby="told" style=${{ height: `${heightOf(line)}px`, cursor: pointed ? "pointer" : "" }}
         ...${handlers} />
     <div class="row small soft"><span id="told" aria-live=${view ? "polite" : "off"}>${told}</span>
@@ -137,5 +137,5 @@ function AsTable({ line }) {
   ];
   return html`<details class="small" onToggle=${(event) => setIsOpen(event.target.open)}>
     <summary class="soft">This window as a table</summary>
-    ${isOpen && html`<${Table} label="The time line" columns=${columns} rows=${line.lanes} />`}</details>`;
+    ${isOpen && html`<${Table} label="The timeline" columns=${columns} rows=${line.lanes} />`}</details>`;
 }

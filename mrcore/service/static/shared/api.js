@@ -37,7 +37,7 @@ export async function request(url, options = {}) {
   if (response.ok) return response;
   if (response.status === 401) setLink("ended");
   const problem = await response.json().catch(() => null);
-  if (!problem?.code) throw silence(`a proxy says ${response.status}`);
+  if (!problem?.code) throw silence(`a proxy returned ${response.status}`);
   throw new Refusal(response.status, problem.code, problem.detail);
 }
 

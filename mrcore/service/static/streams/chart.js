@@ -25,7 +25,7 @@ export function Chart({ title, series, name, show, tone }) {
     tools=${html`<span class="soft small">${moment(chosen.at)}</span><b>${show(chosen.value)}</b>`}>
     <div class="padded stack tight"><span class="soft small">${show(most)}</span>
       <svg class="chart tone-${tone}" viewBox="0 0 ${SPAN_S} 1" preserveAspectRatio="none" role="img"
-        aria-label="${title} in the last two minutes: at most ${show(most)}, at last ${show(points.at(-1).value)}"
+        aria-label="${title} in the last two minutes: at most ${show(most)}, latest ${show(points.at(-1).value)}"
         onpointermove=${point} onpointerleave=${() => setPointed(null)}>
         <path class="rule" d="M0 0H${SPAN_S}M0 .5H${SPAN_S}M${chosen.x} 0V1" />
         <path class="area" d="M${points[0].x} 1L${line}V1z" /><path d="M${line}" /></svg>

@@ -15,7 +15,7 @@ const COLUMNS = [
   ["State", (one) => html`<${Badge} state=${one.state} />`],
   ["Stream", (one) => html`<a href=${hrefOf("streams", one.id)}>${one.name}</a>
     <div class="small ${one.error ? "bad" : "soft"}">${one.error ?? one.state_path}</div>`, "prose"],
-  ["Rows a second", (one) => (isAlive(one) ? count(one.rows_per_s) : NONE), "number"],
+  ["Rows per second", (one) => (isAlive(one) ? count(one.rows_per_s) : NONE), "number"],
   ["Lag", (one) => size(one.lag_bytes), "number"],
   ["Watermark", (one) => eventTime(one.watermark), "number"],
   ["Late rows", (one) => count(one.late_rows), "number"],

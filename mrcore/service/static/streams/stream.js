@@ -39,8 +39,8 @@ export function StreamPage({ id, me }) {
     <${Traceback} of=${stream} />
     <${Summary} stream=${stream} />
     ${stream.series.length > 1 && html`<div class="halves thirds">
-      <${Chart} title="Rows in, a second" series=${stream.series} name="rows_per_s" show=${count} tone="map" />
-      <${Chart} title="Rows out, a second" series=${stream.series} name="rows_out_per_s" show=${count} tone="reduce" />
+      <${Chart} title="Rows in per second" series=${stream.series} name="rows_per_s" show=${count} tone="map" />
+      <${Chart} title="Rows out per second" series=${stream.series} name="rows_out_per_s" show=${count} tone="reduce" />
       <${Chart} title="Lag" series=${stream.series} name="lag_bytes" show=${size} tone="twin" /></div>`}
     <div class="halves"><${Operators} stream=${stream} />
       <${Listing} title="Counters" columns=${COUNTERS} rows=${Object.entries(stream.counters)} /></div>
@@ -61,26 +61,26 @@ function Heading({ stream, path, me, changed }) {
       ${mayChange(me, stream.owner) && html`<div class="row end">
         ${(alive ? stream.state !== "stopping" : stream.state === "restarting")
            && html`<button onClick=${() => post("stop")}
-          title="Ends the stream so that it can go on later">Stop</button>`}
+          title="Stops the stream so that it can be resumed">Stop</button>`}
         ${stream.can_start && html`<button class="primary"
           onClick=${() => post("start", { key: newKey() })}>Start again</button>`}
         ${runs && html`<${Careful} label="Drain" question="Drain this stream?" yes="Drain the stream"
-          act=${() => post("drain")}>It reads what is there, closes all windows, and ends for good.<//>`}
+          act=${() => post("drain")}>It reads the available input, closes all windows, and ends permanently.<//>`}
         ${isEnding && html`<${Careful} label="Kill" question="Kill this stream?" yes="Kill the stream"
-          act=${() => post("stop?kill=true")}>It counts as crashed. When it goes on, it still gives each row once.<//>`}
+          act=${() => post("stop?kill=true")}>It is marked as crashed. Its output stays exactly-once when it resumes.<//>`}
         ${!alive && html`<${Careful} label="Delete" question="Delete this stream?" yes="Delete the stream"
           act=${() => deed.run(() => send("DELETE", path).then(() => location.assign("#/streams")))}>
-          The service forgets it and its log. Its state and its output stay.<//>`}</div>`}</div>
+          The service deletes its entry and its log. Its state and its output are kept.<//>`}</div>`}</div>
     ${deed.error && html`<${Notice} tone="bad">${deed.error}<//>`}`;
 }
 
 function Summary({ stream }) {
   const { checkpoint, watermark_lag_s: behind } = stream;
   const large = {
-    "Rows a second": isAlive(stream) ? count(stream.rows_per_s) : NONE,
+    "Rows per second": isAlive(stream) ? count(stream.rows_per_s) : NONE,
     Lag: size(stream.lag_bytes),
     Watermark: eventTime(stream.watermark),
-    "Behind the clock": isAlive(stream) && behind != null && duration(behind),
+    "Watermark lag": isAlive(stream) && behind != null && duration(behind),
     "Late rows": count(stream.late_rows),
     "State size": size(stream.state_bytes),
     "Last checkpoint": html`<${When} at=${checkpoint?.at} />`,
