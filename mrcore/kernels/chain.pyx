@@ -32,7 +32,7 @@ class YieldError(TypeError):
 
 def unordered_error(str aggregate, str value):
     """Returns the error of an aggregate that cannot compare a value such as NaN with others."""
-    error = YieldError(f"{aggregate} of {value}, which has no place in an order")
+    error = YieldError(f"{aggregate} of {value}, which cannot be ordered")
     error.is_task_independent = True
     return error
 
@@ -150,7 +150,7 @@ cdef object iterator(object made, str name):
     if made is None:
         raise YieldError(f"{name}() returned None: yield, or return an iterable, which may be empty")
     if isinstance(made, (str, bytes, bytearray)):
-        raise YieldError(f"{name}() returned {type(made).__name__}, whose elements are its letters: "
+        raise YieldError(f"{name}() returned {type(made).__name__}, which would be split into characters: "
                          f"write [x] for a single x")
     try:
         return iter(made)

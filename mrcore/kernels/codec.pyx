@@ -79,8 +79,8 @@ cdef class KeyCodec:
         try:
             self.put(key, out, False)
         except KeyTypeError:
-            raise KeyTypeError(f"a key of type {show_kinds(kinds_of(key))}, where those before were of type "
-                               f"{show_kinds(self.kinds)}: the keys of a job are of one type") from None
+            raise KeyTypeError(f"a key of type {show_kinds(kinds_of(key))}, but earlier keys were of type "
+                               f"{show_kinds(self.kinds)}: all keys must have one type") from None
         return 0
 
     cdef int put(self, object key, Scratch out, bint inner) except -1:

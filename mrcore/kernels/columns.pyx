@@ -238,7 +238,7 @@ def encode_key(list values not None):
             end = _c.mr_ordered_put_int(number, count)
             key += (<const char *>number)[:end - number]
         else:
-            raise TypeError(f"a row is grouped by plain values, not by {type(value).__name__}: {value!r}")
+            raise TypeError(f"a group key must be a scalar, got {type(value).__name__}: {value!r}")
     return bytes(key)
 
 

@@ -54,5 +54,5 @@ try:
 except ValueError:
     raise UsageError(
         f"unknown processor level: MRCORE_CPU={shown(os.environ['MRCORE_CPU'])}: "
-        f"set it to one of {', '.join(available())}, or not at all"
+        f"set it to one of {', '.join(available())}, or unset it"
     ) from None

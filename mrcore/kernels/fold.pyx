@@ -66,8 +66,8 @@ cdef class Total:
         if isinstance(value, float):  # a subclass of float
             return self.add_float(value)
         if not isinstance(value, int):
-            raise YieldError(f"{name} of a value of type {type(value).__name__}: "
-                             "ints and floats can be added; of others use mr.Aggregate")
+            raise YieldError(f"{name} needs ints or floats, got {type(value).__name__}: "
+                             "for other types use mr.Aggregate")
         return self.add_object(value)
 
     cdef int add_int(self, int64_t number) except -1:
@@ -289,7 +289,7 @@ cdef class Folder:
                     better = value < kept if smallest else value > kept
                 except TypeError:
                     raise YieldError(f"{self.kind.title()} of a {type(kept).__name__} and a {type(value).__name__}, "
-                                     "which have no order") from None
+                                     "which cannot be compared") from None
                 if not better:
                     continue
             kept, kept_plain, least = value, plain, number

@@ -98,8 +98,8 @@ cdef class Values:
 
     def __iter__(self):
         if self.ended:
-            raise ValuesReadError("the values of a group were read twice: they can be read once, in their order; "
-                                  "keep them, as in list(values), or keep what you need of them")
+            raise ValuesReadError("the values of a group were read twice: they are a one-pass iterator: "
+                                  "to read them again, keep list(values)")
         cdef ValuesIterator iterator = ValuesIterator.__new__(ValuesIterator)
         iterator.values = self
         return iterator
@@ -120,7 +120,7 @@ cdef class Values:
             self.ended = True
             return True
         if self.groups.turn != self.group:
-            raise ValuesReadError("the values of a group were read after it had ended: keep them, as in list(values)")
+            raise ValuesReadError("the values of a group were read after it had ended: keep list(values)")
         if self.groups.busy:
             raise ValuesReadError(BUSY)
         self.groups.busy = True

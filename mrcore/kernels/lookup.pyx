@@ -116,7 +116,7 @@ cdef class LookupTable:
             self.null.used += rows
         self.rows += rows
         if self.memory_bytes > self.bytes_max or self.rows > ROWS_MAX:
-            raise MemoryError(f"{self.rows:,} rows or more to look up, for which there are {self.bytes_max:,} bytes")
+            raise MemoryError(f"{self.rows:,} rows or more on the build side, and only {self.bytes_max:,} bytes")
 
     def close(self):
         """Ends the table: no row may follow."""

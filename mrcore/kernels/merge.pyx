@@ -44,7 +44,7 @@ cdef class Merge:
 
     Raises:
         CorruptionError: a record does not parse, or keys are out of order.
-        MrcoreError: a sum left the range of int64.
+        MrcoreError: a sum overflowed int64.
     """
 
     cdef _c.mr_merge merge
@@ -120,7 +120,7 @@ cdef class Merge:
             if status == _c.MR_CORRUPT:
                 raise CorruptionError(f"{self.names[self.merge.dry]}: a record that does not parse or is out of order")
             if status == _c.MR_OVERFLOW:
-                raise MrcoreError("an integer sum left the range of int64")
+                raise MrcoreError("an integer sum overflowed int64")
             if self.merge.done:
                 self.yielded = True
                 yield memoryview(self.out)[:self.merge.done]

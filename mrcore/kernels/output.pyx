@@ -97,7 +97,7 @@ cdef class Output(Sink):
             self.put_element(element)
         else:
             if type(element) is not tuple or len(element) != 2:
-                raise YieldError(f"not a (key, value) pair, which this output is made of: a {type(element).__name__}")
+                raise YieldError(f"this output needs (key, value) pairs, got {type(element).__name__}")
             self.put_column((<tuple>element)[0], 0)
             self.payload.put(<const uint8_t *>b"\t", 1)
             self.put_column((<tuple>element)[1], 1)
@@ -118,14 +118,14 @@ cdef class Output(Sink):
             try:
                 text = _c.PyUnicode_AsUTF8AndSize(element, &size)
             except UnicodeEncodeError:
-                raise YieldError(f"not to be written as UTF-8: {element[:SHOWN]!a}: a line of text holds no lone "
+                raise YieldError(f"cannot be written as UTF-8: {element[:SHOWN]!a}: text cannot hold lone "
                                  "surrogates: encode it to bytes") from None
         else:
             element = bytes(element)
             text, size = PyBytes_AS_STRING(element), PyBytes_GET_SIZE(element)
         if size and memchr(text, c"\n", size) != NULL:
-            raise YieldError(f"an element with a line end in it: {element[:SHOWN]!r}: write_text writes a line of each: "
-                             "split it by flat_map(), or make one line of it, as json.dumps does")
+            raise YieldError(f"an element contains a newline: {element[:SHOWN]!r}: write_text writes one line each: "
+                             "split it with flat_map(), or escape it, as json.dumps does")
         return self.payload.put(<const uint8_t *>text, size)
 
     cdef int put_column(self, object value, int column) except -1:
@@ -250,8 +250,8 @@ cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint
 
 def mixed_lines(str kind not None, str other not None):
     """Returns the error message for a text output with elements of two types."""
-    return (f"text of a {kind.removesuffix(' line')} and of a {other.removesuffix(' line')}: write_text writes lines of "
-            "one type, as they are: make all of them str, as by map(str)")
+    return (f"mixed {kind.removesuffix(' line')} and {other.removesuffix(' line')} elements: write_text writes lines of "
+            "one type: convert them all with map(str)")
 
 
 cdef bint put_quoted(Scratch out, const uint8_t *text, size_t size) noexcept:

@@ -226,8 +226,8 @@ cdef int check_value(str fold, object value) except -1:
     """Refuses a value that the fold cannot take, whatever the other values of its key are."""
     if fold == "sum" or fold == "mean":
         if not isinstance(value, (float, int)):
-            raise YieldError(f"{fold.title()} of a value of type {type(value).__name__}: "
-                             "ints and floats can be added; of others use mr.Aggregate")
+            raise YieldError(f"{fold.title()} needs ints or floats, got {type(value).__name__}: "
+                             "for other types use mr.Aggregate")
     elif value is None or (value != value if isinstance(value, float) else holds_nan(value)):
         raise unordered_error(fold.title(), "None" if value is None else "NaN")
     return 0

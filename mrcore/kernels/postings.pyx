@@ -33,7 +33,7 @@ cdef tuple FAULTS = (  # in the order of the C enumeration
 
 
 cdef object overflow():
-    return MrcoreError("a count of an index left the range of int64")
+    return MrcoreError("a count of an index overflowed int64")
 
 
 cdef object corruption(_c.mr_postings_fault fault, size_t at):
@@ -84,7 +84,7 @@ def decode(const uint8_t[::1] value not None):
 
     Raises:
         CorruptionError: the value does not parse.
-        MrcoreError: a sum left the range of int64.
+        MrcoreError: a sum overflowed int64.
     """
     cdef const uint8_t *first = &value[0] if value.shape[0] else NULL
     cdef const uint8_t *at = first
@@ -116,7 +116,7 @@ def pack(const uint8_t[::1] value not None):
 
     Raises:
         CorruptionError: the value does not parse.
-        MrcoreError: a sum left the range of int64.
+        MrcoreError: a sum overflowed int64.
 
     Cost: one native call that takes a few ns per posting, and memory for a second value.
     """
@@ -187,7 +187,7 @@ cdef class PostingsText:
         Raises:
             CorruptionError: a block or value does not parse, or an id has no path. Text before the fault may already
                 have been yielded.
-            MrcoreError: a count left the range of int64.
+            MrcoreError: a count overflowed int64.
             ValueError: ``lines`` was called again, and that call now uses the buffer.
         """
         cdef const uint8_t[::1] view
@@ -221,5 +221,5 @@ cdef class PostingsText:
         word = bytes(block[self.text.key_at:self.text.key_at + self.text.key_len])
         where = f"postings of '{shown(word[:100])}'" if word else "an index"
         if status == _c.MR_OVERFLOW:
-            return MrcoreError(f"{where}: a count left the range of int64")
+            return MrcoreError(f"{where}: a count overflowed int64")
         return CorruptionError(f"{where}, byte {self.text.at} of the block: {FAULTS[<int>self.text.cursor.fault]}")

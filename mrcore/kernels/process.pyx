@@ -67,10 +67,10 @@ def clone():
         OSError: the system refused, or this process has several threads, whose locks the new one could not release.
     """
     if len(os.listdir("/proc/self/task")) != 1:
-        raise OSError(errno.EBUSY, "cannot make a clone of a process with several threads")
+        raise OSError(errno.EBUSY, "cannot fork a process with several threads")
     made = _c.mr_clone()
     if made < 0:
-        raise OSError(-made, "cannot make a clone of this process")
+        raise OSError(-made, "cannot fork this process")
     return made
 
 

@@ -295,7 +295,7 @@ cdef class SortBuffer:
             if self.radix.kind == _c.MR_VALUE_SUM:
                 status = _c.mr_record_combine(entries, &self.end)
         if status == _c.MR_OVERFLOW:
-            raise MrcoreError("an integer sum left the range of int64")
+            raise MrcoreError("an integer sum overflowed int64")
         self.at = 0
         self.bucket += 1
 

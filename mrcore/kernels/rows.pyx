@@ -433,7 +433,7 @@ cdef class RowSink(Sink):
             column = &self.columns.column[index]
             value = element[self.names[index]]
             if not self.put(column, value) and not self.put(column, self.convert(index, value)):
-                raise TypeError(f"{self.names[index]!r} is to be {self.columns.types[index]}, and is {value!r}")
+                raise TypeError(f"{self.names[index]!r} must be {self.columns.types[index]}, got {value!r}")
         self.held += 1
         self.rows += 1
         if self.held == _c.MR_BATCH or self.text.used >= SINK_TEXT:

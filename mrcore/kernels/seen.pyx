@@ -136,7 +136,7 @@ cdef class SeenIds:
         older.pages = Pages(older.known.blocks * _c.MR_BLOOM_WORDS * sizeof(uint32_t))
         if self.memory_bytes - self.slots.size + older.pages.size > self.memory // 2:
             raise BudgetError(
-                f"too little memory: {len(self):,} ids of events that may come again: raise that of the executor, as in "
+                f"too little memory: {len(self):,} ids kept for de-duplication: raise the executor's, as in "
                 "mr.Local(memory='4GiB'), or --memory"
             )
         older.known.words = <uint32_t *>older.pages.address

@@ -79,7 +79,7 @@ cdef class Totals:
 
         Raises:
             CorruptionError: a record does not parse.
-            MrcoreError: a sum left the range of int64.
+            MrcoreError: a sum overflowed int64.
         """
         cdef _c.mr_status status
         cdef size_t size = block.shape[0]
@@ -94,7 +94,7 @@ cdef class Totals:
             if self.output.done:
                 yield memoryview(<uint8_t[:self.output.done]>self.out.bytes)
             if status == _c.MR_OVERFLOW:
-                raise MrcoreError("an integer sum left the range of int64")
+                raise MrcoreError("an integer sum overflowed int64")
             if status == _c.MR_CORRUPT:
                 raise CorruptionError("a record of changes does not parse")
             if status == _c.MR_NEED_FLUSH and self.output.want > self.out.room:
