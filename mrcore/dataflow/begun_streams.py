@@ -50,9 +50,9 @@ def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade
         fitted = [sink._replace(end=with_begun_columns(sink.end, columns, added, parses=parses)) for sink in sinks]
         code_of_ends([sink.end for sink in fitted])
         note(
-            f"{shown(state)}: the stream keeps the columns with which it began, although a new one would read "
-            f"{changed!r} in another way, and notes on its columns hold only for a new one: for that, name a new state "
-            "and a new output"
+            f"{shown(state)}: the stream keeps its original columns, although a new stream would read {changed!r} "
+            "differently, and notes about columns apply only to a new stream: to start one, use a new state and a new "
+            "output"
         )
         return fitted
     return sinks

@@ -23,11 +23,11 @@ class Inline(NamedTuple):
     """Runs a job in this process, without workers.
 
     Args:
-        memory: bytes that the job may hold, as a number or as text such as ``"1GiB"``; by default half of what is
+        memory: the job's memory budget, in bytes or as a size such as ``"1GiB"``; by default half of what is
             available.
         tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
-        tmp_limit: bytes that these files may take at a time; by default there is no limit.
-        env, files: see :class:`Local`. This process has the variables while the job's functions run.
+        tmp_limit: the maximum total size of these files; by default unlimited.
+        env, files: see :class:`Local`. The variables are set in this process while the job's functions run.
     """
 
     memory: int | str | None = None
@@ -42,22 +42,21 @@ class Local(NamedTuple):
 
     Args:
         workers: number of worker processes; by default one per core, and none for small input.
-        memory: bytes that all processes of the job may hold, as a number or as text such as ``"4GiB"``; by default half
+        memory: the memory budget of all the job's processes, in bytes or as a size such as ``"4GiB"``; by default half
             of what is available.
         tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
-        tmp_limit: bytes that these files may take at a time; by default there is no limit.
-        max_attempts: how often a task is tried before the job fails.
-        skip_bad: how many records the job may leave out, as a number or as a rate such as ``"1%"``; faulty rows of
-            files, and records on which your functions failed twice. Streams take it, too, and ``skipped``.
-        speculation: ``"auto"`` starts second attempts of tasks that are much slower than others; ``"off"`` does not.
-        timeout: seconds without a byte read after which an attempt of a task is ended and counts as failed; None:
-            never.
-        resources: what each task takes, such as ``{"memory": "2GiB", "cpu": 1}``. Only as many tasks run at a time as
+        tmp_limit: the maximum total size of these files; by default unlimited.
+        max_attempts: the maximum number of attempts per task before the job fails.
+        skip_bad: how many records the job may skip, as a number or a rate such as ``"1%"``: malformed rows, and records
+            on which your functions failed twice. Streams also accept this and ``skipped``.
+        speculation: ``"auto"`` starts speculative attempts for stragglers; ``"off"`` disables them.
+        timeout: seconds without read progress after which a task attempt is stopped and counts as failed; None: never.
+        resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``. Only as many tasks run at a time as
             fit.
-        skipped: a file to which the job writes what it left out, as lines of JSON. An output folder always has them in
+        skipped: the dead-letter file for skipped records, as JSON lines. An output folder always has them in
             ``_skipped.jsonl``, and every result in its attribute ``skipped``.
         env: environment variables for the job's functions: a dict, or a list of names whose values are taken from this
-            process. Values may be secrets: mrcore shows them nowhere.
+            process. Values may be secrets: mrcore never displays them.
         files: paths of data files that every worker gets, up to 50 MiB together; see :func:`mrcore.data_file`.
     """
 
@@ -76,24 +75,24 @@ class Local(NamedTuple):
 
 
 class Cluster(NamedTuple):
-    """Runs a job on the workers of a cluster, which ``mrcore coordinator`` and ``mrcore worker`` have started.
+    """Runs a job on a cluster started with ``mrcore coordinator`` and ``mrcore worker``.
 
-    This process plans the job and gets its results. It keeps them in memory within its own budget, as on one machine.
+    This process plans the job and collects its results, within its own memory budget.
 
     Args:
-        coordinator: where it listens, as ``"host"`` or ``"host:port"``; of several, with commas between them, the first
-            one that answers; by default the one that ``$MRCORE_COORDINATOR`` names.
-        token_file: has the cluster's submit token; by default, that is in one of the places that
+        coordinator: ``"host"`` or ``"host:port"``, or a comma-separated list, of which the first to answer is used; by
+            default ``$MRCORE_COORDINATOR``.
+        token_file: the file with the cluster's submit token; by default one of the locations that
             ``mrcore token --help`` lists.
-        certificate: what the coordinator prints of its certificate, to refuse any other one; by default the token
-            proves who it is.
-        replicas: how many workers have each intermediate file, up to 3. Further ones copy it in the background.
-        hedge: whether a worker that waits for a file unusually long asks another one that has a copy, too.
-        verify_tasks: on how many further workers each task runs, up to 5. Its result counts when all of them agree, so
-            that as many may be wrong. The job takes so many times more processor time.
+        certificate: the certificate fingerprint that the coordinator prints, to pin it; by default the token
+            authenticates the coordinator.
+        replicas: the replication factor of intermediate files, up to 3. Copies are made in the background.
+        hedge: hedged reads: a worker whose fetch is unusually slow also asks another replica.
+        verify_tasks: the number of extra workers that run each task, up to 5. A result is accepted when all agree, so
+            that many workers may be faulty. Each one adds the job's CPU time again.
 
     The other arguments are those of :class:`Local`; ``memory``, ``tmp`` and ``tmp_limit`` are for this process.
-    Results that it fetches from workers do not count for ``tmp_limit``.
+    Results that it fetches from workers do not count toward ``tmp_limit``.
     """
 
     coordinator: str = ""
@@ -116,7 +115,7 @@ class Cluster(NamedTuple):
 
 
 class Dask(NamedTuple):
-    """Runs a job on the workers of a Dask cluster. It needs the extra ``dask``, here and there.
+    """Runs a job on the workers of a Dask cluster. The client and the workers need the ``dask`` extra.
 
     Args:
         address: of Dask's scheduler, such as ``"tcp://host:8786"``.
@@ -139,11 +138,11 @@ class Dask(NamedTuple):
 
 
 class Ray(NamedTuple):
-    """Runs a job on the nodes of a Ray cluster. It needs the extra ``ray``, here and there.
+    """Runs a job on the nodes of a Ray cluster. The client and the nodes need the ``ray`` extra.
 
     Args:
         address: as for ``ray.init``; by default the cluster to which this machine belongs. A program that has called
-            ``ray.init`` stays where it is.
+            ``ray.init`` keeps its connection.
 
     The other arguments are those of :class:`Cluster`.
     """
@@ -173,7 +172,7 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
     """
     local = local_of(executor)
     if local.speculation not in ("auto", "off"):
-        raise UsageError(f"speculation is 'auto' or 'off', not {local.speculation!r}")
+        raise UsageError(f"speculation must be 'auto' or 'off', got {local.speculation!r}")
     retries = RetryPolicy(local.max_attempts, 0, local.speculation == "auto", local.timeout or 0.0)
     return Options(
         local.workers,
@@ -201,13 +200,13 @@ def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
     if isinstance(cluster, Dask | Ray):
         engine = type(cluster).__name__
         if not isinstance(cluster.address, str) or not cluster.address:
-            raise UsageError(f"not an address of {engine}: {cluster.address!r}: write it as text")
+            raise UsageError(f"invalid {engine} address: {cluster.address!r}: pass a str")
         return EnginePlace(engine.lower(), cluster.address)
     if not isinstance(cluster, Cluster):
         return None
     coordinator = os.environ.get("MRCORE_COORDINATOR", "") if cluster.coordinator == "" else cluster.coordinator
     if not isinstance(coordinator, str) or not coordinator:
-        how = "write its host, such as mr.Cluster('node1'), or set MRCORE_COORDINATOR"
+        how = "give its host, such as mr.Cluster('node1'), or set MRCORE_COORDINATOR"
         raise UsageError(f"not a coordinator: {cluster.coordinator!r}: {how}")
     file = None if cluster.token_file is None else os.fsencode(path_of(cluster.token_file))
     place = ClusterPlace(

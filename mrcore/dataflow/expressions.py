@@ -32,11 +32,11 @@ if TYPE_CHECKING:
     _Cases = tuple["_Cases", "Expr", "Expr"] | None  # the cases before the last one, its condition, and its value
 
 VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
-_DIGITS = "a decimal has 18 digits at most, and no exponent: to compare with a wider one, write it as text"
+_DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
 
 
 class Expr:
-    """Computes a value for each row. :func:`col`, :func:`lit` and :func:`when` make one.
+    """A column expression, evaluated for each row. Create one with :func:`col`, :func:`lit` or :func:`when`.
 
     It takes ``+ - * / // %``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
     comparisons. ``docs/reference/expressions.md`` says what each does with nulls, zeros and NaN.
@@ -60,8 +60,8 @@ class Expr:
         return f"<Expr {show(self._calls)}>"
 
     def __bool__(self) -> NoReturn:
-        remedy = "write & | ~ for and or not"
-        raise UsageError(f"{show(self._calls)} is neither true nor false before the job runs: {remedy}")
+        remedy = "use &, | and ~ instead of and, or and not"
+        raise UsageError(f"{show(self._calls)} has no truth value before the job runs: {remedy}")
 
     def __add__(self, other: Any) -> Expr:
         return _call("add", self, other)
@@ -139,11 +139,11 @@ class Expr:
         return _call("not", self)
 
     def abs(self) -> Expr:
-        """The number without its sign."""
+        """The absolute value."""
         return _call("absolute", self)
 
     def is_null(self) -> Expr:
-        """Whether there is no value."""
+        """Whether the value is null."""
         return _call("is_null", self)
 
     def is_in(self, values: Iterable[Any]) -> Expr:
@@ -153,7 +153,7 @@ class Expr:
             UsageError: there are more than 1,000,000, or they take more than 32 MiB.
         """
         taken = list(itertools.islice(values, VALUES_MAX + 1))
-        remedy = "read them as rows, and write join(those, on=..., how='semi')"
+        remedy = "read them as rows, and use join(those, on=..., how='semi')"
         if len(taken) > VALUES_MAX:
             raise UsageError(f"is_in() has more than {VALUES_MAX:,} values: {remedy}")
         if len(taken) < 2 or isinstance(self._calls, Lit) or Expr in map(type, taken):
@@ -164,35 +164,35 @@ class Expr:
         return Expr(Call(IS_IN, (self._calls, made)))
 
     def between(self, least: Any, most: Any) -> Expr:
-        """Whether the value is neither less than ``least`` nor larger than ``most``."""
+        """Whether the value is between ``least`` and ``most``, inclusive."""
         return _call("and", self >= least, self <= most)
 
     def contains(self, text: Any) -> Expr:
-        """Whether a text is in this one."""
+        """Whether the string contains a substring."""
         return _call("contains", self, text)
 
     def starts_with(self, text: Any) -> Expr:
-        """Whether this text begins with another."""
+        """Whether the string starts with a prefix."""
         return _call("starts_with", self, text)
 
     def ends_with(self, text: Any) -> Expr:
-        """Whether this text ends with another."""
+        """Whether the string ends with a suffix."""
         return _call("ends_with", self, text)
 
     def like(self, pattern: Any) -> Expr:
-        """Whether the text matches: ``%`` stands for any text, and ``_`` for one character."""
+        """SQL ``LIKE``: ``%`` matches any text, and ``_`` one character."""
         return _call("like", self, pattern)
 
     def date(self, format: str | None = None) -> Expr:  # noqa: A002 - the name that Polars and pandas have
-        """The day of a timestamp, or of a text such as ``2026-01-31``; ``format`` is as for :meth:`timestamp`."""
+        """The date of a timestamp, or of a string such as ``2026-01-31``; ``format`` is as for :meth:`timestamp`."""
         return _call("to_date", self) if format is None else _call("parse_date", self, checked_format(format))
 
     def timestamp(self, format: str | None = None) -> Expr:  # noqa: A002
-        """The timestamp in a text such as ``2026-01-31T12:30:00Z``, in UTC; null of other text. A date begins then.
+        """Parses a string such as ``2026-01-31T12:30:00Z`` as a UTC timestamp, or gives null. A date gives midnight.
 
         Args:
-            format: as ``strptime`` takes it, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of
-                day and month. None: a common spelling, and the order that the first values of a file's column show.
+            format: a ``strptime`` format, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of
+                day and month. None: common formats, with the order inferred from the column's first values.
         """
         return _call("to_timestamp", self) if format is None else _call("parse_timestamp", self, checked_format(format))
 
@@ -201,73 +201,73 @@ class Expr:
         return _call("year", self)
 
     def month(self) -> Expr:
-        """The month of a date or timestamp, from 1 on."""
+        """The month of a date or timestamp, from 1 to 12."""
         return _call("month", self)
 
     def day(self) -> Expr:
-        """The day of the month, from 1 on."""
+        """The day of the month, starting at 1."""
         return _call("day", self)
 
     def hour(self) -> Expr:
-        """The hour of a timestamp; 0 of a date."""
+        """The hour of a timestamp; 0 for a date."""
         return _call("hour", self)
 
     def minute(self) -> Expr:
-        """The minute of a timestamp; 0 of a date."""
+        """The minute of a timestamp; 0 for a date."""
         return _call("minute", self)
 
     def second(self) -> Expr:
-        """The second of a timestamp, without its fraction; 0 of a date."""
+        """The second of a timestamp, without its fraction; 0 for a date."""
         return _call("second", self)
 
     def length(self) -> Expr:
-        """The number of characters of a text, or of bytes in a binary column."""
+        """The length of a string in characters, or of a binary value in bytes."""
         return _call("length", self)
 
     def substr(self, start: Any, length: Any = INT_MAX) -> Expr:
-        """A part of a text, from character ``start`` on, counted from 1 as in SQL."""
+        """The substring that starts at character ``start``, counted from 1 as in SQL."""
         return _call("part", self, start, length)
 
     def split_part(self, delimiter: Any, number: Any) -> Expr:
-        """A part of a text between delimiters, counted from 1, or from the end by -1; empty if there are fewer."""
+        """One field of a delimited string, counted from 1, or from -1 at the end; empty if out of range."""
         return _call("split_part", self, delimiter, number)
 
     def strip(self) -> Expr:
-        """A text without the blanks, tabs and line ends at both ends."""
+        """The string without leading and trailing spaces, tabs and newlines."""
         return _call("strip", self)
 
     def lower(self) -> Expr:
-        """A text in lower case."""
+        """The string in lower case."""
         return _call("lower", self)
 
     def upper(self) -> Expr:
-        """A text in upper case, of as many letters."""
+        """The string in upper case, with the same number of characters."""
         return _call("upper", self)
 
     def replace(self, old: Any, new: Any) -> Expr:
-        """A text with ``new`` in place of each ``old``."""
+        """The string with each ``old`` replaced by ``new``."""
         return _call("replace", self, old, new)
 
     def round(self, places: int = 0) -> Expr:
-        """The number rounded to so many places behind the point, or before it if that is negative; ties to even."""
+        """Rounds to ``places`` decimal places (to tens, hundreds and so on if negative); ties go to even."""
         if type(places) is not int or not -PLACES_MAX <= places <= PLACES_MAX:
-            raise UsageError(f"round({places!r}): write a whole number from -{PLACES_MAX} to {PLACES_MAX}")
+            raise UsageError(f"round({places!r}): use an integer from -{PLACES_MAX} to {PLACES_MAX}")
         return _call("round", self, places)
 
     def cast(self, kind: type | str) -> Expr:
-        """The value as an ``int``, which has no fraction, a ``float``, a ``str``, or of text ``bytes``.
+        """Converts the value to ``int`` (dropping the fraction), ``float`` or ``str``, or a string to ``bytes``.
 
-        It is null of text that is no number, and of bytes that are no UTF-8.
+        The result is null for a string that is not a number, and for bytes that are not UTF-8.
         """
         if kind not in _CASTS:
-            remedy = "write int, float, str or bytes; date() and timestamp() make times"
+            remedy = "use int, float, str or bytes; for times use date() or timestamp()"
             raise UsageError(f"cast({getattr(kind, '__name__', kind)}): {remedy}")
         return _call(_CASTS[kind], self)
 
     def extract(self, pattern: str, group: int | str | None = None) -> Expr:
-        """What a regular expression finds in a text, or null: by default its first group, or all of a match.
+        """The match of a regular expression, or null: by default its first group, or else the whole match.
 
-        Python computes it, so it takes more time than other expressions.
+        It is evaluated in Python, so it is slower than other expressions.
 
         Raises:
             UsageError: the pattern does not parse, or has no such group.
@@ -290,14 +290,14 @@ _CASTS: dict[Any, str] = {
 def col(name: str) -> Expr:
     """Returns the value of a column. In JSON, ``user.name`` names a value inside an object."""
     if not isinstance(name, str):
-        raise UsageError(f"col({name!r}): the name of a column is a str")
+        raise UsageError(f"col({name!r}): a column name must be a str")
     return Expr(Col(name))
 
 
 def lit(value: bool | int | float | str | bytes | datetime.date | Decimal | None) -> Expr:
-    """Returns the same value for each row. Next to an expression, plain values need no ``lit``.
+    """Returns a literal: the same value for each row. Next to an expression, plain values need no ``lit``.
 
-    A ``datetime`` with a zone becomes that of UTC.
+    A ``datetime`` with a time zone is converted to UTC.
     """
     return Expr(_literal(value))
 
@@ -315,7 +315,7 @@ def _literal(value: Any) -> Lit:
     if type(value) not in (bool, int, float, str, type(None)):
         raise UsageError(f"{value!r} in an expression: write a number, a str, bytes, a date, True, False or None")
     if type(value) is int and not -INT_MAX - 1 <= value <= INT_MAX:
-        raise UsageError(f"an int beyond int64 in an expression: {value}: write it as a float, or for uint64 as text")
+        raise UsageError(f"int out of int64 range in an expression: {value}: use a float, or a str for uint64")
     return Lit(value)
 
 
@@ -328,9 +328,9 @@ def _entry_of(value: Any) -> Any:
 
 
 def coalesce(*values: Any) -> Expr:
-    """Returns the first of these that is not null."""
+    """Returns the first non-null argument."""
     if not values:
-        raise UsageError("coalesce() of nothing: name columns or values")
+        raise UsageError("coalesce() needs at least one column or value")
     made = expression_of(values[-1])
     for value in reversed(values[:-1]):
         made = when(~expression_of(value).is_null()).then(value).otherwise(made)
@@ -346,12 +346,12 @@ class When:
         self._cases, self._condition = cases, expression_of(condition)
 
     def then(self, value: Any) -> Then:
-        """Says the value where the condition is true."""
+        """Sets the value for rows where the condition is true."""
         return Then((self._cases, self._condition, expression_of(value)))
 
 
 class Then:
-    """Such an expression as far as its last ``then``."""
+    """A conditional expression up to its last ``then``."""
 
     __slots__ = ("_cases",)
 
@@ -359,11 +359,11 @@ class Then:
         self._cases = cases
 
     def when(self, condition: Any) -> When:
-        """Says another condition, for rows where none before it is true."""
+        """Adds a condition, for rows where no earlier one is true."""
         return When(self._cases, condition)
 
     def otherwise(self, value: Any) -> Expr:
-        """Says the value for all other rows, and returns the expression."""
+        """Sets the value for all other rows, and returns the expression."""
         made, cases = expression_of(value), self._cases
         while cases:
             cases, condition, then = cases
@@ -372,7 +372,7 @@ class Then:
 
 
 def when(condition: Any) -> When:
-    """Begins an expression that chooses: ``mr.when(mr.col("n") > 9).then("many").otherwise("few")``."""
+    """Starts a conditional expression: ``mr.when(mr.col("n") > 9).then("many").otherwise("few")``."""
     return When(None, condition)
 
 

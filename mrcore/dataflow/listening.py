@@ -25,31 +25,30 @@ def listen(
     schema: Schema | None = None, anyone: bool = False, line: int | str = "1MiB", connections: int = 100,
     rate: int | str = "64MiB", silence: str | Timedelta = "1h", backlog: int | str = "1GiB",
 ) -> Dataset[Any]:  # fmt: skip
-    """Returns a dataset of the lines that other programs send. It never ends, as with ``follow=True`` of ``read_*``.
+    """Returns an unbounded dataset of the lines that other programs send, like ``read_*`` with ``follow=True``.
 
-    While the stream runs, it appends what comes to files in a directory, the *spool*. A line counts once it is there,
-    so no later stop or crash loses it or counts it twice. One stream has a spool at a time.
+    While the stream runs, it appends incoming data to files in a directory, the *spool*. A line that has reached the
+    spool is processed exactly once, despite stops and crashes. One stream at a time can use a spool.
 
     A sender connects and writes lines. If its first line is ``mrcore-resume NAME``, it is told how many of its lines
-    the spool has, and can go on behind them after a break: see docs/reference/formats/spool.md. A line that does not
-    follow the format is left out, and so is a last line that has not ended when the connection does. ``counters`` of
-    the stream's result has their numbers.
+    the spool has, and can resume after a disconnect: see docs/reference/formats/spool.md. A malformed line is skipped,
+    as is an unterminated last line of a connection. The ``counters`` of the stream's result count both.
 
     Args:
         address: ``tcp:127.0.0.1:7000``, ``unix:events.sock``, or ``-`` for standard input, at whose end the stream is
-            drained. With port 0, the system chooses one, which standard error names.
-        spool: the directory. What the stream will not read again is removed.
-        keep: a directory instead, in which everything stays, for jobs that read it with ``read_*``. They see a part
-            when it is complete: at 64 MiB, after an hour, or when the stream stops.
+            drained. With port 0, the system chooses one, which is printed to standard error.
+        spool: the spool directory. Data that the stream no longer needs is deleted.
+        keep: instead of ``spool``, a directory that retains everything, for jobs to read with ``read_*``. They see a
+            part when it is complete: at 64 MiB, after an hour, or when the stream stops.
         format: ``jsonl``; ``csv``, whose senders send no header, and where each line is a row; or ``text``.
         schema: the columns of ``jsonl`` and ``csv``, as for :func:`mrcore.read_csv`.
         anyone: other machines or users may send, too. By default, TCP is for this machine, and a Unix socket for this
             user.
-        line: size of the longest line; a longer one is left out.
-        connections: how many there may be at a time.
-        rate: bytes that are taken from a connection each second.
-        silence: a connection from which nothing comes for so long is closed.
-        backlog: senders have to wait while so much of the spool is unread.
+        line: the maximum line size; longer lines are skipped.
+        connections: the maximum number of concurrent connections.
+        rate: the rate limit per connection, in bytes per second.
+        silence: the idle timeout, after which a connection is closed.
+        backlog: the amount of unread spool data at which senders are blocked (backpressure).
 
     Raises:
         UsageError: an argument is invalid.
@@ -60,7 +59,7 @@ def listen(
     from mrcore.windowing.times import parse_duration
 
     if (spool is None) == (keep is None):
-        raise UsageError("listen() needs one directory for what comes: spool=DIR, or keep=DIR, which removes nothing")
+        raise UsageError("listen() needs one directory for incoming data: spool=DIR, or keep=DIR to retain everything")
     if format not in _ENDINGS:
         raise UsageError(f"format={format!r}: write 'jsonl', 'csv' or 'text'")
     kind, _, place = str(address).partition(":")
@@ -88,10 +87,10 @@ def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
     paths = (listener.spool,)
     if form == "text":
         if schema is not None:
-            raise UsageError("schema of text: lines have no columns: leave it out, or name another format")
+            raise UsageError("format='text' has no columns: remove schema=, or use another format")
         return FollowedScan(paths, None, True, listener=listener)
     if schema is None:
-        raise UsageError("nothing is there yet to look at: state the columns, such as schema={'ts': int, 'user': str}")
+        raise UsageError("listen() cannot infer columns: give a schema, such as schema={'ts': int, 'user': str}")
     given: Any = types_of(schema) if isinstance(schema, dict) else schema
     if form == "csv":
         table = csv_table(paths, CsvOptions(delimiter=",", detect=False), {}, True, given, may_grow=True)

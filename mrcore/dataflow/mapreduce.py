@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class MapReduce:
-    """A job of your own: derive from this class, write ``map``, and add what else you need.
+    """Base class of MapReduce jobs: subclass it, define ``map``, and override other methods as needed.
 
     The job's object is pickled when the job starts, and each task works on its own copy. So what a method keeps in
     ``self`` lives as long as its task.
@@ -29,7 +29,7 @@ class MapReduce:
             ``combine(self, key, values, ctx)`` that yields pairs of the same key. It is called on parts of a key's
             values, any number of times, so it must be associative, and the class must have ``reduce``, too.
         encoding: of the text; records are then str. By default they are bytes.
-        resources: what each task takes, such as ``{"memory": "2GiB", "cpu": 1}``; see :class:`mrcore.Local`.
+        resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``; see :class:`mrcore.Local`.
     """
 
     combine: Any = None
@@ -53,13 +53,12 @@ class MapReduce:
         raise NotImplementedError
 
     def setup(self, ctx: Context) -> None:
-        """Is called before the first record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``."""
+        """Called before the first record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``."""
 
     def teardown(self, ctx: Context) -> Any:
-        """Is called after the last record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
+        """Called after the last record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
 
-        It may yield pairs. Those of a map task are shuffled like its others, those of a reduce task are written after
-        its others.
+        It may yield pairs. In a map task they are shuffled with the others; in a reduce task they are written last.
         """
 
     def partition(self, key: Any, reducers: int) -> int:
@@ -67,7 +66,7 @@ class MapReduce:
         raise NotImplementedError
 
     def map_batches(self, data: Any, offsets: Any) -> Any:
-        """Yields pairs for many records at a time; a class may have it in place of ``map``.
+        """Yields pairs for many records at a time; define it instead of ``map``.
 
         It yields pairs ``(key, value)``, or pairs of two equally long arrays: keys and their values.
 
@@ -93,7 +92,7 @@ def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False
     _check_methods(job, name)
     batches = _own(job, "map_batches")
     if not _own(job, "map") and not batches:
-        raise UsageError(f"a job without map: {name}: write map(self, record, ctx)")
+        raise UsageError(f"job has no map(): {name}: define map(self, record, ctx)")
     aggregate = combine = None
     if job.combine is not None:
         if hasattr(job.combine, "__func__"):
@@ -103,7 +102,7 @@ def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False
             aggregate = job.combine
     reduce = job.reduce if _own(job, "reduce") else None
     if combine is not None and reduce is None:  # the output would depend on memory and splits
-        raise UsageError(f"combine() without reduce(): {name}: write reduce(), or reduce = combine if it does the same")
+        raise UsageError(f"combine() without reduce(): {name}: define reduce(), or set reduce = combine")
     place = job.partition if _own(job, "partition") else None
     hooks = Hooks(job.setup if _own(job, "setup") else None, job.teardown if _own(job, "teardown") else None)
     lines = Scan(paths, job.encoding, raw)
@@ -128,8 +127,8 @@ def _check_methods(job: MapReduce, name: str) -> None:
     for method in ("map", "reduce", "setup", "teardown", "partition", "map_batches"):
         found = getattr(job, method)
         if not callable(found):
-            hint = f"an aggregate goes into combine = {found!r}" if hasattr(found, "fold") else "write a method"
-            raise UsageError(f"{method} is no method: {name}: {found!r}: {hint}")
+            hint = f"pass an aggregate as combine = {found!r}" if hasattr(found, "fold") else "define a method"
+            raise UsageError(f"{method} is not a method: {name}: {found!r}: {hint}")
     check_encoding(job.encoding)
 
 

@@ -36,9 +36,9 @@ def function_returning(name: str, function: Callable[..., Any]) -> Function:
         check_type(kind, is_json=True)
     except UsageError:
         raise UsageError(
-            f"{name}={Function(function, '').name}: the type of a column is known before the job runs: "
-            f"have the function say what it returns, as in 'def {name}(row) -> int:'; columns also hold float, str, "
-            "bool, bytes, datetime.date, datetime.datetime, dict and list"
+            f"{name}={Function(function, '').name}: a column's type must be known before the job runs: add a return "
+            f"annotation, as in 'def {name}(row) -> int:'; other column types are float, str, bool, bytes, "
+            "datetime.date, datetime.datetime, dict and list"
         ) from None
     return Function(function, kind)
 

@@ -36,7 +36,7 @@ _OF_EXECUTOR = ("max_attempts", "skip_bad", "speculation", "timeout", "resources
 
 
 class RunOptions(TypedDict, total=False):
-    """The named arguments of :func:`run`."""
+    """The keyword arguments of :func:`run`."""
 
     reducers: int | None
     executor: Executor | None
@@ -88,12 +88,12 @@ def run(
     skip_bad: int | str | None = None, speculation: str | None = None, timeout: float | None = None,
     resources: Mapping[str, Any] | None = None, output_compression: str = "auto", all_files: bool = False,
 ) -> Any:  # fmt: skip
-    """Runs a job to its end: a class with ``map`` and ``reduce``, or several ends of datasets together.
+    """Runs a job to completion: a class with ``map`` and ``reduce``, or several dataset sinks together.
 
     Args:
-        job: a class derived from :class:`MapReduce`, or an object of one. Or a list of ends that were called with
-            ``run=False``: what they share is computed once, and their outputs appear together or not at all. A list
-            takes no other arguments than ``executor`` and ``split``.
+        job: a class derived from :class:`MapReduce`, or an instance. Or a list of sinks created with ``run=False``:
+            shared work is computed once, and their outputs appear together or not at all. A list takes no other
+            arguments than ``executor`` and ``split``.
         inputs: files, folders, glob patterns, or ``-`` for standard input.
         output: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or a file, with ``single`` or with
             a name such as ``out.tsv``. None: the pairs stay in memory, and ``result.read()`` gives them.
@@ -106,15 +106,15 @@ def run(
             If there is nothing to continue, the job starts from the beginning; if the output is complete, nothing runs.
             The job is refused if an input or an option that changes the answer is different now. An interrupted job
             also needs the same ``split``, and complete output the same code.
-        verify: look for values that show that the combiner is not associative, or that an aggregate breaks what it
-            promises.
+        verify: test on the job's values that the combiner is associative, and that an aggregate has its declared
+            properties.
         compression, all_files: as for :func:`mrcore.read_text`.
         max_attempts, skip_bad, speculation, timeout, resources: used in place of the executor's; see
             :class:`mrcore.Local`. ``resources`` also replaces that of the job's class.
         output_compression: as ``compression`` of :meth:`mrcore.Dataset.write_tsv`.
 
     Returns:
-        A :class:`mrcore.JobResult`; for a list of ends, a tuple with one result for each, in their order.
+        A :class:`mrcore.JobResult`; for a list of sinks, a tuple with one result per sink, in order.
 
     Raises:
         UserCodeError: a method failed, or yielded something invalid; its traceback is attached as a note.
@@ -123,7 +123,7 @@ def run(
     """
     how = dict(locals())
     if _endless(job):
-        raise UsageError("a dataset that follows files never ends: mr.submit([...], state=DIR) runs it")
+        raise UsageError("a dataset with follow=True is unbounded: run it with mr.submit([...], state=DIR)")
     results = run_now(_planned(how.pop("job"), how.pop("inputs"), how.pop("output"), how))
     return results[0] if _is_class(job) else results
 
@@ -146,7 +146,7 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
 
     Jobs that a program runs at the same time share one memory budget.
 
-    Ends whose dataset follows files never end. They take ``state=DIR`` and the other options of
+    Sinks of an unbounded dataset run as a stream. They take ``state=DIR`` and the other options of
     :class:`mrcore.dataflow.streams.StreamOptions`, and their handle is a
     :class:`mrcore.streaming.runner.handle.StreamHandle`, which can stop them. All of them get the same rows.
 
@@ -175,7 +175,7 @@ def _endless(job: Any) -> list[Sink]:
     sinks = [one for one in job if isinstance(one, Sink)] if isinstance(job, list | tuple) else []
     endless = [one for one in sinks if not one.end.is_bounded]
     if endless and len(endless) < len(sinks):
-        raise UsageError("ends of a stream beside those of files that end: submit the two apart")
+        raise UsageError("cannot mix streaming sinks and batch sinks: submit them separately")
     return endless
 
 
@@ -188,12 +188,12 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
     """Returns the stages to run, the options, and where the results go."""
     if _is_class(job):
         if inputs is None:
-            raise UsageError("a job without inputs: name files, folders or patterns")
+            raise UsageError("job has no inputs: give files, directories or patterns")
         return _of_class(job, inputs, output, options)
     sinks = _ends_in(job)
     said = {name for name, value in options.items() if value not in (None, False, "auto")}
     if inputs is not None or output is not None or not said <= {"executor", "split"}:
-        raise UsageError("several ends take executor= and split= only: say all else where each end is called")
+        raise UsageError("a list of sinks takes only executor= and split=: pass other options to each sink")
     how = options_of(options.get("executor"), parse_split(options.get("split")))
     graph = graph_of(ends_of([sink.end for sink in sinks]), "", how.memory, how.workers, how.attachments)
     return graph, how, [one.place() for one in sinks]
@@ -201,7 +201,7 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
 
 def _ends_in(job: Any) -> list[Sink]:
     if isinstance(job, Sink):
-        raise UsageError(f"one end without a list: {job!r}: write mr.run([...]), or leave run=False away")
+        raise UsageError(f"expected a list of sinks: {job!r}: write mr.run([sink]), or remove run=False")
     try:
         sinks = list(job)
     except TypeError:
@@ -210,7 +210,7 @@ def _ends_in(job: Any) -> list[Sink]:
         from mrcore.dataflow.dataset import Dataset
 
         wrong = next((sink for sink in sinks if not isinstance(sink, Sink)), job)
-        remedy = "write a class derived from mr.MapReduce, or a list of ends that were called with run=False"
+        remedy = "pass a class derived from mr.MapReduce, or a list of sinks created with run=False"
         if isinstance(job, Dataset):
             remedy = "call its own run() or submit()"
         raise UsageError(f"not a job: {wrong!r}: {remedy}")
@@ -222,9 +222,9 @@ def _of_class(
 ) -> Job:
     single, resume, reducers = how.get("single", False), how.get("resume", False), how.get("reducers")
     if single and output is None:
-        raise UsageError("single=True without an output: name the file")
+        raise UsageError("single=True requires an output: give the file")
     if resume and output is None:
-        raise UsageError("resume=True without an output: name the directory to go on with")
+        raise UsageError("resume=True requires an output: give the directory to resume")
     check_reducers(reducers)
     made = object_of(job)
     paths = text_paths(paths_of(inputs), all_files=how.get("all_files", False))
@@ -236,7 +236,7 @@ def _of_class(
         spelling = PYTHON._replace(compression="output_compression={!r}")
         compression = how.get("output_compression", "auto")
         target = target_of(output_path(output), spelling, single=single, resume=resume, compression=compression)
-        target.check_pairs("name it *.tsv, or write rows of a dataset", may_refuse=not single)
+        target.check_pairs("name it *.tsv, or write rows with a Dataset", may_refuse=not single)
         sink = sink_at(output, single=target.single, overwrite=how.get("overwrite", False), resume=target.resume)
         end = Write(plan, single=target.single, partitions=reducers, text=target.text_options("tsv"))
     executor = how.get("executor")

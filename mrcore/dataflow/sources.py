@@ -47,9 +47,9 @@ def read_text(
         paths: a file, a folder with its subfolders, a glob pattern, ``-`` for standard input, or a list of these.
         encoding: of the text. With it, lines, words and n-grams are str; without it, they are bytes, which need not be
             valid UTF-8.
-        compression: ``"auto"`` unpacks compressed files, reads text with a byte order mark of UTF-16 or UTF-32 as
+        compression: ``"auto"`` decompresses files, reads text with a byte order mark of UTF-16 or UTF-32 as
             UTF-8, and refuses formats such as Parquet and PDF; ``"none"`` reads all bytes as they are.
-        follow: the files grow, and new ones come: ``words().count().changes()`` says what has changed.
+        follow: follow growing files and new ones: ``words().count().changes()`` emits the updates.
         all_files: in folders and patterns, also read bookkeeping such as ``.git``, ``_temporary`` and ``*.crc``.
 
     Raises:
@@ -78,39 +78,39 @@ def read_csv(
     compression: str = "auto", follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
-    """Returns a dataset of the rows of CSV files: dicts of their values, by the names of the columns.
+    """Returns a dataset of the rows of CSV files: dicts keyed by column name.
 
-    It looks at the first MiB of each file at once, to learn dialect, names and types. Options that are None are
-    detected, and a line on standard error says what differs from plain CSV. A column whose values there are all ints
-    is of ints; if they are all numbers, it is of floats, and else of strings. A later value of another type ends the
-    job, and the error says how to go on.
+    It immediately samples the first MiB of each file to infer the dialect and the schema. Options that are None are
+    detected, and a line on standard error says what differs from plain CSV. A column is ``int`` if all sampled values
+    are ints, ``float`` if all are numbers, and otherwise ``string``. A later value of another type fails the job, with
+    an error that says what to do.
 
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns.
-        header: whether the first line has the names of the columns; or, if the files have no such line, the names.
-            None: it has, and a note says so if it looks like data.
+        header: whether the first line holds the column names; or the names, for files without a header. None: a header
+            is assumed, with a note if it looks like data.
         delimiter: a single ASCII character. A comma, a semicolon, TAB and ``|`` are detected.
         quote: a single ASCII character, by default ``"``; empty if quotes have no meaning.
-        nulls: texts that stand for null if they are not quoted, such as ``NA``. A field without text is always null.
-        types: by column, for those that are not to be guessed: ``int``, ``float``, ``string``, ``bool``, ``date``,
+        nulls: strings that mean null when unquoted, such as ``NA``. An empty field is always null.
+        types: types by column, overriding inference: ``int``, ``float``, ``string``, ``bool``, ``date``,
             ``timestamp``, ``binary``, or ``decimal(2)`` for numbers with two places.
-        schema: all columns with their types, so that none is guessed: a dict of types, such
+        schema: all columns with their types, which disables inference: a dict of types, such
             as ``{"id": int}``; a file that ``mrcore schema`` has printed; or text, such as ``"id int, amount float"``.
-            Rows have these columns alone.
+            Rows have only these columns.
         encoding: of the files, such as ``cp1252`` or ``utf-16``.
-        fill: a row with fewer fields than the others has nulls in place of those that it lacks, and is no error.
-        skip_lines: how many lines to leave out at the beginning of each file, before the names of the columns.
-        escape: the character that makes a quote inside quotes text, such as a backslash; empty: quotes are doubled.
-        comment: lines that begin with this character are left out; empty: none are.
-        lazy_quotes: a quote that begins no well-formed quoted field is text, as in ``5" disk``.
-        skip_spaces: spaces behind a delimiter are no part of the field.
+        fill: pad rows that have too few fields with nulls, instead of failing.
+        skip_lines: the number of lines to skip at the start of each file, before the header.
+        escape: the character that escapes a quote in a quoted field, such as a backslash; empty: quotes are doubled.
+        comment: lines that begin with this character are skipped; empty: no comments.
+        lazy_quotes: a quote that does not start a well-formed quoted field is text, as in ``5" disk``.
+        skip_spaces: ignore spaces after a delimiter.
         decimal: the decimal separator of numbers, ``.`` or ``,``.
-        thousands: the character between groups of three digits; empty: there is none.
-        drop_empty_rows: rows of delimiters alone are left out. Else they are rows of nulls, and a note counts them.
-        detect: False: what is not stated is as in RFC 4180, with TAB as the delimiter of files called ``.tsv``.
+        thousands: the thousands separator; empty: none.
+        drop_empty_rows: drop rows with only delimiters. Otherwise they are read as nulls, and a note counts them.
+        detect: False: unspecified options follow RFC 4180, with TAB as the delimiter of files called ``.tsv``.
         compression: as for :func:`read_text`.
-        follow: the files grow, and new ones come. Such a dataset never ends: it needs a ``window()`` and an end that
-            writes, with ``state=``.
+        follow: follow growing files and new ones. The dataset is then an unbounded stream: it needs a ``window()`` and
+            a sink with ``state=``.
         all_files: in folders and patterns, also read READMEs, and names that begin with ``.`` or ``_``.
         hive_partitioning: which folders ``name=value`` are columns. None: those below a folder that is named, and those
             in a pattern; True: all in the paths; False: none.
@@ -126,7 +126,7 @@ def read_csv(
     from mrcore.plan.tables import csv_table
 
     if isinstance(header, str) or isinstance(nulls, str):
-        raise UsageError("header and nulls are lists of texts: write header=['a', 'b'] and nulls=['NA']")
+        raise UsageError("header and nulls must be lists of str, such as header=['a', 'b'] and nulls=['NA']")
     options = CsvOptions(
         header if header is None or isinstance(header, bool) else tuple(header), delimiter, quote, escape, comment,
         decimal, thousands, lazy_quotes, skip_spaces, skip_lines, tuple(nulls), encoding, fill, drop_empty_rows, detect,
@@ -142,24 +142,24 @@ def read_jsonl(
     duplicates: str = "error", compression: str = "auto", follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None, nulls: Sequence[str] = (),
 ) -> Dataset[dict[str, Any]]:
-    """Returns a dataset of the rows of JSON: a dict for each object.
+    """Returns a dataset of the rows of JSON files: a dict for each object.
 
-    A file has an object in each line, or an array of objects, or objects over several lines. Empty lines are left out.
+    A file holds one object per line, an array of objects, or multi-line objects. Empty lines are skipped.
 
-    It looks at the first MiB of each file at once, to learn columns and types. Ints and floats together are floats, and
-    a key with values of several types is of type ``json``. A later value of another type ends a job that reads its key,
-    and the error says how to go on. A key that a line lacks is None in its row. A key that is first seen behind the
-    first MiB is only in the rows that have it.
+    It immediately samples the first MiB of each file to infer the schema. Ints and floats together are floats, and
+    a key with values of several types is of type ``json``. A later value of another type fails a job that reads its
+    key, with an error that says what to do. A key that a line lacks is None in its row. A key that is first seen after
+    the first MiB is only in the rows that have it.
 
     Values inside objects are columns for :meth:`Dataset.group_by`, which names them by their path: ``user.name``.
 
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, or a list.
-        types: by column, as for :func:`read_csv`, for those that are not to be guessed. Dates and timestamps are
+        types: types by column, overriding inference, as for :func:`read_csv`. Dates and timestamps are
             strings in JSON, and bytes are base64. A column of type ``string`` takes each value as it is written; one of
             type ``json`` takes values of any type.
         schema: as for :func:`read_csv`. ``user.name`` is a value in an object.
-        duplicates: what an object with a key twice is: an ``error``, or ``last`` to take the last value.
+        duplicates: how to handle a duplicate key in an object: ``error``, or ``last`` to keep the last value.
         nulls: strings, numbers or words that stand for null, such as ``"NA"``, ``"-999"`` or ``"NaN"``.
         compression: as for :func:`read_text`.
         follow, all_files, hive_partitioning: as for :func:`read_csv`.
@@ -185,15 +185,15 @@ def read_parquet(
     paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None,
 ) -> Dataset[dict[str, Any]]:
-    """Returns a dataset of the rows of Parquet files: dicts of their values, by the names of the columns.
+    """Returns a dataset of the rows of Parquet files: dicts keyed by column name.
 
-    Only the columns that a native job needs are read. Needs pyarrow: ``pip install 'mrcore[arrow]'``.
+    Only the columns that a native job needs are read. Needs pyarrow: ``pip install '.[arrow]'`` in the checkout.
 
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns.
         schema: as for :func:`read_csv`; the types are those that the files have. Ints may be ``float`` or ``string``,
             and ``string`` and ``binary`` may each be the other.
-        follow: new files come, of which each is read when it is complete. Else as for :func:`read_csv`.
+        follow: read each new file once it is complete. Otherwise as for :func:`read_csv`.
         all_files, hive_partitioning: as for :func:`read_csv`.
 
     Raises:
@@ -269,14 +269,14 @@ def _given(schema: Schema | None) -> Any:
 
 
 def from_items(items: Iterable[T]) -> Dataset[T]:
-    """Returns a dataset of the program's own objects, in their order.
+    """Returns a dataset of in-memory Python objects, in order.
 
-    A job refuses objects that cannot be pickled, when it is run.
+    Objects that cannot be pickled are rejected when the job runs.
     """
     try:
         each = iter(items)
     except TypeError:
-        raise UsageError(f"from_items of what is no iterable: {items!r}: write a list of the items") from None
+        raise UsageError(f"from_items() needs an iterable, got {items!r}: pass a list of the items") from None
     from mrcore.plan.nodes import Items
 
     return _dataset(Items(tuple(each)))

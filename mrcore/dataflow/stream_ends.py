@@ -25,24 +25,24 @@ if TYPE_CHECKING:
 
 
 class View(NamedTuple):
-    """An end of a stream that holds the newest row of each key in memory, and answers for it.
+    """A stream sink that keeps a queryable materialized view in memory: the latest row of each key.
 
     >>> words = mr.read_text("logs/", follow=True).words().count().changes(every="1s")
     >>> stream = words.submit(mr.View("words"), state="state/")
     >>> stream.view["error"]
     12
 
-    Other programs of the same user read it with :func:`mrcore.open_view`. It goes on after a stop or a crash.
+    Other programs of the same user read it with :func:`mrcore.open_view`. It survives a stop or a crash.
 
-    From its first :meth:`~mrcore.streaming.runner.handle.StreamHandle.cut` on, it also writes what is new into its
+    After the first :meth:`~mrcore.streaming.runner.handle.StreamHandle.cut`, it also writes its changes to the
     state, for :meth:`mrcore.Dataset.write_view` and :func:`mrcore.serve`.
 
     Args:
         name: for :func:`mrcore.open_view`.
-        key: the columns that name a row; by default those of ``group_by``, behind the start of the window.
-        keep: for how long rows stay behind the end of their window, in event time, such as ``"1d"``. Rows of windows
-            need it, because there are always new ones.
-        at: a folder that holds the rows instead of the memory, however many they are; :func:`mrcore.serve` reads it. If
+        key: the key columns; by default the window start followed by the ``group_by`` columns.
+        keep: the retention after a window's end, in event time, such as ``"1d"``. Required for windowed rows, which
+            otherwise grow without bound.
+        at: a folder that stores the rows on disk, with no limit on their number; :func:`mrcore.serve` reads it. If
             the folder has the view of an earlier stream or job, this stream replaces that when it has caught up.
     """
 
@@ -52,7 +52,7 @@ class View(NamedTuple):
     at: Path | None = None
 
     def end_of(self, plan: Node) -> Sink:
-        """Returns the end for a dataset.
+        """Returns the sink for a dataset.
 
         Raises:
             UsageError: its elements have no key.
@@ -67,23 +67,23 @@ class View(NamedTuple):
         at = b"" if self.at is None else os.path.realpath(os.fsencode(path_of(self.at)))
         if element_type(plan) == "pairs":
             if self.key or self.keep is not None:
-                raise UsageError("View() of counts: a word is the key, and has no time: leave key= and keep= away")
+                raise UsageError("View() of word counts is keyed by word and has no time: remove key= and keep=")
             return Sink(Write(plan, "pairs"), in_memory, ServedEnd(ViewEnd(self.name), plan, at))
         columns = columns_of(plan)
         if columns is None:
-            raise UsageError("View() of what has no columns, or came out of map(): call it on grouped rows")
+            raise UsageError("View() needs columns, and cannot follow map(): call it on grouped rows")
         key = checked_key(f"View({self.name!r})", plan, self.key)
         if at:
             self._check_folder(key, [column.name for column in columns])
         elif keep is None and {*key} & {*BOUNDS}:
-            raise UsageError(f"View({self.name!r}) of windows grows for ever: say how long to keep them: keep='1d'")
+            raise UsageError(f"View({self.name!r}) of windows grows without bound: set a retention, such as keep='1d'")
         return Sink(Write(plan, "csv", columns=columns), in_memory, ServedEnd(ViewEnd(self.name, key, keep), plan, at))
 
     def _check_folder(self, key: tuple[str, ...], names: list[str]) -> None:
         if self.keep is not None:
-            raise UsageError(f"View({self.name!r}) with at= and keep=: a folder keeps all windows: leave one away")
+            raise UsageError(f"View({self.name!r}) with at= and keep=: a view on disk keeps all windows: remove one")
         if BOUNDS[1] in names and not {*key} & {*BOUNDS}:  # in memory, the row of the latest window counts
-            raise UsageError(f"View({self.name!r}) of windows with at=: name {BOUNDS[0]} in key=, or leave key= away")
+            raise UsageError(f"View({self.name!r}) of windows with at=: include {BOUNDS[0]} in key=, or remove key=")
 
 
 def checked_key(what: str, plan: Node, key: str | Sequence[str]) -> tuple[str, ...]:
@@ -96,18 +96,18 @@ def checked_key(what: str, plan: Node, key: str | Sequence[str]) -> tuple[str, .
 
     columns = columns_of(plan)
     if columns is None and key:
-        raise UsageError(f"{what} of pairs, which have their key: leave key= away")
+        raise UsageError(f"{what} of pairs, which already have a key: remove key=")
     found = () if columns is None else ((key,) if isinstance(key, str) else tuple(key)) if key else key_of(plan)
     names = [column.name for column in columns or ()]
     for name in found:
         if name not in names:
             remedy = did_you_mean(name, names)
-            raise UsageError(f"{what} without column {name!r}{remedy}: say with key= what names a row")
+            raise UsageError(f"{what} has no column {name!r}{remedy}: give the key columns with key=")
     return found
 
 
 class ForEachEpoch(NamedTuple):
-    """An end of a stream that calls a function of yours with the rows of each epoch, one epoch after the other.
+    """A stream sink that calls your function with the rows of each epoch, in order.
 
     >>> def store(epoch, rows):
     ...     with database:  # one transaction
@@ -116,23 +116,23 @@ class ForEachEpoch(NamedTuple):
     ...             database.set_last_epoch(epoch)
     >>> clicks.submit(mr.ForEachEpoch(store), state="state/")
 
-    If the process dies while the function is at work, or just when it has returned, the next start calls it once more
-    with the same number and the same rows. After a power failure it may get several epochs once more; only with
-    ``sync="epoch"`` these have the same rows, too. So whoever stores the number together with the rows, and leaves out
-    numbers that are not greater, has each row once.
+    Delivery is at-least-once. If the process dies during a call or just after it, the next start repeats the call with
+    the same epoch number and rows. After a power failure several epochs may be repeated, and they have the same rows
+    only with ``sync="epoch"``. For exactly-once output, store the epoch number together with the rows, and ignore
+    epochs that are not newer.
 
-    The stream reads no further while the function is at work. If it raises, the stream ends with a
-    :class:`mrcore.UserCodeError`. The next start goes on with the same epoch.
+    The stream pauses during a call. If the function raises, the stream fails with a :class:`mrcore.UserCodeError`, and
+    the next start retries the same epoch.
 
     Args:
-        function: ``function(epoch, rows)``. Numbers rise, and those of epochs without rows are left out. ``rows`` is an
+        function: ``function(epoch, rows)``. Epoch numbers increase, and empty epochs are skipped. ``rows`` is an
             iterator over what :meth:`mrcore.Dataset.collect` returns.
     """
 
     function: Callable[[int, Iterator[Any]], object]
 
     def end_of(self, plan: Node) -> Sink:
-        """Returns the end for a dataset.
+        """Returns the sink for a dataset.
 
         Raises:
             UsageError: a call of the function would do nothing.
@@ -141,7 +141,7 @@ class ForEachEpoch(NamedTuple):
 
         function = function_of("ForEachEpoch", self.function)
         if any(is_lazy(function) for is_lazy in (iscoroutinefunction, isgeneratorfunction, isasyncgenfunction)):
-            raise UsageError("ForEachEpoch() of a function that yields or awaits: nobody would go on with it: return")
+            raise UsageError("ForEachEpoch() cannot run a generator or an async function: use a plain function")
         columns = columns_of(plan) or ()
         form = "pairs" if element_type(plan) == "pairs" else "csv" if columns else "elements"
         return Sink(Write(plan, form, columns=columns), in_memory, FunctionEnd(function))
@@ -155,7 +155,7 @@ def open_view(state: Path, name: str = "") -> StreamView:
 
     Args:
         state: the ``state=`` of the stream.
-        name: of the view; it may be left out if there is one.
+        name: the view's name; optional if the stream has only one view.
 
     Raises:
         UsageError: no stream runs there, or it has no such view.
@@ -188,7 +188,7 @@ def submit_to(
     if not isinstance(end, View | ForEachEpoch):
         raise UsageError(f"submit({end!r}): write a path, mr.View('name') or mr.ForEachEpoch(function)")
     if plan.is_bounded:
-        raise UsageError(f"{type(end).__name__}() of a dataset that ends: read with follow=True, or call collect()")
+        raise UsageError(f"{type(end).__name__}() needs an unbounded dataset: read with follow=True, or call collect()")
     sink = end.end_of(plan)
     if not run:
         return with_options(sink, how)

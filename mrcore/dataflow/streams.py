@@ -30,24 +30,24 @@ WORKERS_MAX = 64
 
 
 class StreamOptions(TypedDict, total=False):
-    """How an end runs whose dataset follows files, beside ``state``.
+    """The options of a stream, in addition to ``state``.
 
-    That names a directory, with which the stream goes on after a stop or a crash. One stream has it at a time.
-    An end that is called with ``run=False`` takes them, too, for the whole stream; ``compact`` only for its own files.
+    ``state`` is the directory from which the stream resumes after a stop or a crash; one stream at a time can use it.
+    Options of a sink created with ``run=False`` apply to the whole stream, except ``compact``, which is per sink.
 
     Attributes:
         sync: what survives a power failure: with ``epoch`` all that readers have seen; with ``interval`` all but about
-            the last second. Whatever process dies, nothing is lost or comes twice.
-        epoch: the least time between two epochs; only a stop, a drain and a cut do not wait for it. By default, the
-            rows of a window come out as soon as it has closed, and all other rows at most ten times a second.
-        snapshot: how often the state of open windows is written down. After a crash, input since then is read again.
-        compact: merge the files of old epochs, so that they get up to this size, such as ``"256MiB"``. By default each
+            the last second. A process crash never loses or duplicates rows.
+        epoch: the minimum interval between epochs; only a stop, a drain and a cut do not wait for it. By default, the
+            rows of a window are emitted as soon as it closes, and all other rows at most ten times a second.
+        snapshot: the checkpoint interval for open windows. After a crash, later input is replayed.
+        compact: merge the files of old epochs into files of up to this size, such as ``"256MiB"``. By default each
             epoch keeps its own. Only mrcore's readers see each row once at any moment.
         on_gap: what happens when input was deleted before it was read: with ``fail`` the stream ends, and the error
-            names the file; with ``skip`` it goes on, and ``files_lost`` counts it.
-        upgrade: go on although stateless steps, functions or ``disorder`` have changed, or inputs were removed.
+            names the file; with ``skip`` it continues, and ``files_lost`` counts it.
+        upgrade: resume although stateless transformations, functions or ``disorder`` changed, or inputs were removed.
             Positions, open windows and the output stay. A change that the state cannot survive is still refused.
-        skip_bad: how many bad rows may be skipped: a number since the stream began, or a rate such as ``"1%"`` of the
+        skip_bad: how many bad rows may be skipped: a total since the stream started, or a rate such as ``"1%"`` of the
             last rows of each file. A row is bad if it cannot be parsed, or if an expression or a function fails on it.
         skipped: the dead-letter file, to which each such row is appended once; by default ``skipped.jsonl`` in the
             state.
@@ -99,30 +99,30 @@ def stream_of(
     check_option_names(how)
     state = _state_of(sinks, how)
     if any(sink.end.is_bounded for sink in sinks):
-        raise UsageError("state= is for datasets that never end: read with follow=True, or leave it out")
-    given = [("in the command" if is_command else "in the call", how), ("of the executor", _of_executor(executor))]
-    of_ends = [("of an end", dict(sink.options) | {"compact": None}) for sink in sinks]
+        raise UsageError("state= is only for streams: read with follow=True, or remove state=")
+    given = [("in the command" if is_command else "in the call", how), ("in the executor", _of_executor(executor))]
+    of_ends = [("in a sink", dict(sink.options) | {"compact": None}) for sink in sinks]
     settings = parse_settings([*given, *of_ends])
     sinks, begun = sorted(sinks, key=lambda sink: is_passing(sink.end)), read_begun(state)
     sinks = sinks if begun is None else as_begun(sinks, state, begun, is_upgrade=settings.upgrade)
-    sizes = [parse_settings([*given, ("of an end", dict(sink.options))]).compact for sink in sinks]
+    sizes = [parse_settings([*given, ("in a sink", dict(sink.options))]).compact for sink in sinks]
     _check_compacted([sink for sink, size in zip(sinks, sizes, strict=True) if size])
     ends = tuple([_end_of(sink, size) for sink, size in zip(sinks, sizes, strict=True)])
     if len({end.name for end in ends}) < len(ends):
-        raise UsageError("two ends of one name: each needs a directory or a name of its own")
+        raise UsageError("two sinks have the same name: give each its own directory or name")
     code = _with_views(code_like([sink.end for sink in sinks], None if begun is None else begun.program), ends)
     resources = options_of(executor)
     if resources.cluster is not None:
-        raise UsageError("a stream on a cluster: one process reads it: leave out the executor, or use mr.Local()")
+        raise UsageError("streams cannot run on a cluster: remove the executor, or use mr.Local()")
     memory = resources.memory or MEMORY
     workers = resources.workers or 1
     if not 1 <= workers <= WORKERS_MAX:
-        raise UsageError(f"{workers} workers: a stream has from 1 to {WORKERS_MAX}")
+        raise UsageError(f"{workers} workers: a stream takes 1 to {WORKERS_MAX}")
     if workers > 1 and not code.is_shared and not is_command:  # which says so itself
-        note_unused(["workers"], "this kind of stream, which one process reads")
+        note_unused(["workers"], "this kind of stream, which runs in one process")
     workers = workers if code.is_shared else 1
     if memory < MEMORY_MIN * workers:
-        raise UsageError(f"a stream with {memory:,} bytes of memory: it needs {MEMORY_MIN * workers >> 20} MiB or more")
+        raise UsageError(f"a stream needs {MEMORY_MIN * workers >> 20} MiB of memory or more, got {memory:,} bytes")
     options = Options(
         early_us=code.early or None,
         epoch_us=100_000 if settings.epoch is None else settings.epoch,
@@ -147,12 +147,12 @@ def with_options(sink: Sink, how: Mapping[str, object]) -> Sink:
     """Returns an end that was called with ``run=False``, with the options of streams that it was given."""
     check_option_names(how)
     if sink.end.is_bounded:
-        note_unused(list(how), "a job whose files end", "read with follow=True, or leave it out")
+        note_unused(list(how), "a batch job", "read with follow=True, or remove it")
         return sink
     return sink._replace(options=tuple(how.items()))
 
 
-def note_unused(names: Sequence[str], what: str = "a stream", remedy: str = "leave it out") -> None:
+def note_unused(names: Sequence[str], what: str = "a stream", remedy: str = "remove it") -> None:
     """Tells the user of arguments that have no effect. They are not refused, because earlier releases took them."""
     for name in names:
         note(f"{name}= has no effect on {what}: {remedy}")
@@ -163,11 +163,11 @@ def _state_of(sinks: Sequence[Sink], how: Mapping[str, object]) -> bytes:
     named = [one["state"] for one in (how, *[dict(sink.options) for sink in sinks]) if "state" in one]
     paths = [os.path.realpath(os.fsencode(path_of(one))) for one in named]  # type: ignore[arg-type]
     if not paths:
-        raise UsageError("a dataset that follows files never ends: say where its state is: state='DIR'")
+        raise UsageError("a dataset with follow=True is unbounded: give a state directory: state='DIR'")
     if len(set(paths)) > 1:
         if "state" not in how:
-            raise UsageError(f"the ends of one stream name several states: {named!r}: give state= to mr.submit()")
-        note_unused(["state"], "an end whose stream is started with another state")
+            raise UsageError(f"the sinks of one stream have different states: {named!r}: pass state= to mr.submit()")
+        note_unused(["state"], "a sink whose stream is started with another state")
     return paths[0]
 
 
@@ -200,7 +200,7 @@ def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
 
     views = {number: end for number, end in enumerate(ends) if isinstance(end, ServedEnd)}
     if len({end.rows.view for end in views.values()}) < len(views):
-        raise UsageError("two ends of one name: each needs a directory or a name of its own")
+        raise UsageError("two sinks have the same name: give each its own directory or name")
     grouped = 1 + len(code.program.output.others)  # the ends behind these get single rows
     added = [number for number, end in views.items() if number < grouped and added_form(code.program, end.rows.key)]
     has_rows = sum([bool(views[number].at) for number in added]) < grouped
@@ -211,9 +211,9 @@ def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
 def _check_compacted(sinks: Sequence[Sink]) -> None:
     """Checks the ends whose files are to be merged."""
     if sinks and all(sink.stream_end is not None for sink in sinks):
-        raise UsageError("compact= without files: it merges what write_csv() and its like write: leave it out")
+        raise UsageError("compact= only applies to file sinks such as write_csv(): remove it")
     if any((text := getattr(sink.end, "text", None)) and text.compression for sink in sinks):
-        raise UsageError("compact= with compression=: compressed files are not merged: leave one out, or write Parquet")
+        raise UsageError("compact= with compression=: compressed files are not merged: remove one, or write Parquet")
 
 
 def _end_of(sink: Sink, compact: int) -> StreamEnd:
@@ -225,5 +225,5 @@ def _end_of(sink: Sink, compact: int) -> StreamEnd:
         return sink.stream_end
     place = sink.place()
     if place is None:
-        raise UsageError("a dataset that follows files never ends: write it with write_csv() or write_jsonl()")
+        raise UsageError("a dataset with follow=True is unbounded: write it with write_csv() or write_jsonl()")
     return FolderEnd(absolute(place.path or b""), compact)

@@ -34,23 +34,23 @@ class ViewResult(NamedTuple):
 
 
 def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
-    """Returns a view in a folder: its batch part, merged with what its stream has made since.
+    """Returns a view in a folder: its batch part, merged with its stream's later results.
 
     >>> speed = words.submit(mr.View("words"), state="state/")
     >>> words.upto(speed.cut()).write_view("views/")
     >>> view = mr.serve("views/", speed)
     >>> view["error"], view.top(3), view.prefix("err"), view.scan("a", "b"), view.as_of
 
-    It loads nothing: it maps files, and follows new epochs and versions by itself. Any program that may read the files
-    can do so, also while the stream does not run.
+    It loads nothing: it memory-maps the files, and picks up new epochs and versions automatically. Any program with
+    read access can do so, even while the stream is not running.
 
     Args:
-        stream: the view must have this stream now; the call waits until it has begun. None: the view knows its stream.
+        stream: the stream that the view must belong to; the call waits until it has started. None: no check.
 
     Raises:
         InputError: the folder has no view.
         UsageError: the view has another stream, or none.
-        CorruptionError: a file of it is damaged or gone.
+        CorruptionError: one of its files is corrupt or missing.
     """
     folder = folder_of(path)
     if stream is None:
@@ -58,13 +58,13 @@ def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
     from mrcore.streaming.runner.handle import StreamHandle
 
     if not isinstance(stream, StreamHandle):
-        raise UsageError(f"serve() with {stream!r}: give what submit(mr.View('name'), state=...) returned, or nothing")
+        raise UsageError(f"serve() got {stream!r}: pass the result of submit(mr.View('name'), state=...), or omit it")
     state, view = stream.begun_state(), ServedView(folder)
     link = view.now().version.current.stream
     if link is None or os.fsencode(link.state) != state:
         raise UsageError(
             f"the view has {'no' if link is None else 'another'} stream: {shown(folder)}: write it with "
-            "upto(stream.cut()).write_view(), or leave the stream away"
+            "upto(stream.cut()).write_view(), or omit the stream"
         )
     return view
 

@@ -36,8 +36,8 @@ if TYPE_CHECKING:
     from mrcore.views.form import Form
 
 _SAME_STEPS = (
-    "only native counts, and groups of count, sum, mean, min, max, var, std, corr and top_k, can be added to another "
-    "history: call upto() on the dataset of the stream itself"
+    "only native counts, and groups of count, sum, mean, min, max, var, std, corr and top_k, can be merged with a "
+    "different history: call upto() on the stream's own dataset"
 )
 
 
@@ -56,7 +56,7 @@ def write_view(
         batch = _batch_alone(plan, key, options)
         name = name or getattr(read_current(folder), "name", "") or shown(os.path.basename(folder))
     elif key:
-        raise UsageError("write_view() up to a cut, with key=: the stream's view says what the key is: leave it away")
+        raise UsageError("write_view() after upto() takes its key from the stream's view: remove key=")
     else:
         batch, name = _batch_beside(plan, stream.notes, options), stream.notes.name
         watermark = TIME_MAX if view_forms.keeps_open_windows(plan) else cuts[0].watermark
@@ -72,17 +72,17 @@ def write_view(
 def _check(plan: Node, folder: bytes, name: str | None) -> None:
     if not plan.is_bounded:
         raise UsageError(
-            "write_view() of a dataset that never ends: call upto(stream.cut()), or submit(mr.View(NAME, at=PATH))"
+            "write_view() needs a bounded dataset: call upto(stream.cut()), or submit(mr.View(NAME, at=PATH))"
         )
     if name is not None and (not isinstance(name, str) or not name):
         raise UsageError(f"write_view(name={name!r}): write a name, such as 'counts'")
     if columns_of(plan) is None and element_type(plan) != "pairs":
-        raise UsageError("write_view() of what has no keys: call it on counts, on reduce_by_key(), or on rows")
+        raise UsageError("write_view() needs keys: call it on counts, on reduce_by_key(), or on rows")
     sources = [node for node in walk(plan) if isinstance(node, Scan | Table)]
     for path, paths in [(path, node.paths) for node in sources for path in node.paths]:
         if covers(os.path.realpath(os.fsencode(path)), folder, paths):
-            lies = f"the view lies in the input: {shown(folder)} is in {shown(path)}"
-            raise OutputExistsError(f"{lies}: name a place outside of it")
+            lies = f"the view is inside the input: {shown(folder)} is in {shown(path)}"
+            raise OutputExistsError(f"{lies}: choose a path outside it")
 
 
 def _stream_of(cut: Cut, name: str | None, folder: bytes) -> Joined:
@@ -91,9 +91,9 @@ def _stream_of(cut: Cut, name: str | None, folder: bytes) -> Joined:
     named = [one for one in found if name in (None, one[1].name)]
     here = [one for one in named if os.fsencode(one[1].view) == folder] or named
     if not found:
-        raise UsageError("the stream of the cut counts words since mrcore 0.8: begin one with a new state")
+        raise UsageError("the cut's stream has counted words since mrcore 0.8: start one with a new state")
     if len(here) != 1:
-        what = "the stream of the cut has several views" if here else f"the stream of the cut has no view {name!r}"
+        what = "the cut's stream has several views" if here else f"the cut's stream has no view {name!r}"
         raise UsageError(f"{what}: write name= with one of {', '.join([repr(notes.name) for _, notes in found])}")
     files = tuple([(os.fsdecode(one.path), one.offset) for one in cut.files])
     return Joined(*here[0], CutNote(cut.epoch, files))
@@ -102,7 +102,7 @@ def _stream_of(cut: Cut, name: str | None, folder: bytes) -> Joined:
 def _batch_alone(plan: Node, key: str | Sequence[str], options: Options) -> Batch:
     columns = checked_key("write_view()", plan, key)
     if columns_of(plan) is not None and not columns and not view_forms.has_groups(plan):
-        raise UsageError("write_view() of rows that are no groups: say with key= which columns name a row")
+        raise UsageError("write_view() of ungrouped rows: give the key columns with key=")
     added = view_forms.added_batch(plan, options, natively=True) if columns == view_forms.key_of(plan) else None
     return added or view_forms.newest_batch(plan, columns, options)
 
@@ -113,12 +113,12 @@ def _batch_beside(plan: Node, notes: StreamNotes, options: Options) -> Batch:
     if notes.refusal:
         raise UsageError(f"{what}: {notes.refusal}")
     if not notes.form.is_added and view_forms.steps_of(plan) != notes.steps:
-        raise UsageError(f"{what}: its steps are others than the stream's: {_SAME_STEPS}")
+        raise UsageError(f"{what}: its transformations differ from the stream's: {_SAME_STEPS}")
     batch = view_forms.added_batch(plan, options, natively=False) if notes.form.is_added else None
     batch = batch or view_forms.newest_batch(plan, checked_key("write_view()", plan, ()), options)
     if batch.form != notes.form:
         has = f"it has {_shown(batch.form)}, and the stream {_shown(notes.form)}"
-        raise UsageError(f"{what}: {has}: end both with the same aggregates, of columns of the same types")
+        raise UsageError(f"{what}: {has}: use the same aggregates in both, on columns of the same types")
     return batch
 
 
@@ -127,7 +127,7 @@ def _shown(form: Form) -> str:
         return "counts of words" + (f" from {form.least} on" if form.least > 1 else "")
     columns = ", ".join([f"{name} {kind}" for name, kind in form.columns])
     states = ", ".join([f"{kind} of {of}" for kind, of, _ in form.states if kind not in ("rows", "nulls")])
-    return f"{form.kind} ({columns}{'; ' if states else ''}{states})" if columns else "pairs that functions make"
+    return f"{form.kind} ({columns}{'; ' if states else ''}{states})" if columns else "pairs from Python functions"
 
 
 def _write(version: NewVersion, batch: Batch, result: JobResult, watermark: int) -> int:
@@ -143,7 +143,7 @@ def _write(version: NewVersion, batch: Batch, result: JobResult, watermark: int)
     keys = version.write(form, sorter.records())
     if keys < sorter.taken:
         raise UsageError(
-            f"write_view() of {sorter.taken:,} elements with {keys:,} keys: a view has one for each key: group them "
-            "first, or name more columns with key="
+            f"write_view() got {sorter.taken:,} elements with {keys:,} keys: keys must be unique: group them first, or "
+            "add columns to key="
         )
     return keys

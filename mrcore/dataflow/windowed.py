@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Windowed:
-    """What :meth:`mrcore.Dataset.window` returns.
+    """A windowed dataset, returned by :meth:`mrcore.Dataset.window`.
 
     Its aggregates make a row for each window and key that has rows: ``window_start`` and ``window_end``, which are
     timestamps in UTC, the columns of the key, and the aggregates. Rows are sorted by the window's end, then by key.
@@ -34,8 +34,8 @@ class Windowed:
         self._plan, self._windows, self._when, self._make = plan, windows, when, make
 
     def __getattr__(self, name: str) -> Any:
-        remedy = "group_by('user').agg(n=mr.count()), or agg(), makes a dataset of them"
-        raise AttributeError(f"rows in windows have no {name!r}: {remedy}")
+        remedy = "call group_by('user').agg(n=mr.count()), or agg(), to get a dataset"
+        raise AttributeError(f"a windowed dataset has no {name!r}: {remedy}")
 
     def group_by(self, *columns: str, **computed: Any) -> WindowGroups:
         """Groups the rows of each window by the values of columns; :meth:`Grouped.agg` then makes a row of each group.
@@ -56,7 +56,7 @@ class Windowed:
         return WindowGroups(self._plan, columns, self._make, self._windows, self._when)
 
     def late(self) -> Dataset[Any]:
-        """Returns the rows that come too late for all of their windows, and for the grace behind these.
+        """Returns the late rows: those that arrive after all their windows and the allowed lateness (``grace``).
 
         They are as they were before :meth:`mrcore.Dataset.window`. So each row that has a time is in a window, or here.
 
@@ -64,12 +64,12 @@ class Windowed:
         >>> clicks.late().write_csv("late/")
 
         Raises:
-            UsageError: the windows are sessions, which :meth:`WindowGroups.late` knows.
+            UsageError: the windows are sessions: use :meth:`WindowGroups.late`.
         """
         from mrcore.plan.functions.late_rows import late_rows
 
         if isinstance(self._windows, Sessions):
-            raise UsageError("late() of sessions, of which each key has its own: write group_by('user').late()")
+            raise UsageError("late() of sessions needs a key: write group_by('user').late()")
         return self._make(late_rows(self._plan, _step_of(self._windows, self._when), repr(self._windows)))
 
     def agg(self, **results: Any) -> Dataset[dict[str, Any]]:
@@ -93,11 +93,11 @@ class WindowGroups(Grouped[Any]):
         """Returns a row for each window and group; see :class:`Windowed` and :meth:`Grouped.agg`."""
         windows = self._windows
         if taken := [name for name in BOUNDS if name in results]:
-            raise UsageError(f"two columns of one name: {taken[0]}: choose another for the aggregate")
+            raise UsageError(f"duplicate column name: {taken[0]}: choose another name for the aggregate")
         made = super().agg(**results).plan
         assert isinstance(made, GroupBy)
         if of_bounds := [one for one in made.aggregates if {*one.columns} & {*BOUNDS}]:
-            raise UsageError(f"{of_bounds[0]}: windows add a column of that name: rename yours before, by select()")
+            raise UsageError(f"{of_bounds[0]}: window() adds a column of that name: rename yours first with select()")
         if isinstance(windows, Sessions):  # those that end first come first, whenever they began
             rows: Node = InSessions(made.input, made.by, windows.gap, *self._when)
             return self._make(
@@ -107,20 +107,20 @@ class WindowGroups(Grouped[Any]):
         return self._make(GroupBy(rows, (*BOUNDS, *made.by), made.aggregates))
 
     def late(self) -> Dataset[Any]:
-        """Returns the rows that come too late for the windows of their key; see :meth:`Windowed.late`.
+        """Returns the rows that arrive too late for the windows of their key; see :meth:`Windowed.late`.
 
         >>> visits = events.window(mr.Sessions("30m")).group_by("user")
         >>> visits.late().write_csv("late/")
 
-        Those of sessions are found by Python functions, which hold all rows of a key in memory.
+        For sessions, they are found in Python, which holds all rows of a key in memory.
         """
         if isinstance(self._windows, Sessions):
             return self._make(LateForSessions(self._plan, self._by, self._windows.gap, self._when[0]))
         return Windowed(self._plan, self._windows, self._when, self._make).late()
 
     def top(self, count: int, *columns: str, descending: Any = True) -> Any:
-        """Refuses what only the groups of whole datasets have."""
-        raise UsageError("top() of windows: write agg(best=mr.top_k('column', 10))")
+        """Raises an error: ``top()`` is not supported on windows."""
+        raise UsageError("top() is not supported on windows: use agg(best=mr.top_k('column', 10))")
 
 
 def _step_of(windows: Tumbling | Sliding, when: tuple[int, int]) -> WindowsStep:

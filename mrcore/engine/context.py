@@ -25,7 +25,7 @@ RESERVED = frozenset(
 )  # fmt: skip
 """Names of mrcore's own counters, which a result has together with those of the functions."""
 _OTHER_KEY = Kind(
-    "keys_left_out", "a key of JSON was left out, which is no column because the files do not begin with it",
+    "keys_left_out", "a JSON key was dropped: it is not a column, because the first rows lack it",
     "state its type when the files are read, as in types={'name': 'string'}",
 )  # fmt: skip
 
@@ -46,14 +46,14 @@ class Counter:
             OverflowError: the sum would leave int64.
         """
         if type(n) is not int:
-            raise TypeError(f"a counter adds ints, not {type(n).__name__}")
+            raise TypeError(f"a counter takes ints, got {type(n).__name__}")
         if not -COUNT_MAX <= self.value + n <= COUNT_MAX:
-            raise OverflowError("a counter left the range of int64")
+            raise OverflowError("a counter overflowed int64")
         self.value += n
 
 
 class RecordInput:
-    """Where the record at work comes from."""
+    """The location of the current record."""
 
     __slots__ = ("_at", "file")
 
@@ -77,10 +77,9 @@ class Context:
     Attributes:
         task: number of the task in its phase.
         phase: ``"map"`` or ``"reduce"``.
-        input: file and offset of the record at work, in a map task.
-        traceparent: names the span of this attempt in the W3C's form, so that a function can make spans below it; empty
-            if the job has no trace.
-        other_key: of rows of JSON, the first key that was left out because no column has it, and where it is.
+        input: file and offset of the current record, in a map task.
+        traceparent: the W3C trace context of this attempt, for creating child spans; empty if the job is not traced.
+        other_key: for JSON rows, the first key that was dropped because it is not a column, and its location.
     """
 
     def __init__(self, task: int, phase: str, note: Callable[[str, str], None], traceparent: str = "") -> None:
@@ -92,20 +91,20 @@ class Context:
         self._partition = self.input
 
     def counter(self, name: str) -> Counter:
-        """Returns the counter of this name, and makes it at the first call.
+        """Returns the counter with this name, creating it on first use.
 
         Raises:
-            UsageError: the name is not a printable str, is empty or too long, or belongs to a counter of mrcore's own;
+            UsageError: the name is not a printable str, is empty or too long, or belongs to a built-in counter;
                 or the task has too many counters.
         """
         found = self._counters.get(name)
         if found is None:
             if type(name) is not str or not name or not name.isprintable():
-                raise UsageError(f"a counter's name is printable text that is not empty: {name!r}")
+                raise UsageError(f"a counter name must be non-empty printable text: {name!r}")
             if len(name) > NAME_MAX or len(self._counters) >= COUNTERS_MAX:
-                raise UsageError(f"counters: up to {COUNTERS_MAX} a task, with names of up to {NAME_MAX} letters")
+                raise UsageError(f"a task may have {COUNTERS_MAX} counters, with names of up to {NAME_MAX} characters")
             if name in RESERVED:
-                raise UsageError(f"mrcore has a counter of this name: {name}: choose another one")
+                raise UsageError(f"counter name is reserved by mrcore: {name}: choose another one")
             found = self._counters[name] = Counter()
         return found
 
@@ -120,7 +119,7 @@ class Context:
             report(_OTHER_KEY, 0, key)
 
     def status(self, text: str) -> None:
-        """Says what the task is doing. The job's progress shows the text."""
+        """Sets the task's status text, which the job's progress shows."""
         self._note("status", plain_text(str(text)[:TEXT_MAX]))
 
     def log(self, text: str) -> None:
@@ -152,5 +151,5 @@ class Context:
         """
         for name, counter in self._counters.items():
             if type(counter.value) is not int:
-                raise UserCodeError(f"a counter's value was set: {name}: {counter.value!r}: call add()")
+                raise UserCodeError(f"a counter's value was assigned: {name}: {counter.value!r}: call add()")
         return tuple((name, self._counters[name].value) for name in sorted(self._counters))

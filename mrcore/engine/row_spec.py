@@ -371,7 +371,7 @@ def check_condition(condition: Expression, types: Mapping[str, str]) -> None:
         UsageError: it is none.
     """
     if (found := type_of(condition, types)) not in ("bool", "null"):
-        raise UsageError(f"where({show(condition)}): it is {found}, not true or false: compare it with something")
+        raise UsageError(f"where({show(condition)}): the condition is {found}, not bool: use a comparison")
 
 
 def prune(steps: tuple[RowStep, ...], wanted: Collection[str]) -> tuple[tuple[RowStep, ...], dict[str, None]]:

@@ -191,6 +191,6 @@ def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -
         try:
             arrays[name] = arrow.array([row.get(name) for row in rows])
         except (arrow.ArrowInvalid, arrow.ArrowTypeError) as error:
-            remedy = f"give it one type, as with_columns({name}=mr.col({name!r}).cast(str)) does before a union"
+            remedy = f"cast it to one type, as with_columns({name}=mr.col({name!r}).cast(str)) does before a union"
             raise UsageError(f"values without a common type: column {name!r}: {error}: {remedy}") from None
     return arrow.table(arrays)

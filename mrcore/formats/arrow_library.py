@@ -43,7 +43,7 @@ def import_pyarrow(needed_by: str = "Parquet") -> Any:
             import pyarrow.parquet
     except ImportError as error:
         raise UsageError(
-            f"{needed_by} needs pyarrow, which is not installed: pip install 'mrcore[arrow]' ({error})"
+            f"{needed_by} needs pyarrow: pip install '.[arrow]' in mrcore's checkout ({error})"
         ) from error
     NumPy.is_missing |= is_plain
     return pyarrow

@@ -74,7 +74,7 @@ def is_raw(compression: str) -> bool:
         UsageError: the compression is neither ``auto`` nor ``none``.
     """
     if compression not in COMPRESSIONS:
-        raise UsageError(f"compression is 'auto' or 'none', not {compression!r}")
+        raise UsageError(f"compression must be 'auto' or 'none', got {compression!r}")
     return compression == "none"
 
 
@@ -190,8 +190,8 @@ def check_head(path: bytes, head: bytes) -> None:
         packing = packing_of(path, head)
         if packing:
             raise CompressedError(
-                f"{packing} data: {shown(shown_name(path))}: a small file that was cut: raise --split, or name the "
-                "file by its format",
+                f"{packing} data: {shown(shown_name(path))}: a small file that was split: raise --split, or give the "
+                "file its format's extension",
                 packing,
             )
 
@@ -218,8 +218,8 @@ def _refused(path: bytes, kind: str, how: str) -> InputError:
     is_archive = _TAR.search(name) is not None  # the other programs would only make a tar file of it
     unpack = _KINDS["tar" if is_archive else kind][1]
     if name == b"-":
-        where, remedy = "standard input", f"put {unpack} before mrcore"
+        where, remedy = "standard input", f"pipe it through {unpack}"
     else:
         file = os.fsdecode(name)
-        where, remedy = shown(name), f"unpack it: {unpack} {shown(shlex.quote(file))} | mrcore ..."
-    return InputError(f"{kind} data, {how}: {where}: {remedy}; or take its bytes as they are: {AS_BYTES}")
+        where, remedy = shown(name), f"decompress it: {unpack} {shown(shlex.quote(file))} | mrcore ..."
+    return InputError(f"{kind} data, {how}: {where}: {remedy}; or read its raw bytes: {AS_BYTES}")

@@ -109,7 +109,7 @@ def _function_of(compression: str) -> Callable[[bytes | bytearray], bytes]:
             from backports import zstd
     except ImportError:
         raise UsageError(
-            "zstd output needs a library: install it with pip install 'mrcore[fast]', or write gzip (.gz)"
+            "zstd output needs a library: pip install '.[fast]' in mrcore's checkout, or write gzip (.gz)"
         ) from None
     made = zstd.ZstdCompressor(options={int(zstd.CompressionParameter.checksum_flag): 1})
     return functools.partial(made.compress, mode=made.FLUSH_FRAME)

@@ -55,15 +55,15 @@ _AGAIN = "if a download has failed, fetch the file again"
 _SAID = {  # what it is, and what to do
     "ORC": ("an ORC file", _CONVERT),
     "Avro": ("an Avro file", _CONVERT),
-    "SequenceFile": ("a Hadoop SequenceFile", "make text of it with hadoop fs -text"),
+    "SequenceFile": ("a Hadoop SequenceFile", "convert it to text with hadoop fs -text"),
     "SQLite": ("an SQLite database", "export a table with sqlite3 -csv -header"),
     "PDF": ("a PDF document", "extract its text with pdftotext"),
     "Office": ("an Excel workbook or another Office document", "save it as CSV or as text"),
-    "zip": ("a zip archive", "unpack it with unzip"),
-    "unknown": ("binary data without the mark of the compression that its name says", "copy the file again"),
-    "image": ("an image", "name the files of rows by a pattern, such as 'data/*.csv'"),
-    "UTF-16LE": ("UTF-16 without a byte order mark", "put iconv -f utf-16le -t utf-8 before mrcore"),
-    "UTF-16BE": ("UTF-16 without a byte order mark", "put iconv -f utf-16be -t utf-8 before mrcore"),
+    "zip": ("a zip archive", "extract it with unzip"),
+    "unknown": ("binary data without the magic bytes of the compression in its name", "copy the file again"),
+    "image": ("an image", "select the data files with a pattern, such as 'data/*.csv'"),
+    "UTF-16LE": ("UTF-16 without a byte order mark", "pipe it through iconv -f utf-16le -t utf-8"),
+    "UTF-16BE": ("UTF-16 without a byte order mark", "pipe it through iconv -f utf-16be -t utf-8"),
     "HTML": ("an HTML page", _AGAIN),
     "XML": ("an XML document", _AGAIN),
     "Git LFS": ("a Git LFS pointer", "fetch the file itself with git lfs pull"),
@@ -113,7 +113,7 @@ def not_text(path: bytes, content: str) -> InputError:
         remedy = f"name the column that holds the text with --field, in Python use mr.read_{reader}()"
         remedy = f"save it as a file, and {remedy}" if shown_name(path) == STDIN else remedy
     what += "" if content.startswith("UTF") else ", not text"
-    return InputError(f"{what}: {_place(path)}: {remedy}; or take its bytes as they are: {AS_BYTES}")
+    return InputError(f"{what}: {_place(path)}: {remedy}; or read its raw bytes: {AS_BYTES}")
 
 
 def not_rows(path: bytes, content: str) -> InputError:
@@ -121,7 +121,7 @@ def not_rows(path: bytes, content: str) -> InputError:
     what, remedy = _SAID[content]
     if content in ("HTML", "XML"):
         remedy += f"; if it is CSV after all, add --format csv and {AS_BYTES}"
-    wanted = "CSV or JSON" if content in READABLE else "a format of rows that mrcore reads"
+    wanted = "CSV or JSON" if content in READABLE else "a supported row format"
     return InputError(f"{what}, not {wanted}: {_place(path)}: {remedy}")
 
 
@@ -150,7 +150,7 @@ def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
     field = "; --field names a column of Parquet or Arrow" if any(one.content in READABLE for one in tables) else ""
     paths.tell(
         f"not text, and read as bytes: {some_of([source.path for source in binary])}: a pattern such as 'src/**/*.py' "
-        f"leaves out such files{field}"
+        f"excludes such files{field}"
     )
 
 

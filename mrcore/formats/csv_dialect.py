@@ -66,14 +66,14 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
     """
     skip_lines = 0 if options.skip_lines is None else options.skip_lines
     if type(skip_lines) is not int or skip_lines < 0:
-        raise UsageError(f"lines to skip: {skip_lines!r}: write how many")
+        raise UsageError(f"invalid number of lines to skip: {skip_lines!r}: give an integer")
     usual = {"delimiter": _delimiter_by_name(paths), "quote": '"', "escape": "", "comment": "", "decimal": "."}
     chosen: dict[str, Any] = {}
     for what in (*usual, "thousands"):
         byte = chosen[what] = usual.get(what, "") if getattr(options, what) is None else getattr(options, what)
         least = what in ("delimiter", "decimal")
         if not isinstance(byte, str) or not least <= len(byte) <= 1 or not byte.isascii() or byte in tuple("\r\n\0"):
-            raise UsageError(f"{what} is one ASCII character, not {byte!r}")
+            raise UsageError(f"{what} must be one ASCII character, got {byte!r}")
     if chosen["thousands"] == "." and options.decimal is None:
         chosen["decimal"] = ","
     if chosen["delimiter"] == chosen["quote"]:
@@ -83,7 +83,7 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
             raise UsageError(f"{one} and {other} are both {chosen[one]!r}: choose another")
     names = options.header if isinstance(options.header, tuple) else None
     if names is not None and (len(set(names)) < len(names) or not all(isinstance(name, str) for name in names)):
-        raise UsageError(f"names of columns are different strings: {names!r}")
+        raise UsageError(f"column names must be distinct strings: {names!r}")
     return Csv(
         names=names, nulls=options.nulls, encoding=_checked(options.encoding), fills=bool(options.fill),
         skip_lines=skip_lines, lazy_quotes=bool(options.lazy_quotes), skip_spaces=bool(options.skip_spaces),
@@ -103,7 +103,7 @@ def _checked(encoding: str) -> str:
         b"a".decode(encoding, "ignore")
         name = codecs.lookup(encoding).name
     except (LookupError, TypeError, ValueError) as error:
-        raise UsageError(f"not an encoding of text: {encoding!r}: write one such as 'cp1252'") from error
+        raise UsageError(f"not a text encoding: {encoding!r}: use one such as 'cp1252'") from error
     return "" if name in ("utf-8", "utf-8-sig", "ascii") else name
 
 
@@ -235,7 +235,7 @@ def _quoting_of_tsv(form: Csv, text: Text) -> Csv | None:
     strict, bare = _try(quoted, text), _try(msgspec.structs.replace(form, quote=""), text)
     if not strict.faults and bare.rows > strict.rows > 0:
         if b"\t" not in text.head:
-            note(f"{shown(text.path)}: a quoted value goes over several lines: if quotes are text, write --quote ''")
+            note(f"{shown(text.path)}: a quoted value spans several lines: if quotes are text, write --quote ''")
             return quoted
         if len(re.findall(rb"\n\d+\t", text.head)) == strict.rows:  # other lines lack the number that rows begin with
             return quoted

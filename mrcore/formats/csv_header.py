@@ -131,7 +131,7 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
     if form.implied_header:
         return _own_or_implied(head, path, form, is_whole=is_whole)
     if found := utf_16(head):
-        raise BadRecordError(f"text in UTF-16: {shown(path)}: say so with --encoding {found}")
+        raise BadRecordError(f"text in UTF-16: {shown(path)}: add --encoding {found}")
     at = behind_lines(head, len(BOM) if head.startswith(BOM) else 0, form.skip_lines)
     if at < 0:
         return Header(form.names or (), len(head)) if is_whole else None
@@ -192,7 +192,7 @@ def _header_at(head: bytes, at: int, path: bytes, form: Csv, *, is_whole: bool) 
         if b"\r" in head[at : text.tell()].rstrip(b"\r\n"):
             remedy = "write it anew, as with tr '\\r' '\\n'"
             raise BadRecordError(f"lines that end in CR without LF: {shown(path)}: {remedy}") from error
-        raise BadRecordError(f"a header that is no row of CSV: {shown(path)}: {error}") from error
+        raise BadRecordError(f"the header is not valid CSV: {shown(path)}: {error}") from error
     line = head[at : text.tell()]
     is_open = bool(form.quote) and text.tell() == len(head) and names[-1].endswith("\n")
     if not is_whole and (is_open or not line.endswith(b"\n")):
@@ -212,7 +212,7 @@ def _checked(header: Header, path: bytes, form: Csv) -> Header:
         if name in made:
             if not form.is_tolerant:
                 remedy = "rename one in the header line, or name all of them, as in --skip-lines 1 --header a,b,c"
-                raise BadRecordError(f"two columns of one name: {shown(path)}: {name!r}: {remedy}")
+                raise BadRecordError(f"duplicate column name: {shown(path)}: {name!r}: {remedy}")
             old, name = name, name or f"c{place}"
             while name in taken:
                 numbers[old] = numbers.get(old, 0) + 1
@@ -228,7 +228,7 @@ def hint(names: Sequence[str], form: Csv) -> str:
     others = [one for one in ",;\t|:" if one != form.delimiter and one in names[0]] if len(names) == 1 else []
     other = "".join(others[:1])
     option = "tab" if other == "\t" else f"'{other}'"
-    return f": if {other!r} separates the columns, name it as the delimiter, with --delimiter {option}" if other else ""
+    return f": if {other!r} separates the columns, use --delimiter {option}" if other else ""
 
 
 def utf_16(head: bytes) -> str:

@@ -118,7 +118,7 @@ def _check_is_csv(text: Text) -> None:
     if line.startswith((b"{", b"[")) and re.match(_JSON, line):
         what, remedy = "JSON", "read it with --format jsonl, in Python mr.read_jsonl()"
     elif len(line) < 40 and text.is_whole and re.fullmatch(_HTTP_ERROR, line):
-        what, remedy = "the error of a server", "fetch the file again"
+        what, remedy = "a server's error response", "fetch the file again"
     else:
         return
     found = line.splitlines()[0][:60].decode(errors="replace")
@@ -232,7 +232,7 @@ def find_columns(
             if header.title and not is_told:
                 is_told = True
                 title = header.title[:80].decode(errors="replace")
-                note(f"{shown(source.path)}: lines above the header are left out: {title!r}")
+                note(f"{shown(source.path)}: lines above the header are skipped: {title!r}")
             if source.path in looked:
                 head = read_at(text.fd, min(header.end + SAMPLE_BYTES, text.size), 0)
                 is_whole = text.is_whole and len(head) == text.size
@@ -241,10 +241,10 @@ def find_columns(
             else:
                 found.is_whole = False
     if may_grow and (found is None or found.is_to_come):
-        raise InputError("no rows yet, so columns are not known: name them, as in schema='ts timestamp, user string'")
+        raise InputError("no rows yet, so the columns are unknown: give them, as in schema='ts timestamp, user string'")
     if found is None:
         empty = "no columns: the files are empty: name their columns, with --header, or give other files"
-        raise InputError(cut or (empty if inputs else "no input: no file is left: --all-files reads skipped ones"))
+        raise InputError(cut or (empty if inputs else "no input: all files were skipped: --all-files reads them"))
     columns = found.columns(may_grow=may_grow)
     if form.delimiter == ";" and "delimiter" in form.detected and (odd := found.may_have_thousands()):
         place = f"column {odd[0]!r} of {_name_of(first)}"
@@ -264,9 +264,9 @@ def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
         raise InputError(f"too many columns: {shown(path)}: {len(header.names):,}, and {COLUMNS_MAX:,} is the limit")
     if header.renamed:
         names = ", ".join(header.renamed[:6])
-        note(f"{shown(path)}: repeated names are numbered: {names}: --skip-lines 1 --header a,b,c gives others")
+        note(f"{shown(path)}: duplicate names are numbered: {names}: --skip-lines 1 --header a,b,c renames them")
     if odd := next((name for name in header.names if "\ufffd" in name and name.encode() not in header.line), None):
-        note(f"{shown(path)}: the header is not UTF-8: {odd!r}: name the encoding, such as --encoding cp1252")
+        note(f"{shown(path)}: the header is not UTF-8: {odd!r}: give the encoding, such as --encoding cp1252")
     return header.names
 
 
@@ -274,10 +274,10 @@ def _other_columns(path: bytes, names: tuple[str, ...], first: bytes, known: tup
     new, gone = sorted(set(names) - set(known), key=names.index), sorted(set(known) - set(names), key=known.index)
     what = f"has a column {new[0]!r}" if new else f"has no column {gone[0]!r}"
     remedy = (
-        "read them apart" if hint(names, form) else "read them apart, or state the columns that all have with --schema"
+        "read each alone" if hint(names, form) else "read them separately, or give their common columns with --schema"
     )
     why = ", which seems to have another delimiter" * bool(hint(names, form))
-    return InputError(f"files with other columns: {shown(path)} {what}{why}, unlike {shown(first)}: {remedy}")
+    return InputError(f"files have different columns: {shown(path)} {what}{why}, unlike {shown(first)}: {remedy}")
 
 
 class Sample:
@@ -293,7 +293,7 @@ class Sample:
         self._examples: dict[str, dict[bytes, int]] = {name: {} for name in names}  # see CsvReader.classify()
         for name, kind in types.items():
             if name not in self._examples:
-                raise UsageError(f"a type for no column: {name!r}{did_you_mean(name, names)}{hint(names, form)}")
+                raise UsageError(f"type for unknown column: {name!r}{did_you_mean(name, names)}{hint(names, form)}")
             check_type(kind)
         self._stated = dict(types)
         self._floats: dict[str, list[bytes]] = {}  # lines with the texts of columns that have floats
@@ -406,11 +406,11 @@ class Sample:
                 others = re.findall(rb"(?m)^-?\d{16,}$", b"".join(self._floats.get(name, ())))
                 for whole in (re.sub(r"\D", "", text), *map(bytes.decode, others)):
                     if float(whole) != int(whole):
-                        return f"a float does not have all digits of {whole}"
+                        return f"a float would lose digits of {whole}"
             if one & IS_CODE and not text.lstrip().startswith("+"):
                 return f"{text} may be a code"
         if bits & (IS_PADDED | IS_LONG) and (pair := _equal_numbers(self._floats.get(name, ()), self._form)):
-            return f"{pair[0]} and {pair[1]} would be one number"
+            return f"{pair[0]} and {pair[1]} would be the same number"
         return ""
 
 

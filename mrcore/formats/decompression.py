@@ -177,7 +177,7 @@ class Decompressor:
             self._recoder = _Recoder(self._read, encoding, self._path, may_grow=self._may_grow, is_marked=True)
         elif (inner := content_of(b"", self._head)) in TABLES or self._head.startswith(b"\x1f\x8b\x08"):
             what = f"{inner or 'gzip'} data inside {self._kind} data"
-            raise InputError(f"{what}: {_name_of(self._path)}: unpack it first")
+            raise InputError(f"{what}: {_name_of(self._path)}: decompress it first")
 
     def _read(self, view: memoryview) -> int:
         if not self._head:
@@ -207,20 +207,20 @@ class Decompressor:
         window = window_of(self._kind, self._text.head) if isinstance(self._text, _Frames) else 0
         if self._window < window <= _ZSTD_WINDOW_MAX:
             program = "zstd -dc --long=31" if self._kind == "zstd" else "xz -dc"
-            remedy = f"the memory was planned for the window of the first frame: unpack it with {program}"
+            remedy = f"memory was reserved for the window of the first frame: decompress it with {program}"
             raise window_error(self._path, f"{self._kind}:{-(-window >> 20)}", remedy)
 
     def damaged(self, error: Exception) -> InputError:
         """Returns what to say of an error of the library; an EOFError: the data ends too early."""
         place = f"{_name_of(self._path)}, in the {self._source.total:,} bytes read so far"
         if isinstance(error, EOFError) and self._source.lacks_end_block():
-            remedy = "copy the file again; if it is known to be complete, put zcat before mrcore"
-            return InputError(f"BGZF data that ends too early, without its end-of-file block: {place}: {remedy}")
+            remedy = "copy the file again; if it is known to be complete, pipe it through zcat"
+            return InputError(f"truncated BGZF data, without its end-of-file block: {place}: {remedy}")
         if isinstance(error, EOFError):
-            remedy = "copy the file again, or remove what is behind its end"  # one library does not tell which
-            return InputError(f"{self._kind} data that ends too early: {place}: {remedy}")
+            remedy = "copy the file again, or remove any trailing bytes"  # one library does not tell which
+            return InputError(f"truncated {self._kind} data: {place}: {remedy}")
         if isinstance(error, _OtherBytesError):
-            return InputError(f"other bytes behind the end of {self._kind} data: {place}: remove them")
+            return InputError(f"trailing bytes after {self._kind} data: {place}: remove them")
         check = _CHECKS.get(self._kind, "hadoop fs -text")
         return InputError(f"damaged {self._kind} data: {place}: {error}: copy the file again; {check} checks it")
 
@@ -270,11 +270,11 @@ class _Recoder:
 
     def _error(self, at: int, *, has_mark: bool) -> BadRecordError:
         if self._is_marked:
-            remedy = f"its byte order mark says so: copy the file again; or take its bytes as they are: {AS_BYTES}"
+            remedy = f"its byte order mark says so: copy the file again; or read its raw bytes: {AS_BYTES}"
         elif self._encoding in UNICODE and not (has_mark and at):
-            remedy = f"name {self._encoding}-le"
+            remedy = f"use {self._encoding}-le"
         else:
-            remedy = "name another encoding"
+            remedy = "give another encoding"
         return BadRecordError(f"not {self._encoding}: {shown(shown_name(self._path))}, byte {at}: {remedy}")
 
 
@@ -349,7 +349,7 @@ def _complete_lines(read: Reading) -> Reading:
             held.extend(view[:count])
             ready = held.rfind(b"\n", len(held) - count) + 1
             if len(held) > _HELD_LINE_MAX:
-                raise BudgetError("a line of more than 64 MiB in a compressed file that grows: unpack the file first")
+                raise BudgetError("a line of more than 64 MiB in a growing compressed file: decompress the file first")
         count = min(ready, len(view))
         view[:count] = held[:count]
         del held[:count]
@@ -541,7 +541,7 @@ def _zstd_frame(window: int) -> tuple[Callable[[], Any], _Errors]:
         else:
             from backports import zstd
     except ImportError:
-        raise InputError("zstd data needs a library: install it with pip install 'mrcore[fast]'") from None
+        raise InputError("zstd data needs a library: pip install '.[fast]' in mrcore's checkout") from None
     options = {int(zstd.DecompressionParameter.window_log_max): (min(window, _ZSTD_WINDOW_MAX) - 1).bit_length()}
     return lambda: zstd.ZstdDecompressor(options=options), (zstd.ZstdError,)
 

@@ -42,10 +42,10 @@ def check_encoding(name: object) -> None:
         b"\n".decode(name, "ignore")  # type: ignore[arg-type]  # this call is the test of the type
         found = codecs.lookup(str(name)).name
     except (LookupError, TypeError, ValueError) as error:
-        raise UsageError(f"not an encoding of text: {name!r}: {error}: write one such as 'utf-8'") from error
+        raise UsageError(f"not a text encoding: {name!r}: {error}: use one such as 'utf-8'") from error
     if found not in _PLAIN and not is_signed(found) and not _ends_lines_in_0a(found):
         raise UsageError(
-            f"an encoding whose lines do not all end in the byte 0A: {name!r}: lines are cut there before they are "
+            f"an encoding whose lines do not all end in the byte 0A: {name!r}: lines are split there before they are "
             "decoded: convert the text to UTF-8 first, as iconv does; UTF-16 and UTF-32 with a byte order mark are "
             "converted as they are read, so write encoding='utf-8' for these"
         )

@@ -88,7 +88,7 @@ def read_current(folder: bytes) -> Current | None:
             return None
         raise
     if head != _HEAD:
-        raise InputError(f"not a list of epochs that this version knows: {shown(path)}: read it with a newer mrcore")
+        raise InputError(f"unknown format of the epoch list: {shown(path)}: read it with a newer mrcore")
     return Current(tuple([epochs for name in names if (epochs := epochs_of(name)) is not None]))
 
 

@@ -32,7 +32,7 @@ def folder_of(names: Sequence[str], values: Iterable[Any]) -> str:
     made = [f"{_escaped(name)}={_text_of(value)}" for name, value in zip(names, values, strict=True)]
     for one in made:
         if len(one.encode("utf-8", "surrogatepass")) > NAME_BYTES_MAX:
-            raise UsageError(f"too long for the name of a folder: {one[:60]}...: partition by a column of short values")
+            raise UsageError(f"too long for a directory name: {one[:60]}...: partition by a column of short values")
     return "".join([f"{one}/" for one in made])
 
 

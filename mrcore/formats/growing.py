@@ -110,7 +110,7 @@ class Snapshots:
             return old
         if not _has_only_grown(fd, old) or not (old.is_growing or _is_complete(fd, old, form)):
             return None
-        note(f"{shown(source.path)} has grown: the job goes on with the {old.state.size:,} bytes that it had at first")
+        note(f"{shown(source.path)} has grown: the job reads only its original {old.state.size:,} bytes")
         return old
 
     def _pinned(self, source: Input, form: object) -> Input:
@@ -127,7 +127,7 @@ class Snapshots:
             end = _end_of_rows(fd, source.path, size, form)
         if end < size and self._is_for_job and source.path not in self._told:
             self._told.add(source.path)
-            note(f"{shown(source.path)} is being written: its incomplete last line is left out ({size - end:,} bytes)")
+            note(f"{shown(source.path)} is being written: its incomplete last line is skipped ({size - end:,} bytes)")
         return source._replace(size=end)
 
     def check(self, inputs: Iterable[Input]) -> None:

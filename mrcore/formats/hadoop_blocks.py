@@ -90,5 +90,5 @@ def _lz4(chunk: bytes, most: int) -> bytes:
     try:
         text: bytes = lz4.block.decompress(chunk, uncompressed_size=most)
     except lz4.block.LZ4BlockError as error:
-        raise ValueError("a chunk that is no block of LZ4") from error
+        raise ValueError("a chunk that is not an LZ4 block") from error
     return text

@@ -126,7 +126,7 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
     given = [os.fsencode(path) for path in paths]
     for path in given if options.all_files else without_extras(given):
         if b"\0" in path:
-            raise InputError(f"cannot read: {shown(path)}: no file name holds a NUL")
+            raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
         refuse_url(path, "input")
         if path == STDIN or standard_input.is_named(path):
             found.add_standard_input()
@@ -141,7 +141,7 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
             before = len(found.skipping.skipped)
             matches = without_replaced(functools.partial(expand_pattern, path, found.skipping))
             if not matches:
-                but = f" but what is skipped as not data: add {INCLUDE}" * (len(found.skipping.skipped) > before)
+                but = f" except those skipped as not data: add {INCLUDE}" * (len(found.skipping.skipped) > before)
                 raise InputError(f"no input: {shown(path)}: no file matches{but}")
             found.add_all(matches)
     return found.checked()
@@ -282,7 +282,7 @@ class _Found:
             check_unversioned(_tables_here(self._named), paths, are_named=True)
         plain = [one.path for one in self.inputs if one.size and not (one.packing or one.content or one.raw)]
         if misnamed := list(filter(has_packed_name, plain)):
-            paths.tell(f"not compressed, despite the name, and read as it is: {some_of(misnamed)}")
+            paths.tell(f"not compressed despite its name, so read as is: {some_of(misnamed)}")
         return self.inputs
 
     def add_standard_input(self) -> None:

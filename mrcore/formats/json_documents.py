@@ -83,7 +83,7 @@ class LinesOfDocuments:
         self._at += len(piece)
         if not piece and self._walk.is_open and self._is_whole:
             raise BadRecordError(
-                f"JSON that ends inside an array, an object or a string: {name_of(self._path)}, byte "
-                f"{self._at}: copy the file again if it was cut short, or add the bracket or quote that is missing"
+                f"JSON that ends inside an array, an object or a string: {name_of(self._path)}, byte {self._at}: copy "
+                "the file again if it was truncated, or add the missing bracket or quote"
             )
         return mark + self._walk.lines(piece[len(mark) :]) if self.is_document else piece

@@ -98,8 +98,8 @@ def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str], nulls: 
     if cut and not sample.rows and not types:  # so no column is known
         raise InputError(cut)
     if sample.faulty and not sample.rows and not cut:
-        remedy = 'write an object in each line, as {"a": 1}, or one array of such objects'
-        raise BadRecordError(f"no JSON lines: {sample.faulty}: {remedy}")
+        remedy = 'write one object per line, such as {"a": 1}, or one array of such objects'
+        raise BadRecordError(f"not JSON lines: {sample.faulty}: {remedy}")
     found, stated = sample.kinds, {}
     for name, kind in types.items():
         check_type(kind, is_json=True)
@@ -181,7 +181,7 @@ class _Sample:
             number = 1 + text.count(b"\n", 0, text.index(line))
             try:
                 decode(line)
-                why = f"{shown(line[:40])} is no object"
+                why = f"{shown(line[:40])} is not an object"
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 why = str(error)
             self.faulty = f"{place} {number}: {why}"

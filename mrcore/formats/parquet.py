@@ -90,7 +90,7 @@ class TableFile:
             raise self._damaged(str(error).partition("\n")[0]) from error
 
     def _damaged(self, reason: str) -> InputError:
-        return InputError(f"not {self.kind}, or damaged: {shown(self._path)}: {reason}: write the file anew")
+        return InputError(f"not {self.kind}, or damaged: {shown(self._path)}: {reason}: rewrite the file")
 
     @property
     def row_groups(self) -> list[RowGroup]:
@@ -124,7 +124,7 @@ class TableFile:
         found: dict[str, str] = {}
         for field in self.schema:
             if field.name in found:
-                raise InputError(f"two columns of one name: {shown(self._path)}: {field.name!r}: rename one")
+                raise InputError(f"duplicate column name: {shown(self._path)}: {field.name!r}: rename one")
             found[field.name] = type_of_array(self._arrow.types, field.type)
         return found
 
@@ -198,7 +198,7 @@ class TableFile:
             known = type_of_array(self._arrow.types, self._type_at(path))
             if column.type not in (known, *_BECOMES.get(known, ())) and not self.is_null(path):
                 what = f"{shown(self._path)}: {name!r} is {known}, not {column.type}"
-                raise InputError(f"a column of another type: {what}: state the type that it has")
+                raise InputError(f"column type mismatch: {what}: state its actual type")
 
     def columns_of(self, batch: Batch, columns: Sequence[Column], rows: Sequence[int] | None = None) -> list[Any]:
         """Returns the arrays of columns as the file has them, or only some of their rows."""
@@ -245,8 +245,8 @@ class TableFile:
         return made
 
     def _report_cut(self, column: Column) -> None:
-        advice = "only Parquet and Arrow output keeps them, unless rows pass a function or are grouped"
-        report(Kind("times_cut", f"nanoseconds of column {column.name!r} are cut off", advice), 0, shown(self._path))
+        advice = "only Parquet and Arrow output keeps them, unless rows pass through a function or are grouped"
+        report(Kind("times_cut", f"nanoseconds of column {column.name!r} are truncated", advice), 0, shown(self._path))
 
     def objects_of(self, array: Any, column: Column) -> list[Any]:
         """Returns the values of an array of :meth:`as_stated` as Python objects.
@@ -261,8 +261,8 @@ class TableFile:
             what = f"text that is not UTF-8: {place}: {error.object[:60]!r}"
             raise InputError(f"{what}: state the type binary for the column, in a schema") from None
         except (ValueError, OverflowError, self._arrow.ArrowException) as error:
-            what = "a time outside of the years 1 to 9999" if isinstance(error, OverflowError) else str(error)
-            raise InputError(f"{what}: {place}: leave the column out with select(), or with a schema") from None
+            what = "a time outside the years 1 to 9999" if isinstance(error, OverflowError) else str(error)
+            raise InputError(f"{what}: {place}: drop the column with select(), or with a schema") from None
         if is_cut:
             self._report_cut(column)
         return values
@@ -416,7 +416,7 @@ class ParquetFile(TableFile):
         fine = first(self._open(metadata=self._file.metadata, coerce_int96_timestamp_unit="ns"))
         for name in names if coarse is not None else ():
             if not compute.multiply(coarse[name].cast(int64), 1000).equals(fine[name].cast(int64)):  # both wrap around
-                report(Kind("times_cut", f"nanoseconds of INT96 column {name!r} are cut off"), 0, shown(self._path))
+                report(Kind("times_cut", f"nanoseconds of INT96 column {name!r} are truncated"), 0, shown(self._path))
 
     def _batch_rows(self, group: RowGroup, columns: Sequence[str]) -> int:
         """Returns how many rows of a row group a batch may have, so that long texts do not leave the memory."""

@@ -69,7 +69,7 @@ def table_paths(
         UsageError: ``hive_partitioning`` is neither a bool nor None.
     """
     if hive_partitioning is not None and not isinstance(hive_partitioning, bool):
-        raise UsageError(f"hive_partitioning is True, False or None, not {hive_partitioning!r}")
+        raise UsageError(f"hive_partitioning must be True, False or None, got {hive_partitioning!r}")
     made = text_paths(paths, all_files=all_files)
     made.reader, made.hive_partitioning, made.is_followed = "table", hive_partitioning, follow
     return made

@@ -53,13 +53,13 @@ def table_made(found: Any, columns: Sequence[Column] | None = None) -> Any:
     names, made = found.column_names, []
     if sorted(names) != sorted(column.name for column in columns):
         wanted = ", ".join([column.name for column in columns])
-        raise TypeError(f"map_batches() got the columns {', '.join(names)}, not {wanted}: state what comes, as schema=")
+        raise TypeError(f"map_batches() got the columns {', '.join(names)}, not {wanted}: declare them with schema=")
     for column in columns:
         try:
             made.append(typed_array(found.column(column.name), column.type))
         except arrow.ArrowInvalid as error:
             what = f"a value that does not fit type {column.type} of column {column.name!r}"
-            raise ValueError(f"{what}: {error}: state the type, as schema=") from None
+            raise ValueError(f"{what}: {error}: declare the type with schema=") from None
     return arrow.table(made, [column.name for column in columns])
 
 
@@ -71,15 +71,15 @@ def columns_made(function: Callable[[Batch], Any], schema: Any) -> tuple[Column,
     """
     arrow = import_pyarrow()
     nothing = arrow.RecordBatch.from_arrays([arrow.nulls(0, field.type) for field in schema], schema=schema)
-    remedy = "state what it returns, as schema={'a': int}"
+    remedy = "declare what it returns, as in schema={'a': int}"
     try:
         found = table_made(function(nothing))
     except Exception as error:  # the user's function is not made for this
-        what = f"a function that fails for a batch without rows: {type(error).__name__}: {error}"
+        what = f"a function that fails on an empty batch: {type(error).__name__}: {error}"
         raise UsageError(f"map_batches() of {what}: {remedy}") from error
     for field in found.schema:
         if arrow.types.is_null(field.type):
-            raise UsageError(f"map_batches(): column {field.name!r} has no type as long as it has no values: {remedy}")
+            raise UsageError(f"map_batches(): cannot infer the type of column {field.name!r} without values: {remedy}")
     return _columns_of(found.schema)
 
 
@@ -101,7 +101,7 @@ def columns_stated(schema: Any) -> tuple[Column, ...]:
 def _columns_of(schema: Any) -> tuple[Column, ...]:
     names = [field.name for field in schema]
     if len(set(names)) < len(names) or not names:
-        raise UsageError(f"map_batches(): the function returns columns {names}: give each a name of its own")
+        raise UsageError(f"map_batches(): the function returns columns {names}: give each a unique name")
     return tuple(map(_column_of, schema))
 
 

@@ -28,7 +28,7 @@ def check_type(kind: str, *, is_json: bool = False) -> None:
     """
     if kind not in (TYPES if is_json else PLAIN_TYPES):
         names = f"int, float, string, bool, date, timestamp, binary{', json' if is_json else ''}"
-        raise UsageError(f"no type {kind!r}: write {names}, decimal(2) for two places, or date(%d/%m/%Y)")
+        raise UsageError(f"unknown type {kind!r}: write {names}, decimal(2) for two places, or date(%d/%m/%Y)")
 
 
 class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):

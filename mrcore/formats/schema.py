@@ -70,7 +70,7 @@ def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -
     found: dict[str, Column] = {}
     for one in stated:
         if one.name in found:
-            raise UsageError(f"two columns of one name: {place}: {one.name!r}: leave one out")
+            raise UsageError(f"duplicate column name: {place}: {one.name!r}: remove one")
         kind, form = split_type("string" if one.type == "unseen" else one.type)  # no value showed its type
         if not (is_wide and kind in WIDE_TYPES):
             check_type(kind, is_json=is_json)
@@ -94,7 +94,7 @@ def _parsed(text: str, place: str) -> list[_Stated]:
         try:
             return msgspec.json.decode(text, type=_Schema).columns
         except msgspec.DecodeError as error:
-            raise UsageError(f"no schema: {place}: {error}: mrcore schema --json prints one") from error
+            raise UsageError(f"invalid schema: {place}: {error}: mrcore schema --json prints a valid one") from error
     lines = text.splitlines() if "\n" in text else [part.strip() for part in re.findall(_ENTRY, text)]
     stated = []
     for number, line in enumerate(lines, 1):

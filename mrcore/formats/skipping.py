@@ -159,6 +159,6 @@ def _format_by_log(folder: bytes) -> str:
 
 def _versioned(kind: str, folder: bytes) -> InputError:
     return InputError(
-        f"a table of {kind}, whose files also hold deleted and replaced rows: {shown(folder)}: export its current rows "
-        "to Parquet with a program that reads its log, such as Spark, or name its current data files one by one"
+        f"a {kind} table, whose files also hold deleted and replaced rows: {shown(folder)}: export its current rows to "
+        "Parquet with a program that reads its log, such as Spark, or name its current data files one by one"
     )

@@ -50,7 +50,7 @@ def find_table_columns(
     look, schemas = _Look(open_file), dict[Any, _Files]()
     for source in inputs:
         if source.size is None:
-            raise InputError(f"rows of pyarrow from a pipe: {shown(source.path)}: write them to a file first")
+            raise InputError(f"columnar input from a pipe: {shown(source.path)}: save it as a file first")
         with open_input(source.path, source.state) as fd:
             file = open_file(fd, source.path)
             key = tuple(zip(file.types, file.schema.types, strict=True))
@@ -67,7 +67,7 @@ def find_table_columns(
     for files in groups[1:]:
         if files.fields.keys().isdisjoint(groups[0].fields):
             names = f"{shown(files.inputs[0].path)} and {shown(groups[0].inputs[0].path)}"
-            raise InputError(f"files with other columns: {names} have none in common: read them apart")
+            raise InputError(f"files have different columns: {names} have none in common: read them separately")
     found = [look.column(path, [one for one in groups if path in one.fields], len(schemas)) for path in paths]
     whole = {column.name: column for column in found if not column.path}  # a name with a point comes before a path
     return (*whole.values(), *[column for column in found if column.name not in whole])
@@ -134,8 +134,8 @@ class _Look:
         if not kind:
             (now, here), *_, (then, there) = kinds.items()
             what = f"{name!r} is {now} in {shown(here.path)} and {then} in {shown(there.path)}"
-            remedy = "read them apart, or name the columns that you need, and their types, with --schema or schema="
-            raise InputError(f"files with other columns: {what}: {remedy}")
+            remedy = "read them separately, or list the columns you need, and their types, with --schema or schema="
+            raise InputError(f"files have different columns: {what}: {remedy}")
         kind = self._widened(kind, path, groups)
         common = common_type([files.fields[path] for files in groups])
         return Column(name, kind, path=path * is_inner, arrow=name_of(common, kind), optional=optional)

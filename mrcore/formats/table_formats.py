@@ -40,8 +40,8 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
     if len(found) > 1:
         names = ", ".join([shown(path) for path in found.values()])
         raise UsageError(
-            f"files of several formats: {names}: name those of one format by a pattern, such as 'data/**/*.csv'; "
-            "if only their names differ, add --format"
+            f"files of several formats: {names}: select one format with a pattern, such as 'data/**/*.csv'; if only "
+            "their names differ, add --format"
         )
     return next(iter(found), "csv")
 
@@ -60,7 +60,7 @@ def _format_of(source: Input) -> str:
     name = os.path.splitext(source.path)[0] if has_packed_name(source.path) else source.path
     known = _SUFFIXES.get(os.path.splitext(name)[1].lower(), "")
     if known in COLUMNAR and name != source.path and source.packing:
-        raise InputError(f"{COLUMNAR[known].title} inside compressed data: {shown(source.path)}: unpack it first")
+        raise InputError(f"{COLUMNAR[known].title} inside compressed data: {shown(source.path)}: decompress it first")
     if known or source.size == 0:
         return known
     view, size = memoryview(bytearray(_START_BYTES)), 0

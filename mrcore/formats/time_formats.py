@@ -37,22 +37,22 @@ def checked_format(given: object) -> str:
     Raises:
         UsageError: it is none.
     """
-    remedy = "write a format of strptime, such as '%d/%m/%Y %H:%M', or DMY or MDY for the order of day and month"
+    remedy = "write a strptime format, such as '%d/%m/%Y %H:%M', or DMY or MDY for the order of day and month"
     if isinstance(given, str) and given.upper() in ORDERS:
         return given.upper()
     if not isinstance(given, str) or "%" not in given or "\0" in given:
-        raise UsageError(f"no format of a time: {given!r}: {remedy}")
+        raise UsageError(f"invalid time format: {given!r}: {remedy}")
     made = re.sub(r"%-?(:z|.?)", lambda found: _SHORT_FOR.get(found[1], f"%{found[1]}"), given, flags=re.DOTALL)
     letters = re.findall(r"%(.?)", made, re.DOTALL)
     for letter in letters:
         if not letter or letter not in _DIRECTIVES:
-            raise UsageError(f"the format {given!r} has no directive %{letter}: {remedy}")
+            raise UsageError(f"the format {given!r} has the unknown directive %{letter}: {remedy}")
         if letter != "%" and letters.count(letter) > 1:
             raise UsageError(f"the format {given!r} has %{letter} twice: %m is the month, and %M the minute")
     if {*"GV"} & {*letters} and not ({*"GV"} <= {*letters} and {*"aAuw"} & {*letters}):
-        raise UsageError(f"the format {given!r} has a part of a week date: write all of it, as in '%G-W%V-%u'")
+        raise UsageError(f"the format {given!r} has an incomplete week date: write all of it, as in '%G-W%V-%u'")
     if len(made.encode(errors="replace")) > FORMAT_BYTES:
-        raise UsageError(f"a format of more than {FORMAT_BYTES} bytes: {given[:40]!r}...: cut the time out of the text")
+        raise UsageError(f"a format of more than {FORMAT_BYTES} bytes: {given[:40]!r}...: extract the time first")
     return made
 
 
@@ -128,7 +128,7 @@ def remedy_for_time(name: str, kind: str, text: str) -> str:
         return type_option(name, kind if read_time(kind, data, b"") else "timestamp", "")
     if re.fullmatch(r"\d{9,10}", text):
         return f"{type_option(name, kind, '%s')} if it counts seconds since 1970"
-    return f"its format for strptime, as in {type_option(name, kind, '%d/%m/%Y' + ' %H:%M' * (kind != 'date'))}"
+    return f"its strptime format, as in {type_option(name, kind, '%d/%m/%Y' + ' %H:%M' * (kind != 'date'))}"
 
 
 class TimeSample:
@@ -183,11 +183,11 @@ class TimeSample:
         """Returns why the order is open, and how to state it; ``option`` as of :func:`choice_of_orders`."""
         text = self.shown[-1]
         if self.orders:
-            return f"column {name!r} has dates such as {text!r}, whose order no value shows: write " + choice_of_orders(
+            return f"column {name!r} has dates such as {text!r}, whose order is ambiguous: write " + choice_of_orders(
                 text, self.orders, option
             )
         orders = dict.fromkeys([*orders_of(self.shown[-2]), *orders_of(text)])
         return (
             f"column {name!r} has dates in different orders, such as {self.shown[-2]!r} and {text!r}: write "
-            f"{choice_of_orders(text, orders, option)}; the others are then no dates"
+            f"{choice_of_orders(text, orders, option)}; the others are then invalid"
         )

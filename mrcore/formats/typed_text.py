@@ -43,14 +43,14 @@ def read_typed(path: bytes, types: tuple[str | None, ...], copy: bytes = b"") ->
         why = _why_not_trusted(path, original.fileno())
         for line in file:
             if why and any(text.startswith(PICKLE_MARK) for text in line.split(b"\t")):
-                raise InputError(f"a pickle, which runs when it is read: {shown(path)}, byte {at}: {why}")
+                raise InputError(f"a pickle, which runs code when it is read: {shown(path)}, byte {at}: {why}")
             try:
                 yield parse_line(line, types)
             except SerializationError as error:
                 raise SerializationError(f"{error}: {shown(path)}, byte {at}") from error
             except (ValueError, SyntaxError, KeyError) as error:
                 raise CorruptionError(
-                    f"not a line of a job's output: {shown(path)}, byte {at}: {error}: is the manifest the file's own?"
+                    f"not a line of a job's output: {shown(path)}, byte {at}: {error}: check its manifest"
                 ) from error
             at += len(line)
 
@@ -58,7 +58,7 @@ def read_typed(path: bytes, types: tuple[str | None, ...], copy: bytes = b"") ->
 def _why_not_trusted(path: bytes, fd: int) -> str:
     status = os.fstat(fd)
     if why := why_not_own(status, os.path.dirname(path) or b"."):
-        return f"the file is not ours, {why}: read a copy of it, if you trust it"
+        return f"the file is not yours, {why}: read a copy of it, if you trust it"
     return "others may write the file: chmod go-w it first, if you trust it" if others_may_write(status, fd) else ""
 
 
@@ -96,12 +96,12 @@ def _load(data: bytes) -> Any:
     try:
         return pickle.loads(data)
     except (EOFError, pickle.UnpicklingError) as error:
-        raise ValueError(f"a pickle that does not load: {error}") from error
+        raise ValueError(f"cannot unpickle: {error}") from error
     except MrcoreError:
         raise
     except Exception as error:  # the class of an object decides what happens when it is loaded
         what = f"{type(error).__name__}: {shown(str(error))}"
-        raise SerializationError(f"an object does not load here: {what}") from error
+        raise SerializationError(f"cannot load an object: {what}") from error
 
 
 def find_named(module: str, name: str) -> Any:
@@ -116,7 +116,7 @@ def find_named(module: str, name: str) -> Any:
             found = getattr(found, part)
     except (ImportError, AttributeError) as error:
         raise SerializationError(
-            f"an object does not load here: there is no {name} in a module {module}: import the job's file first"
+            f"cannot load an object: there is no {name} in module {module}: import the job's file first"
         ) from error
     return found
 

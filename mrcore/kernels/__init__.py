@@ -20,8 +20,8 @@ def check_built(folder: str) -> None:
     if not any(os.path.exists(os.path.join(folder, f"tokenize{suffix}")) for suffix in EXTENSION_SUFFIXES):
         source = os.path.dirname(os.path.dirname(folder))
         raise NotBuiltError(
-            f"mrcore is not compiled here: {shown(source)}: this is its source folder, which Python looks into first: "
-            "run your program from another folder, or compile it in place with 'make develop'"
+            f"mrcore is not compiled here: {shown(source)}: this source directory shadows the installed package: run "
+            "your program from another directory, or compile it in place with 'make develop'"
         )
 
 

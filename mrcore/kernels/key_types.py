@@ -45,7 +45,7 @@ def _kinds(key: object, depth: int) -> str:
     if type(key) is not tuple:
         raise _NoKeyError(key)
     if depth >= DEPTH_MAX:
-        raise KeyTypeError(f"a key of tuples inside tuples, more than {DEPTH_MAX} deep")
+        raise KeyTypeError(f"a key with tuples nested more than {DEPTH_MAX} deep")
     return "(" + "".join(_kinds(element, depth + 1) for element in key) + ")"
 
 

@@ -63,8 +63,8 @@ def _with_clock(plan: Node) -> Node:
     if isinstance(plan, EventTime):
         if plan.clock.is_ordered and not _is_in_order(plan.input):
             raise UsageError(
-                "window(): files decide which of their rows are late, so only where(), select(), map() and filter() "
-                "may stand between reading and with_time(): or write with_time(..., disorder=None), and no row is late"
+                "window(): lateness is decided per file, so only where(), select(), map() and filter() may come "
+                "between reading and with_time(): or write with_time(..., disorder=None), and no row is late"
             )
         if plan.is_text:
             name = f"{PARSED} {plan.clock.time}" if plan.is_bounded else PARSED  # which stored streams have
@@ -73,10 +73,10 @@ def _with_clock(plan: Node) -> Node:
         return Clocked(plan.input, plan.clock)
     if _has_time(plan):
         raise UsageError(
-            "window(): only where(), select() and with_columns() of expressions may stand between with_time() and it: "
-            "write steps with functions before with_time()"
+            "window(): only where(), select() and with_columns() of expressions may come between with_time() and "
+            "window(): move Python functions before with_time()"
         )
-    raise UsageError("window() needs the time of each row: write with_time('column') before it")
+    raise UsageError("window() needs an event time: call with_time('column') before it")
 
 
 def _time_of(plan: EventTime) -> Call:

@@ -337,7 +337,7 @@ def show_stages(graph: StageGraph) -> str:
         if (join := map_join_of(stage)) is not None:
             lines.append(f"  or       broadcast hash join, if the build side takes at most {show_size(join.most)}")
         if opaque := _opaque_type(graph, index):
-            lines.append(f"  resume   after any edit of your files, it runs again: a {opaque} cannot be compared")
+            lines.append(f"  resume   reruns after any edit of your files: a {opaque} cannot be fingerprinted")
     return "\n".join(lines)
 
 
@@ -369,7 +369,7 @@ def _opaque_type(graph: StageGraph, index: int) -> str:
 
 def _show_tier(stage: Stage) -> str:
     if isinstance(stage.sources[0].read, Stored) and stage.sources[0].read.columns:
-        return "no task, as the rows are there"
+        return "no tasks: the rows are already available"
     if stage.why_python == LEFT_ROWS:
         return f"native, and python: {LEFT_ROWS}"
     return "native" if stage.is_native else f"python: {stage.why_python}"
@@ -378,14 +378,14 @@ def _show_tier(stage: Stage) -> str:
 def _show_source(source: Source, fold: Fold | None) -> str:
     read = source.read
     if isinstance(read, Shuffled):
-        return f"stage {read.stage}, shuffled there"
+        return f"stage {read.stage}, already shuffled"
     if isinstance(read, Rows) and source.chain.calls:
         from mrcore.plan.physical.native_rows import columns_read
 
         read = msgspec.structs.replace(read, columns=columns_read(source)[0])
     words = [_show_read(read)]
     if where := conditions_on(source):
-        words.append(f"only what may have {' and '.join(map(show, where))}")
+        words.append(f"predicate pushdown: {' and '.join(map(show, where))}")
     steps = (*getattr(read, "steps", ()), *[call.join for call in source.chain.calls])
     joins = [step for step in steps if isinstance(step, Lookup)]
     words += [f"broadcast {show_join(join)} with stage {source.sides[join.side].stage}" for join in joins]
@@ -444,10 +444,10 @@ def _show_fold(fold: Fold) -> str:
         start = "group by "
         if fold.aggregate.is_of_pieces:
             by = by[: -len(PIECE_KEY)]
-            start = "pieces of sessions" + (" by " if by else "")
+            start = "session fragments" + (" by " if by else "")
         return f"{start}{', '.join(by)}" + (f": {made}" if made else "")
     if isinstance(fold.aggregate, Different):
-        return "distinct, about" if fold.aggregate.approx else "distinct"
+        return "approximate distinct" if fold.aggregate.approx else "distinct"
     if fold.each:
         return "pairs"
     if fold.combine is not None or fold.reduce is not None:

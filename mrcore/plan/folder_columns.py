@@ -59,15 +59,15 @@ def find_folder_columns(
     roots = [b""] if options.hive_partitioning else [os.path.join(path, b"") for path in given if _is_folder(path)]
     sure = _columns_below(folders.values(), roots)
     if (odd := _odd_one(sure)) is not None:
-        raise InputError(f"files in folders of other columns: {odd}: read them apart, or add {_OFF}")
+        raise InputError(f"files have different partition columns: {odd}: read them separately, or add {_OFF}")
     found = _columns_below(folders.values(), [*roots, *_roots_of_patterns(given, options)])
     if (odd := _odd_one(found)) is not None:
-        options.tell(f"folders name=value are no columns here, because they differ in their names: {odd}")
+        options.tell(f"name=value directories are not read as partition columns, because their names differ: {odd}")
         found = sure
     names = tuple(next(iter(found.values())))
     for name in names:
         if types.get(name) == "binary":
-            raise UsageError(f"a folder as binary: {name!r}: names of folders are text: state its type as string")
+            raise UsageError(f"partition column {name!r} cannot be binary: state its type as string")
     written, firm = _written_columns(folders), {*next(iter(sure.values())), *types}
     typed = [one for one in inside if one.type in PLAIN_TYPES and one.type != "binary" and not one.is_empty]
     written = {one.name: Column(one.name, one.type, arrow=one.arrow) for one in typed} | written
@@ -202,7 +202,7 @@ def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Co
         is_long = isinstance(number, int) and not -(1 << 63) <= number < 1 << 63
         if number is None or is_padded or is_code or is_long or not is_exact or first.setdefault(number, text) != text:
             options.tell(
-                f"the folders' column {column.name} is text, because as a number {text!r} would lose digits or equal "
+                f"partition column {column.name} is text, because as a number {text!r} would lose digits or equal "
                 f"another value: for numbers, state its type: --type {column.name}=float, or in a schema"
             )
             return Column(column.name, "string")

@@ -51,13 +51,13 @@ def write_in_folders(
     known = {column.name: column for column in columns}
     for name in by:
         if name not in known:
-            raise UsageError(f"no column {name!r}{did_you_mean(name, known)}: there are {', '.join(known)}")
+            raise UsageError(f"no column {name!r}{did_you_mean(name, known)}: the columns are {', '.join(known)}")
         if known[name].type not in PLAIN_TYPES:
-            raise UsageError(f"folders of column {name!r}, which has no plain values: state its type in a schema")
+            raise UsageError(f"cannot partition by column {name!r}, which is not scalar: state its type in a schema")
         if known[name].type == "binary":
-            raise UsageError(f"folders of column {name!r}, which has bytes: make text of them, with cast(str)")
+            raise UsageError(f"cannot partition by binary column {name!r}: convert it with cast(str)")
     if len(set(by)) < len(by) or len(by) == len(known):
-        raise UsageError(f"folders of {', '.join(by)}: name each column once, and leave one for the files")
+        raise UsageError(f"cannot partition by {', '.join(by)}: name each column once, and leave one for the files")
     order = tuple([(name, False) for name in by])
     if isinstance(rows, Order) and rows == Order(rows.input, rows.by, rows.names):  # and nothing else is asked of it
         order, partitions = (*order, *[one for one in rows.by if one[0] not in by]), 1

@@ -48,7 +48,7 @@ def joined_columns(node: Join, left: Sequence[Column], right: Sequence[Column]) 
                 made[a] = msgspec.structs.replace(made[a], type="json")
     for name, old in renamed(node, [column.name for column in left], [column.name for column in right]):
         if name in made:
-            raise UsageError(f"two columns of one name in a join: {name!r}: rename one with select(), or write suffix=")
+            raise UsageError(f"duplicate column name in a join: {name!r}: rename one with select(), or write suffix=")
         made[name] = msgspec.structs.replace(types[old], name=name, path=())
     return tuple(made.values())
 
@@ -73,9 +73,9 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
         if kinds[0] != kinds[1] and not all(kind in (JOINED_TYPES if "json" in kinds else NUMBERS) for kind in kinds):
             other = b if kinds[0] == "string" else a
             raise UsageError(
-                f"a join of {a!r}, which is {kinds[0]}, with {b!r}, which is {kinds[1]}: state one type for both where "
-                f"the files are read, as in --type {other}=string or types={{{other!r}: 'string'}}; of Parquet and "
-                "Arrow, in the schema= of each"
+                f"cannot join {a!r}, which is {kinds[0]}, with {b!r}, which is {kinds[1]}: state one type for both "
+                f"where the files are read, as in --type {other}=string or types={{{other!r}: 'string'}}; for Parquet "
+                "and Arrow, in the schema= of each"
             )
         found.append(kinds[0] != kinds[1])
     return tuple(found)

@@ -33,13 +33,13 @@ def check_keys(keys: KeyExtraction) -> None:
     if type(keys.n_min) is not int or type(keys.n_max) is not int or not 1 <= keys.n_min <= keys.n_max <= NGRAMS_MAX:
         raise UsageError(f"n-grams out of range: {keys.n_min} to {keys.n_max}: write 1 to {NGRAMS_MAX}, as in 2 or 1-3")
     if keys.ngrams and keys.tokenizer == "lines":
-        raise UsageError("n-grams of lines: choose a tokenizer of words")
+        raise UsageError("n-grams need words, not lines: choose a word tokenizer")
 
 
 def check_words(tokenizer: str) -> None:
     """Refuses a value that names no tokenizer of words."""
     if not isinstance(tokenizer, str):
-        raise UsageError(f"a tokenizer is named by text, not by a {type(tokenizer).__name__}: write 'ascii', for one")
+        raise UsageError(f"a tokenizer name must be a str, got {type(tokenizer).__name__}: use one such as 'ascii'")
     if tokenizer not in TOKENIZERS and not tokenizer.startswith(REGEX):
         known = ", ".join(TOKENIZERS)
         nearest = did_you_mean(tokenizer, TOKENIZERS)

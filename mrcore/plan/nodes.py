@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-PLAYED = "the rows of a test, which only a mrcore.testing.StreamDriver plays"
+PLAYED = "test rows can be read only by a mrcore.testing.StreamDriver"
 """The placeholder path of a table whose rows come from a ``StreamDriver``."""
 
 

@@ -119,9 +119,9 @@ def check_options(options: Options) -> None:
     if options.workers is not None:
         check_number("workers", options.workers, 0, WORKERS_MAX)
     if isinstance(retries.attempts_max, bool) or not isinstance(retries.attempts_max, int):
-        raise UsageError(f"attempts: a whole number, not {retries.attempts_max!r}")
+        raise UsageError(f"attempts must be an integer, got {retries.attempts_max!r}")
     if isinstance(retries.timeout_s, bool) or not isinstance(retries.timeout_s, int | float):
-        raise UsageError(f"timeout: a number of seconds, not {retries.timeout_s!r}")
+        raise UsageError(f"timeout must be a number of seconds, got {retries.timeout_s!r}")
     if not 1 <= retries.attempts_max <= ATTEMPTS_MAX:
         raise UsageError(f"attempts out of range: {retries.attempts_max}: write 1 to {ATTEMPTS_MAX}")
     if not 0 <= retries.timeout_s <= TIMEOUT_MAX_S:
@@ -129,13 +129,13 @@ def check_options(options: Options) -> None:
     if isinstance(options.cluster, ClusterPlace):
         check_number("replicas", options.cluster.replicas, 1, REPLICAS_MAX)
         if not isinstance(options.cluster.hedge, bool):
-            raise UsageError(f"hedge is True or False, not {options.cluster.hedge!r}")
+            raise UsageError(f"hedge must be True or False, got {options.cluster.hedge!r}")
         check_number("verify_tasks", options.cluster.verify_tasks, 0, VERIFY_TASKS_MAX)
         if options.cluster.verify_tasks and retries.skip_bad:
-            why = "nobody checks whether a worker is right that a record is bad"
-            raise UsageError(f"results are to be checked, and records skipped: {why}: leave out one of the two")
+            why = "a worker's claim that a record is bad cannot be verified"
+            raise UsageError(f"result verification cannot be combined with skipping records: {why}: remove one")
     if not 0 < task.cpu <= WORKERS_MAX:
-        raise UsageError(f"processors out of range: {task.cpu}: write more than 0, up to {WORKERS_MAX}")
+        raise UsageError(f"CPUs out of range: {task.cpu}: write more than 0, up to {WORKERS_MAX}")
     if task.memory is not None and task.memory < 1:
         raise UsageError(f"memory out of range: {task.memory}: write a size, such as 2GiB")
 
@@ -157,7 +157,7 @@ def check_number(name: str, number: object, least: int, most: int) -> None:
         UsageError: the message names the value and the range.
     """
     if isinstance(number, bool) or not isinstance(number, int):
-        raise UsageError(f"{name} is a whole number, not {number!r}")
+        raise UsageError(f"{name} must be an integer, got {number!r}")
     if not least <= number <= most:
         raise UsageError(f"{name} out of range: {number}: write {least} to {most}")
 
@@ -176,7 +176,7 @@ def most_workers(options: Options, memory: int) -> int:
         return WORKERS_MAX
     cores = resources.cores()
     if task.cpu > max(cores, options.workers or 0):
-        raise UsageError(f"a task needs {task.cpu:g} processors: this machine has {cores}: lower resources")
+        raise UsageError(f"a task needs {task.cpu:g} CPUs, but this machine has {cores}: lower resources")
     most = WORKERS_MAX if task.cpu == 1 else max(1, int(max(cores, options.workers or 0) / task.cpu))
     if task.memory is not None:
         if task.memory > memory:

@@ -72,7 +72,7 @@ def csv_table(
     own = {name: kind for name, kind in types.items() if name not in folders}
     columns = beside_folders(folders, stated or find_columns(inputs, form, own, may_grow=may_grow))
     if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
-        raise UsageError(f"binary column {binary[0]!r} in text of {encoding}, which is decoded: state it as string")
+        raise UsageError(f"binary column {binary[0]!r} in {encoding} text, which is decoded: state it as string")
     return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, given)
 
 
@@ -111,7 +111,7 @@ def _stated(
     if schema is None:
         return ()
     if types:
-        raise UsageError(f"types beside a schema: state them in the schema: {', '.join(types)}")
+        raise UsageError(f"types cannot be combined with a schema: state them in the schema: {', '.join(types)}")
     return read_schema(schema, is_json=is_json, is_wide=is_wide)
 
 
@@ -156,7 +156,7 @@ def columnar_table(
     """
     kind = file_format(form)
     if there := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
-        raise UsageError(f"{kind.title} on the disk of a worker: {shown(there)}: put it where all machines see it")
+        raise UsageError(f"cannot read {kind.title} from a worker's disk: {shown(there)}: move it to shared storage")
     from mrcore.formats.table_columns import as_growing, columns_and_inner
 
     if stated := _stated(schema, types or {}, is_json=True, is_wide=True):

@@ -77,10 +77,10 @@ def why_text(column: Column) -> str:
         options = f"--null={shlex.quote(value)} --type {shlex.quote(f'{column.name}=float')}"
         return f"it has only markers such as {value!r} in the sample: write {options} if the others are numbers"
     if not any(character.isdigit() for character in value):
-        return f"it has the value {value!r}: write --null={shlex.quote(value)} if that stands for a missing one"
+        return f"it has the value {value!r}: write --null={shlex.quote(value)} if that marks a missing value"
     if value.lstrip("+-").replace(".", "", 1).isdigit():
         return f"it has the value {value!r}: write --type {shlex.quote(f'{column.name}=float')} to read numbers"
-    return f"it has the value {value!r}: make numbers of it with replace() and cast()"
+    return f"it has the value {value!r}: convert it with replace() and cast()"
 
 
 def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
@@ -98,8 +98,8 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
         if read is not None and read.numbers and read.markers:
             _tell(
                 rows,
-                f"column {name!r} has {read.markers[0]!r} among its numbers, and is compared as text where a step has "
-                f"made text of it: --null={shlex.quote(read.markers[0])} (nulls={[read.markers[0]]}) reads numbers",
+                f"column {name!r} has {read.markers[0]!r} among its numbers, and is compared as text after a "
+                f"conversion to text: --null={shlex.quote(read.markers[0])} (nulls={[read.markers[0]]}) reads numbers",
             )
 
 

@@ -51,7 +51,7 @@ def with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Colu
     found = {**formats, **{column.name: column.format for column in stated if column.format}}
     for column in (*table.columns, *table.inner):
         if column.in_path and column.name in found:
-            raise UsageError(f"a format for {column.name!r}, which folders give: leave it out, and write date(format=)")
+            raise UsageError(f"partition column {column.name!r} takes no format: remove it, and use date(format=)")
         if column.type in TIMES and column.name not in found:
             sample = _sample(((table, column),))
             found[column.name] = _order(column.name, sample, type_option(column.name, column.type, "ORDER"))
@@ -162,7 +162,7 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
         data = text.encode(errors="replace")
         found = read_time("date", data, form) or read_time("timestamp", data, form)
         if found is None or (literal := literal_of(found)) is None:
-            raise UsageError(f"{text!r} beside the times in column {column.name!r}: write a value such as '2026-01-31'")
+            raise UsageError(f"cannot compare {text!r} with column {column.name!r}: use a time such as '2026-01-31'")
         other = literal
     elif isinstance(other, Col) and not is_time:
         other = as_time(rows, other.name) or time_of_text(other, "timestamp", detected_format(rows, other.name))

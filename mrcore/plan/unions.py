@@ -62,7 +62,7 @@ def difference(node: Node) -> str:
         for name in {**known[0], **other}:
             kinds = [types.get(name, "missing") for types in (known[0], other)]
             if "missing" in kinds and any(one.name == name and one.in_path for some in found for one in some or ()):
-                return f"column {name!r} comes from the folders of one dataset: read it with hive_partitioning=False"
+                return f"column {name!r} is a partition column in one dataset: read it with hive_partitioning=False"
             if kinds[0] != kinds[1]:
                 return f"column {name!r} is {kinds[0]} in one dataset of the union, and {kinds[1]} in another"
-    return "the datasets of the union have their columns in another order"
+    return "the datasets of the union have different column orders"

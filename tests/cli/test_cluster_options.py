@@ -61,7 +61,7 @@ def test_checks_of_results_are_a_matter_of_the_job():
     check_options(options)
     with pytest.raises(UsageError, match="verify_tasks out of range: 6: write 0 to 5"):
         check_options(options_of(parse([*line, "6"])))
-    with pytest.raises(UsageError, match="records skipped: nobody checks"):
+    with pytest.raises(UsageError, match="skipping records: a worker's claim"):
         check_options(options_of(parse([*line, "1", "--skip-bad", "3"])))
 
 

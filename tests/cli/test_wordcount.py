@@ -217,7 +217,7 @@ class TestOutput:
         done = shell.run("wordcount", "--dry-run", "--split", "file", "-o", "out", "-R", "5", "-j", "3", "f?")
         assert done.status == 0
         assert done.out.splitlines()[0] == b"input      8 files, 8 bytes"
-        assert b"8 tasks, one a file" in done.out
+        assert b"8 tasks, one per file" in done.out
         assert b"5 partitions by key hash" in done.out
         assert not (shell.folder / "out").exists()
         assert shell.run("wordcount", "--dry-run", "missing").failed(3)

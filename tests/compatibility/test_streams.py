@@ -103,4 +103,4 @@ def test_functions_of_a_stream_get_the_columns_with_which_it_began(tmp_path, cap
     stream.stop()
     run(1, '{"b": 5, "a": 2}\n').drain()
     assert sorted(row["a"] for row in mr.read_csv(tmp_path / "out").collect(mr.Inline())) == [1, 2]
-    assert "keeps the columns with which it began, although a new one would read 'b'" in capsys.readouterr().err
+    assert "keeps its original columns, although a new stream would read 'b'" in capsys.readouterr().err

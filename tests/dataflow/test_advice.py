@@ -65,29 +65,29 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
         lambda: values(day > datetime.date(2026, 1, 31), day="binary"),
         lambda: values(day.cast(str).date() > datetime.date(2026, 1, 31), day="binary"), [False, True],
     ),
-    "make a number of it, with cast(float)": (lambda: values(s + 1), lambda: values(s.cast(float) + 1), [8.0, None]),
-    "make a number of it, with cast(int)": (
+    "convert it with cast(float)": (lambda: values(s + 1), lambda: values(s.cast(float) + 1), [8.0, None]),
+    "convert it with cast(int)": (
         lambda: values(s.substr(n > 0)), lambda: values(s.substr((n > 0).cast(int))), ["7", "x"],
     ),
-    "make text of it, with cast(str)": (lambda: values(n.length()), lambda: values(n.cast(str).length()), [1, 1]),
+    "convert it with cast(str)": (lambda: values(n.length()), lambda: values(n.cast(str).length()), [1, 1]),
     "such as '2026-01-31'": (lambda: values(day > "Monday"), lambda: values(day > "2026-01-31"), [False, True]),
     "such as '1.50'": (
         lambda: values(price > "1,5", price="decimal(2)"), lambda: values(price > "1.50", price="decimal(2)"),
         [False, True],
     ),
-    "by cast(float) of one side": (
+    "apply cast(float) to one side": (
         lambda: values(price * price, price="decimal(10)"),
         lambda: values(price.cast(float) * price, price="decimal(10)"), [2.25, 6.25],
     ),
-    "by cast(float) of a part": (
+    "apply cast(float) to an operand": (
         lambda: values(mr.col("big") * 2), lambda: values(mr.col("big").cast(float) * 2), [2.0**64] * 2,
     ),
-    "write it as a float": (lambda: values(n < 2**64), lambda: values(n < 2.0**64), [True, True]),
-    "18 digits at most": (lambda: values(n < Decimal("1E+2")), lambda: values(n < Decimal(100)), [True, True]),
-    "date() and timestamp() make times": (
+    "use a float, or a str": (lambda: values(n < 2**64), lambda: values(n < 2.0**64), [True, True]),
+    "at most 18 digits": (lambda: values(n < Decimal("1E+2")), lambda: values(n < Decimal(100)), [True, True]),
+    "use date() or timestamp()": (
         lambda: values(day.cast(datetime.datetime)), lambda: values(day.timestamp().day()), [31, 1],
     ),
-    "compare it with something": (lambda: rows().where(n - 1), lambda: values(n).where(mr.col("v") - 1 != 0), [2]),
+    "use a comparison": (lambda: rows().where(n - 1), lambda: values(n).where(mr.col("v") - 1 != 0), [2]),
     "state the type of the column where it is read": (
         lambda: objects().select(v=mr.col("o").length()), lambda: objects(o="string").select(v=mr.col("o").length()),
         [8, 3],

@@ -156,7 +156,7 @@ def test_rows_stay_rows(tmp, tmp_path, executor):
         assert cached.join(shops, on="shop").sort_by("note").collect(executor) == (
             late.join(shops, on="shop").sort_by("note").collect(executor))
     shown = again.group_by("shop").agg(n=mr.count()).explain()
-    assert "no task, as the rows are there\n  map      cached" in shown and "stage 1    native\n" in shown
+    assert "no tasks: the rows are already available\n  map      cached" in shown and "stage 1    native\n" in shown
     path.write_text("shop,amount,note\n1,4,x\n2,5,y\n")
     assert (cached.size(executor), again.size(executor)) == (2, 1)
 

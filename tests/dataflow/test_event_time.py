@@ -82,7 +82,7 @@ def test_native_code_puts_rows_into_windows(events):
     for windows, stages in ((mr.Tumbling("1d", zone="Europe/Berlin"), 1), (mr.Sessions("6ms"), 2)):
         shown = clocked.window(windows).group_by("user").agg(median=mr.median("v")).explain()
         assert shown.count("    native\n") == stages and "python" not in shown
-    assert "pieces of sessions by user: median=median(v) in each task\n" in shown
+    assert "session fragments by user: median=median(v) in each task\n" in shown
     rows = clocked.window(mr.Sliding("12ms", every="5ms"))
     made = rows.group_by("user").agg(n=mr.count())
     assert "stage 0    native" in made.explain() and "stage 1" not in made.explain()
@@ -155,23 +155,23 @@ def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
     handle.wait()
     assert handle.counters["rows_untimed"] == 1 and "rows_late" not in handle.counters
     rows.collect()
-    assert "the column of with_time() is empty there or has no time: 1\n" in capfd.readouterr().err
+    assert "their with_time() column is null or not a time: 1\n" in capfd.readouterr().err
 
 
 @pytest.mark.parametrize(("make", "message"), [
-    (lambda rows: rows.window(mr.Tumbling("1s")), r"write with_time\('column'\) before it"),
+    (lambda rows: rows.window(mr.Tumbling("1s")), r"call with_time\('column'\) before it"),
     (lambda rows: rows.with_time("ts"), "use one of s, ms, us, ns"),
     (lambda rows: rows.with_time("user", unit="days"), "string column 'user': remove the unit"),
     (lambda rows: rows.with_time("tz", unit="s"), "no column 'tz'"),
     (lambda rows: rows.with_time("ts", unit="s", disorder=5), "disorder=5 is not a duration"),
     (lambda rows: rows.with_time("ts", unit="s").window("10s"), "needs mr.Tumbling"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1d", zone="Mars")), "unknown time zone"),
-    (lambda rows: rows.with_time("ts", unit="s").map(len).window(mr.Tumbling("1s")), "may stand between"),
+    (lambda rows: rows.with_time("ts", unit="s").map(len).window(mr.Tumbling("1s")), "may come between"),
     (lambda rows: rows.sort_by("v").with_time("ts", unit="s", disorder="5s").window(mr.Tumbling("1s")), "=None"),
     (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).group_by("no"), "no column 'no'"),
-    (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(window_end=mr.count()), "two columns"),
+    (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(window_end=mr.count()), "duplicate"),
     (lambda rows: rows.select("ts", window_end=mr.col("v")).with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(
-        x=mr.sum("window_end")), "rename yours before"),
+        x=mr.sum("window_end")), "rename yours first"),
 ])  # fmt: skip
 def test_what_is_refused(events, make, message):
     with pytest.raises(mr.UsageError, match=message):
@@ -248,4 +248,4 @@ def test_keys_that_are_computed_and_late_rows_are_told(events, capfd):
     rows = mr.read_csv(events[0]).with_time("ts", unit="ms", disorder="5ms").window(mr.Tumbling("10ms"))
     found = rows.group_by("user", even=mr.col("v") % 2 == 0).agg(n=mr.count()).collect()
     assert sum(row["n"] for row in found) == sum(row["n"] for row in rows.agg(n=mr.count()).collect())
-    assert "rows that came too late for their windows: " in capfd.readouterr().err
+    assert "rows that arrived too late for their windows: " in capfd.readouterr().err

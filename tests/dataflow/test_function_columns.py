@@ -71,7 +71,7 @@ def test_a_value_of_another_type_is_an_error_with_row_and_column(rows):
     def wrong(row) -> int:
         return "none" if row["a"] == 3 else 1
 
-    said = r"'c' is to be int, and is str: 'none': have the function return such a value .*a\.csv, byte 8"
+    said = r"'c' must be int, got str: 'none': return such a value .*a\.csv, byte 8"
     with pytest.raises(mr.UserCodeError, match=said):
         rows.with_columns(c=wrong).collect(HERE)
 
@@ -105,7 +105,7 @@ def nothing(row) -> None: ...
     "function", [lambda row: 1, unstated, unknown, several, nothing, int, operator.itemgetter("a")]
 )  # fmt: skip
 def test_a_function_that_does_not_say_its_type_is_refused(rows, function):
-    with pytest.raises(mr.UsageError, match=r"^c=.*say what it returns, as in 'def c\(row\) -> int:'"):
+    with pytest.raises(mr.UsageError, match=r"^c=.*add a return annotation, as in 'def c\(row\) -> int:'"):
         rows.with_columns(c=function)
 
 

@@ -9,7 +9,7 @@ import mrcore as mr
 pytest.importorskip("pyarrow")
 ROW = b'{"a": 1, "text": "' + b"x" * 1000 + b'"}\n'
 COUNT = 1200  # rows, more than the look at the beginning of a file sees
-SAID = "mrcore: note: a key of JSON was left out, which is no column because the files do not begin with it: "
+SAID = "mrcore: note: a JSON key was dropped: it is not a column, because the first rows lack it: "
 
 
 @pytest.fixture

@@ -128,13 +128,13 @@ def test_output_is_not_replaced_unless_it_is_asked_for(source, tmp_path):
 
 
 @each(("job", "said"), [
-    (5, "not a job: 5"), (int, "not a job: int: derive it"), (mr.MapReduce, "a job without map: MapReduce"),
-    (type("Bad", (Words,), {"map": 5}), "map is no method: Bad: 5"),
-    (type("Bad", (Words,), {"reduce": mr.Sum()}), "an aggregate goes into combine"),
-    (type("Bad", (Words,), {"combine": mr.Sum}), "not an aggregate but its class"),
+    (5, "not a job: 5"), (int, "not a job: int: derive it"), (mr.MapReduce, "job has no map(): MapReduce"),
+    (type("Bad", (Words,), {"map": 5}), "map is not a method: Bad: 5"),
+    (type("Bad", (Words,), {"reduce": mr.Sum()}), "pass an aggregate as combine"),
+    (type("Bad", (Words,), {"combine": mr.Sum}), "expected an aggregate, got its class"),
     (type("Bad", (Words,), {"combine": Sides.combine}), r"combine\(\) without reduce\(\): Bad: .*reduce = combine"),
-    (type("Bad", (Words,), {"encoding": "none"}), "not an encoding of text: 'none'"),
-    (type("Bad", (Words,), {"encoding": 5}), "not an encoding of text: 5"),
+    (type("Bad", (Words,), {"encoding": "none"}), "not a text encoding: 'none'"),
+    (type("Bad", (Words,), {"encoding": 5}), "not a text encoding: 5"),
 ])  # fmt: skip
 def test_what_is_no_job_is_refused_before_anything_is_read(job, said):
     with pytest.raises(mr.UsageError, match=said):
@@ -146,12 +146,12 @@ def test_a_setup_that_would_not_run_is_refused(source):
         def setup(self, ctx):
             yield b"first", 1
 
-    with pytest.raises(mr.UserCodeError, match=r"setup\(\) yields or awaits.* map task 0"):
+    with pytest.raises(mr.UserCodeError, match=r"setup\(\) cannot yield or await.* map task 0"):
         mr.run(Yields, source, executor=mr.Inline())
 
 
 def test_arguments_that_make_no_sense_together(source):
-    with pytest.raises(mr.UsageError, match="single=True without an output"):
+    with pytest.raises(mr.UsageError, match="single=True requires an output"):
         mr.run(Words, source, single=True)
 
 

@@ -63,7 +63,7 @@ def test_top_is_of_numbers_or_of_counts(words, executor):
     assert words.map(len).top(1).collect(executor) == [(2, 7)]
     lengths = words.key_by(len).map(lambda pair: (pair[0], 1.5)).reduce_by_key(mr.Sum())
     assert lengths.top(1).collect(executor) == lengths.partition_by(3).top(1).collect(executor) == [(2, 10.5)]
-    with pytest.raises(mr.UserCodeError, match=r"top\(\) is by numbers, and 2 has a bytes"):
+    with pytest.raises(mr.UserCodeError, match=r"top\(\) ranks by numbers, but 2 has a bytes"):
         words.key_by(len).reduce_by_key(mr.First()).top(1).collect(executor)
 
 
@@ -101,7 +101,7 @@ def test_elements_of_a_text_with_an_encoding_are_str(source, tmp_path, encoding)
 
 def test_native_counts_of_text_that_is_not_of_its_encoding_name_the_place(source, tmp_path):
     source.write_bytes(b"fine\nb\xe9 be\n")
-    with pytest.raises(mr.BadRecordError, match="byte 6: name another encoding"):
+    with pytest.raises(mr.BadRecordError, match="byte 6: give another encoding"):
         mr.read_text(source, encoding="utf-8").words().count().collect(HERE)
     written = mr.read_text(source, encoding="utf-8").words().count().write_tsv(tmp_path / "out", executor=HERE)
     with pytest.raises(mr.BadRecordError, match=r"part-00000: not utf-8: "):
@@ -189,7 +189,7 @@ def test_explain_names_the_tier_and_why(words):
 def test_explain_says_for_what_a_resumed_job_compares_files(words):
     packing = struct.Struct("<q")
     shown = words.map(lambda word: packing.pack(len(word))).explain(HERE)
-    assert "after any edit of your files, it runs again: a Struct cannot be compared" in shown
+    assert "reruns after any edit of your files: a Struct cannot be fingerprinted" in shown
     assert "resume" not in words.map(len).filter(is_short).explain(HERE)
 
 
@@ -198,7 +198,7 @@ def test_an_end_that_writes_explains_its_own_plan(tmp_path):
     rows = mr.read_csv(tmp_path / "a.csv").sort_by("a")
     shown = rows.write_csv(tmp_path / "b", run=False).explain(HERE)
     assert shown.startswith("write_csv()\n└ sort_by(a)")
-    assert "stage 0    native, and python: rows that native code does not know" in shown
+    assert "stage 0    native, and python: rows that native code cannot process" in shown
     assert "stage 1    python: its elements are Python objects" in rows.explain(HERE)
     assert not (tmp_path / "b").exists()
 

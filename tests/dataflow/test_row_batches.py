@@ -117,7 +117,7 @@ def test_a_schema_says_what_comes():
         return {"v": [max(batch["k"].to_pylist())], "t": ["x"]}
 
     rows = mr.read_csv("rows.csv")
-    with pytest.raises(mr.UsageError, match=r"fails for a batch without rows: ValueError: max.*state what it returns"):
+    with pytest.raises(mr.UsageError, match=r"fails on an empty batch: ValueError: max.*declare what it returns"):
         rows.map_batches(best)
     for schema in ({"v": float, "t": str}, pa.schema([("v", pa.float32()), ("t", pa.string())])):
         assert rows.map_batches(best, schema=schema).collect(HERE) == [{"v": 8.0, "t": "x"}]
@@ -150,11 +150,11 @@ def job(inputs):
 
 @pytest.mark.parametrize(("make", "said"), [
     (lambda rows: rows.map_batches(lambda batch: None), "got NoneType: return a record batch"),
-    (lambda rows: rows.map_batches(lambda batch: {"a": []}), "column 'a' has no type as long as it has no values"),
+    (lambda rows: rows.map_batches(lambda batch: {"a": []}), "cannot infer the type of column 'a' without values"),
     (lambda rows: rows.map_batches(lambda batch: batch, batch_rows=0), "batch_rows must be .* got 0"),
     (lambda rows: rows.map_batches(lambda batch: batch, schema={"a": "x"}), "no type 'x'"),
     (lambda rows: rows.map_batches(lambda batch: batch, schema=["a"]), "write a dict of types"),
-    (lambda rows: rows.map_batches(lambda batch: batch.select([])), "give each a name of its own"),
+    (lambda rows: rows.map_batches(lambda batch: batch.select([])), "give each a unique name"),
     (lambda rows: rows.map(len).map_batches(lambda batch: batch), "take rows whose columns are known"),
     (lambda rows: mr.read_text("x").map_batches(lambda batch: batch, batch_rows=5), "batch_rows and schema only"),
 ])  # fmt: skip

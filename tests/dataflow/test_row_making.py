@@ -51,7 +51,7 @@ def test_text_of_any_sort_is_taken(log, tmp_path):
     for text in texts:
         assert wanted[1] in text.extract(word).collect(HERE)
     (tmp_path / "log").write_bytes(b"no\n\xe9t\xe9\n")
-    with pytest.raises(mr.BadRecordError, match=r"not utf-8: .*log, byte 3: name another encoding"):
+    with pytest.raises(mr.BadRecordError, match=r"not utf-8: .*log, byte 3: give another encoding"):
         log.extract(word).collect(HERE)
     other = mr.read_text(tmp_path / "log", encoding="latin-1").extract(word)
     assert other.collect(HERE) == [wanted[0], {"first": "é", "rest": "té"}]
@@ -70,15 +70,15 @@ def test_values_of_other_types(log):
 def test_a_number_beyond_its_range_is_an_error():
     for kind, text in ((int, "9" * 30), (float, "1e999")):
         numbers = mr.from_items([text]).extract("(?P<n>.+)", types={"n": kind})
-        with pytest.raises(mr.UserCodeError, match=r"a number beyond the range of .*: read it as text"):
+        with pytest.raises(mr.UserCodeError, match=r"a number out of range for .*: read it as text"):
             numbers.collect(HERE)
 
 
 @pytest.mark.parametrize(("arguments", "said"), [
-    (("(",), "no regular expression"), ((b"(?P<a>.)",), "a regular expression is a str"),
+    (("(",), "invalid regular expression"), ((b"(?P<a>.)",), "the pattern must be a str"),
     ((r"(\d)",), "no group has a name: write"),
-    ((r"(?P<size>.)", {"sise": int}), "no group: 'sise': did you mean 'size'"),
-    ((r"(?P<a>.)", {"a": "date2"}), "no type 'date2': write int, float"),
+    ((r"(?P<size>.)", {"sise": int}), "unknown group: 'sise': did you mean 'size'"),
+    ((r"(?P<a>.)", {"a": "date2"}), "unknown type 'date2': write int, float"),
 ])  # fmt: skip
 def test_patterns_that_make_no_sense(log, arguments, said):
     with pytest.raises(mr.UsageError, match=said):
@@ -134,10 +134,10 @@ def test_what_functions_return_has_the_types_that_are_stated():
 
 
 @pytest.mark.parametrize(("element", "said"), [
-    (("a", 1.5), "'v' is to be int, and is float: 1.5"), (("a", "1"), "and is str: '1'"), (("a", True), "is bool"),
-    ((1, 1), "'k' is to be string"), ((b"\xff", 1), "'k' is to be string, and is bytes"), (("a",), "of other parts"),
-    (("a", 1 << 63), "an int beyond int64"), (("a", datetime.date(2026, 1, 1)), "is date"),
-    ("ab", "of other parts: str: 'ab'"), ({"k": "a"}, "KeyError: 'v'"),
+    (("a", 1.5), "'v' must be int, got float: 1.5"), (("a", "1"), "got str: '1'"), (("a", True), "got bool"),
+    ((1, 1), "'k' must be string"), ((b"\xff", 1), "'k' must be string, got bytes"), (("a",), "different length"),
+    (("a", 1 << 63), "out of int64 range"), (("a", datetime.date(2026, 1, 1)), "got date"),
+    ("ab", "different length: str: 'ab'"), ({"k": "a"}, "KeyError: 'v'"),
 ])  # fmt: skip
 def test_other_elements_are_errors_that_name_the_column(element, said):
     with pytest.raises(mr.UserCodeError, match=said):
@@ -148,7 +148,7 @@ def test_other_elements_are_errors_that_name_the_column(element, said):
     (lambda: mr.read_text("x").named("a", "b"), "got 2 names for elements with 1"),
     (lambda: mr.read_text("x").words().count().named("a"), "got 1 names for elements with 2"),
     (lambda: mr.from_items([1]).named("a"), "is unknown: declare it, as in named.a=int"),
-    (lambda: mr.from_items([1]).named(), "a distinct str"), (lambda: mr.from_items([1]).named(a=set), "no type"),
+    (lambda: mr.from_items([1]).named(), "a distinct str"), (lambda: mr.from_items([1]).named(a=set), "unknown type"),
     (lambda: mr.read_text("x").words().count().named("a", "a"), "a distinct str"),
 ])  # fmt: skip
 def test_names_that_do_not_fit(make, said):

@@ -117,7 +117,7 @@ def test_a_stream_is_read_once_or_refused(tmp_path, words):
         for ends in (shared, apart, kept)
     ]
     assert runs[0].stdout == b"[[(b'b', 2)], [(b'a', 1), (b'b', 2)], 3]\n"
-    assert all(b"a stream can be read once: -: give it as a file" in run.stderr for run in runs[1:])
+    assert all(b"a pipe can be read only once: -: save it as a file" in run.stderr for run in runs[1:])
 
 
 def test_all_stages_of_a_job_share_its_workers(words):
@@ -269,10 +269,10 @@ def test_a_resumed_job_makes_the_end_that_was_edited_again(tmp_path, words):
 
 
 @each(("ends", "said"), [
-    (lambda words: [words.collect()], "not a job: .*called with run=False"),
+    (lambda words: [words.collect()], "not a job: .*created with run=False"),
     (lambda words: [], "not a job"),
     (lambda words: words, r"not a job: .* call its own run\(\)"),
-    (lambda words: words.size(run=False), "one end without a list"),
+    (lambda words: words.size(run=False), "expected a list of sinks"),
     (lambda words: [words.write_text("", overwrite=True, run=False)], "empty output path"),
     (lambda words: [words.write_text("a", run=False), words.write_text("a", run=False)], "two outputs overlap"),
     (lambda words: [words.write_text("a", run=False), words.write_text("a/b", single=True, run=False)], "two outputs"),
@@ -286,9 +286,9 @@ def test_ends_that_cannot_be_one_job(words, ends, said, tmp_path, monkeypatch):
 
 
 def test_other_arguments_belong_to_each_end(words):
-    with pytest.raises(mr.UsageError, match="say all else where each end is called"):
+    with pytest.raises(mr.UsageError, match="pass other options to each sink"):
         mr.run([words.size(run=False)], reducers=3)
-    with pytest.raises(mr.UsageError, match="a job without inputs"):
+    with pytest.raises(mr.UsageError, match="job has no inputs"):
         mr.run(mr.MapReduce)
 
 

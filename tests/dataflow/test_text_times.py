@@ -89,10 +89,10 @@ def test_an_open_order_is_asked_for(read):
     with pytest.raises(mr.UsageError, match=r"'03/02/2026'.*%d/%m/%Y.*%m/%d/%Y") as error:
         read(values, types={"day": "date"})
     assert column(read(values, types=advised(error, "types"))) == [FEBRUARY] * 2
-    with pytest.raises(mr.UsageError, match="whose order no value shows") as error:
+    with pytest.raises(mr.UsageError, match="whose order is ambiguous") as error:
         read(values).with_time("day")
     assert by_day(read(values), format=advised(error, "format", 1)) == {datetime.date(2026, 3, 2): 2}
-    with pytest.raises(mr.UsageError, match="whose order no value shows") as error:
+    with pytest.raises(mr.UsageError, match="whose order is ambiguous") as error:
         read(values).select(year=col("day").year())
     assert column(read(values).select(day=col("day").date(format=advised(error, "format")))) == [FEBRUARY] * 2
 
@@ -160,12 +160,12 @@ def test_a_stream_reads_an_order_but_keeps_comparing_text(tmp_path, capsys):
 
 
 @pytest.mark.parametrize(("made", "counter", "what"), [
-    (col("day").cast(int), "values_not_converted", "are no ints"),
-    (col("day").cast(float), "values_not_converted", "are no numbers"),
-    (col("day").timestamp(), "values_not_converted", "are no dates or times"),
-    (mr.coalesce(col("day").year() + col("day").date().month(), 0), "values_not_converted", "are no dates or times"),
-    (col("day").date(format="%Y%m%d"), "values_not_converted", "are no dates or times in the format '%Y%m%d'"),
-    (col("day").extract("[0-9]"), "values_not_matched", "have no match of '[0-9]'"),
+    (col("day").cast(int), "values_not_converted", "are not ints"),
+    (col("day").cast(float), "values_not_converted", "are not numbers"),
+    (col("day").timestamp(), "values_not_converted", "are not dates or times"),
+    (mr.coalesce(col("day").year() + col("day").date().month(), 0), "values_not_converted", "are not dates or times"),
+    (col("day").date(format="%Y%m%d"), "values_not_converted", "are not dates or times in the format '%Y%m%d'"),
+    (col("day").extract("[0-9]"), "values_not_matched", "do not match '[0-9]'"),
 ])  # fmt: skip
 def test_a_conversion_says_how_many_values_failed_and_shows_the_first(tmp_path, tier, capsys, made, counter, what):
     (tmp_path / "a.csv").write_text("n,day\n" + "1,20260203\n1,\n" * 700 + "1,soon\n" + "1,later\n1,20260203\n" * 700)
@@ -182,7 +182,7 @@ def test_extract_tells_of_lines_and_values_and_takes_formats(tmp_path, capsys):
     rows = mr.read_text(tmp_path / "a.log").extract(r"(?P<ts>\[.*\]) (?P<day>\S+) (?P<size>\S+)", types)
     assert rows.collect(HERE) == [{"ts": datetime.datetime(2025, 12, 25, 9), "day": FEBRUARY, "size": None}]
     lines, values = capsys.readouterr().err.splitlines()
-    assert "are left out: 2, the first is 'noise' in " in lines
+    assert "are dropped: 2, the first is 'noise' in " in lines
     assert "type int became null: 1, which is '-' in " in values
 
 
@@ -192,7 +192,7 @@ def test_extract_tells_of_lines_and_values_and_takes_formats(tmp_path, capsys):
 def test_no_time_at_all_is_an_error_whose_advice_works(tmp_path, value, option):
     (tmp_path / "a.log").write_text(f"at {value}\n")
     rows = mr.read_text(tmp_path / "a.log").extract(r"at (?P<day>.*)")
-    with pytest.raises(mr.InputError, match=rf"with_time\('day'\) has read no time.*'{value}' in ") as error:
+    with pytest.raises(mr.InputError, match=rf"with_time\('day'\) found no valid time.*'{value}' in ") as error:
         by_day(rows)
     assert by_day(rows, **{option: advised(error, option)}) == {FEBRUARY: 1}
 
@@ -224,7 +224,7 @@ def test_numbers_in_another_unit_are_no_times(tmp_path, tier):
 def test_rows_without_a_time_are_told(read, tier, capsys):
     assert by_day(tier(read(["2026-02-03", "soon", "2026-02-03"]))) == {FEBRUARY: 2}
     values, rows = capsys.readouterr().err.splitlines()
-    assert "1, which is 'soon' in " in values and rows.endswith("has no time: 1")
+    assert "1, which is 'soon' in " in values and rows.endswith("not a time: 1")
 
 
 @pytest.mark.parametrize(("kind", "late"), [
@@ -264,7 +264,7 @@ def test_windows_and_sessions_over_files_count_every_row_unless_there_is_a_disor
     assert column(rows.with_time("day").window(mr.Tumbling("1d")).late()) == []
     assert capsys.readouterr().err == ""
     assert by_day(rows, disorder="5s")[FEBRUARY] == 1
-    assert "rows that came too late for their windows: 1: " in capsys.readouterr().err
+    assert "rows that arrived too late for their windows: 1: " in capsys.readouterr().err
 
 
 def test_repeats_in_files_are_left_out_in_any_order_and_no_other_row(tmp_path, tier):

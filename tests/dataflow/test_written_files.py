@@ -100,7 +100,7 @@ def test_a_pickle_in_a_compressed_file_that_others_may_write_is_not_read():
     result = mr.read_text("in.csv").map(lambda line: (1, {2})).write_tsv("out.gz", **HERE)
     assert next(result.read()) == (1, {2})
     os.chmod("out.gz", 0o666)
-    with pytest.raises(InputError, match=r"a pickle, which runs when it is read: out\.gz"):
+    with pytest.raises(InputError, match=r"a pickle, which runs code when it is read: out\.gz"):
         next(result.read())
 
 
@@ -207,7 +207,7 @@ def test_a_compression_that_cannot_be_written_is_refused_and_the_advice_works(na
 def test_zstd_without_its_library_is_refused_before_the_job(monkeypatch):
     for name in ("backports", "compression"):
         monkeypatch.setitem(sys.modules, name, None)
-    with pytest.raises(UsageError, match=r"pip install 'mrcore\[fast\]'"):
+    with pytest.raises(UsageError, match=r"pip install '\.\[fast\]'"):
         rows().write_csv("out.csv.zst", run=False)
 
 

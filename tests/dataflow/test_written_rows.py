@@ -82,7 +82,7 @@ def test_a_batch_with_a_key_that_no_column_has_is_left_to_functions(tmp_path, od
     expected = odd.read_bytes().replace(b'"late":[1, 2.50],"t":"y"}', b'"t":"y","late":[1,2.5]}')
     assert text == expected
     assert (batches.count(False), batches.count(True) > 3) == (1, True)
-    with pytest.raises(mr.UserCodeError, match="a row has a key that is no column: 'late'"):
+    with pytest.raises(mr.UserCodeError, match="a row has a key that is not a column: 'late'"):
         mr.read_jsonl(odd).write_csv(tmp_path / "csv", executor=mr.Inline())
 
 

@@ -86,7 +86,7 @@ def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
         mr.read_csv(f"elsewhere:{disk}/rows.csv")
     with pytest.raises(InputError, match=f"absolute path of a file on a worker, as in {host}:/"):
         find_inputs([f"{host}:rows.csv"])
-    with pytest.raises(UsageError, match="Parquet on the disk of a worker"):
+    with pytest.raises(UsageError, match="Parquet from a worker's disk"):
         mr.read_parquet(f"{host}:{disk}/rows.parquet")
     there = mr.Cluster(cluster.server.addresses[0])
     with pytest.raises(InputError, match="input changed"):

@@ -124,7 +124,7 @@ def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
     (("--by", "k", "--agg", "sum:s"), 2, "no column 's'"),
     (("--by", "k", "--agg", "sum:v", "--type", "v=string"), 2, "needs a numeric column: read it as numbers"),
     (("--by", "k", "--agg", "sum"), 2, "needs a column: use mr.sum('column')"),
-    (("--by", "k", "--agg", "count", "--delimiter", ";;"), 2, "delimiter is one ASCII character"),
+    (("--by", "k", "--agg", "count", "--delimiter", ";;"), 2, "delimiter must be one ASCII character"),
     (("--by", "k", "--agg", "sum:v", "--type", "v"), 2, "--type v: write COLUMN=TYPE"),
 ])  # fmt: skip
 def test_refusals(shell, arguments, status, message):
@@ -144,7 +144,7 @@ def test_other_forms_of_files(shell):
 def test_a_sum_that_leaves_int64_is_refused(shell):
     shell.write("x.csv", b"k,v\n1,9223372036854775807\n1,1\n")
     done = shell.run("aggregate", "--by", "k", "--agg", "sum:v", "x.csv")
-    assert done.failed(1, "a sum left the range of int64: sum_v: read its column as floats, with --type v=float")
+    assert done.failed(1, "a sum overflowed int64: sum_v: read its column as floats, with --type v=float")
 
 
 @pytest.mark.slow
@@ -166,15 +166,15 @@ def test_other_encodings(shell, encoding):
 def test_what_is_in_another_encoding_is_told(shell):
     what = ("aggregate", "--by", "k", "--agg", "count", "x.csv")
     shell.write("x.csv", "k\né\n".encode("utf-16-be"))
-    assert shell.run(*what).failed(3, "text in UTF-16: x.csv: say so with --encoding utf-16-be")
+    assert shell.run(*what).failed(3, "text in UTF-16: x.csv: add --encoding utf-16-be")
     shell.write("x.csv", b"k,v\r1,2\r")
     assert shell.run(*what, "--no-detect").failed(3, "lines that end in CR without LF: x.csv")
     shell.write("x.csv", "k\né\n".encode("cp1252"))
     assert shell.run(*what).failed(3, "x.csv, row 1, byte 2, column k: ", "such as --encoding cp1252")
     assert shell.run(*what, "--type", "k=binary").status == 0
     shell.write("x.csv", b"k\n\x81\n")
-    assert shell.run(*what, "--encoding", "cp1252").failed(3, "not cp1252: x.csv, byte 2: name another encoding")
-    assert shell.run(*what, "--encoding", "base64").failed(2, "not an encoding of text: 'base64'")
+    assert shell.run(*what, "--encoding", "cp1252").failed(3, "not cp1252: x.csv, byte 2: give another encoding")
+    assert shell.run(*what, "--encoding", "base64").failed(2, "not a text encoding: 'base64'")
 
 
 @pytest.mark.slow
@@ -232,7 +232,7 @@ def test_columns_without_values_at_first(shell):
 
 def test_lists_of_texts_are_no_str(monkeypatch):
     for wrong in ({"nulls": "NA"}, {"header": "ab"}):
-        with pytest.raises(mr.UsageError, match="header and nulls are lists of texts"):
+        with pytest.raises(mr.UsageError, match="header and nulls must be lists of str"):
             mr.read_csv("x.csv", **wrong)
     with pytest.raises(mr.UsageError, match="needs one str per column"):
         mr.from_items([{}]).group_by(["a", "b"])

@@ -56,7 +56,7 @@ def test_files_without_rows_and_files_with_other_columns(shell, monkeypatch, kin
     assert [Path(path).read_bytes() for path in result.outputs] in ([], [b"k,v\n"])
     done = shell.run(*WHAT, f"full.{kind}", f"other.{kind}")
     if kind == "csv":
-        assert done.failed(3, "files with other columns: ", "other.csv", "read them apart")
+        assert done.failed(3, "files have different columns: ", "other.csv", "read them separately")
     else:
         assert done.out == b"k,sum_v\n1,3.0\n2,1.5\n"
     shell.write(f"nothing.{kind}", b"")

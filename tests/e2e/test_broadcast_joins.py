@@ -69,7 +69,7 @@ def test_an_int_that_leaves_its_range_is_an_error(tables):
     sales, countries, _ = tables
     large = sales.join(countries, left_on="country", right_on="code").with_columns(x=(mr.col("product") + 1) * 2**62)
     for write in (lambda: large.write_csv("o"), lambda: large.group_by("name").agg(x=mr.max("x")).collect(mr.Inline())):
-        with pytest.raises(mr.MrcoreError, match="an int left the range of int64"):
+        with pytest.raises(mr.MrcoreError, match="an int overflowed int64"):
             write()
 
 

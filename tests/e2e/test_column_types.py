@@ -99,7 +99,7 @@ def test_a_value_of_another_type_is_named(sales):
     said = r"not a value of type date: sales.csv, row 3001, byte \d+, column day"
     with pytest.raises(mr.BadRecordError, match=said):
         mr.read_csv("sales.csv", types=TYPES).group_by("day").agg(n=mr.count()).collect(mr.Inline())
-    with pytest.raises(mr.UsageError, match="no type 'dates': write int, float"):
+    with pytest.raises(mr.UsageError, match="unknown type 'dates': write int, float"):
         mr.read_csv("sales.csv", types={"day": "dates"})
 
 
@@ -125,16 +125,16 @@ def test_where_bytes_have_no_place(sales):
     Path("in/k=a").mkdir(parents=True)
     Path("in/k=a/x.csv").write_text("v\n1\n")
     for make, said in (
-        (lambda: read.select(x=mr.col("raw").upper()), "not of binary: make text of it, with cast"),
-        (lambda: read.write_csv("o", partition_by="raw"), "folders of column 'raw', which has bytes: make text"),
+        (lambda: read.select(x=mr.col("raw").upper()), "not defined for binary: convert it with cast"),
+        (lambda: read.write_csv("o", partition_by="raw"), "partition by binary column 'raw': convert it"),
         (lambda: mr.read_csv("sales.csv", types=TYPES, encoding="cp1252"), "binary column 'raw' in text of cp1252"),
-        (lambda: mr.read_csv("in", types={"k": bytes}), "a folder as binary: 'k': names of folders are text"),
+        (lambda: mr.read_csv("in", types={"k": bytes}), "partition column 'k' cannot be binary: state its"),
         (lambda: read.group_by("n").agg(x=mr.sum("raw")), "needs a numeric column"),
         (lambda: read.join(read.select("n", raw=mr.lit("a")), on="raw"), "raw"),
     ):  # fmt: skip
         with pytest.raises(mr.UsageError, match=said):
             make()
-    with pytest.raises(mr.UserCodeError, match=r"JSON has no bytes that are not UTF-8: .*: name the columns"):
+    with pytest.raises(mr.UserCodeError, match=r"JSON cannot hold bytes that are not UTF-8: .*: name the columns"):
         mr.from_items([{"x": b"\xff"}]).write_jsonl("o")
     Path("x.jsonl").write_text('{"x":"YQ=="}\n{"x":"a"}\n')
     with pytest.raises(mr.BadRecordError, match=r"not of type binary: x\.jsonl, line 2, byte \d+, column x: .*base64"):
@@ -145,7 +145,7 @@ def test_a_day_beyond_the_year_9999_is_an_error(tmp_path):
     (tmp_path / "a.csv").write_text("d\n9999-12-31\n")
     later = mr.read_csv(tmp_path / "a.csv", types={"d": "date"}).select(x=mr.col("d") + 1)
     for make in (later.collect, lambda executor: later.write_csv(tmp_path / "o", executor=executor)):
-        with pytest.raises(mr.MrcoreError, match=r"a date left the range of years 1 to 9999: \(d \+ 1\)"):
+        with pytest.raises(mr.MrcoreError, match=r"a date overflowed the years 1 to 9999: \(d \+ 1\)"):
             make(mr.Inline())
 
 
@@ -154,5 +154,5 @@ def test_a_sum_beyond_18_digits_is_an_error(tmp_path):
     read = mr.read_csv(tmp_path / "a.csv", types={"v": "decimal(2)"}).with_columns(k=1)
     assert read.group_by("k").agg(m=mr.mean("v")).collect(mr.Inline()) == [{"k": 1, "m": 9e16}]
     for made in (read, read.map(dict)):
-        with pytest.raises(mr.MrcoreError, match="a sum left the range of int64: s: read"):
+        with pytest.raises(mr.MrcoreError, match="a sum overflowed int64: s: read"):
             made.group_by("k").agg(s=mr.sum("v")).collect(mr.Inline())

@@ -94,7 +94,7 @@ def test_rows_from_a_pipe(shell, files, way):
         found = shell.sh(f"mrcore {' '.join([*JOBS[name], *way])} <(cat plain)")
         assert (found.status, found.out) == (0, wanted.out)
         found = shell.run(*JOBS[name], *way, stdin_bytes=gzip.compress(text)[:-5000])
-        assert found.failed(3, "gzip data that ends too early: standard input")
+        assert found.failed(3, "truncated gzip data: standard input")
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ import pytest
 import mrcore as mr
 
 WHAT = ("aggregate", "--by", "n", "--agg", "count")
-REASON = "gzip data that ends too early"
+REASON = "truncated gzip data"
 
 
 @pytest.mark.parametrize("rest", [b"", b'{"n"', b'77,"x\ny'])
@@ -75,7 +75,7 @@ def test_a_file_that_ends_in_its_first_line_is_left_out_too(tmp_path):
 def test_bytes_behind_the_end_are_no_cut(tmp_path):
     for more in (b"g", b"garbage", b"garbage" * 9):
         (tmp_path / "a.gz").write_bytes(gzip.compress(b"k\n1\n") + more)
-        with pytest.raises(mr.InputError, match=r"other bytes behind the end of gzip data: .*a\.gz.*: remove them"):
+        with pytest.raises(mr.InputError, match=r"trailing bytes after gzip data: .*a\.gz.*: remove them"):
             mr.read_csv(tmp_path / "a.gz", schema="k int").collect(mr.Local(0, skip_bad=1))
 
 

@@ -77,15 +77,16 @@ def test_groups_of_rows_chosen_by_other_columns(tmp_path):
 def test_what_cannot_be_converted(rows):
     read = mr.read_jsonl("x.jsonl")
     for make, said in (
-        (lambda: a.round(1.5), "round(1.5): write a whole number from -22 to 22"), (lambda: a.round(23), "round(23)"),
-        (lambda: a.cast(dict), "cast(dict): write int, float, str or bytes"),
-        (lambda: read.select(x=a.upper()), "not of int"),
-        (lambda: read.select(x=s.date().cast(int)), "not of date"), (lambda: read.select(x=s.round()), "not of string"),
+        (lambda: a.round(1.5), "round(1.5): use an integer from -22 to 22"), (lambda: a.round(23), "round(23)"),
+        (lambda: a.cast(dict), "cast(dict): use int, float, str or bytes"),
+        (lambda: read.select(x=a.upper()), "not defined for int"),
+        (lambda: read.select(x=s.date().cast(int)), "not defined for date"),
+        (lambda: read.select(x=s.round()), "not defined for string"),
     ):  # fmt: skip
         with pytest.raises(mr.UsageError) as error:
             make()
         assert said in str(error.value)
-    with pytest.raises(mr.MrcoreError, match="an int left the range of int64"):
+    with pytest.raises(mr.MrcoreError, match="an int overflowed int64"):
         read.select(x=(b * 1e300).cast(int)).write_csv("large")
     assert read.select(x=s.cast(int), y=s.cast(str)).take(1) == [{"x": None, "y": rows[0]["s"]}]
 
@@ -101,14 +102,14 @@ def test_rows_keep_what_they_have(rows):
 
 
 @pytest.mark.parametrize(("step", "said"), [
-    (lambda rows: rows.where(a + 1), r"where\(\(a \+ 1\)\): it is int, not true or false"),
+    (lambda rows: rows.where(a + 1), r"where\(\(a \+ 1\)\): the condition is int, not bool"),
     (lambda rows: rows.where(mr.col("z") > 1), "no column 'z': there are a, b, s"),
     (lambda rows: rows.select(x=s + 1), r"\(s \+ 1\): not of string"),
     (lambda rows: rows.select("a", a=b), "duplicate column name"),
     (lambda rows: rows.select(), "needs at least one column"),
-    (lambda rows: rows.where(a > 1 and b > 1), "neither true nor false before the job runs"),
+    (lambda rows: rows.where(a > 1 and b > 1), "no truth value before the job runs"),
     (lambda rows: rows.where(a == [1]), r"\[1\] in an expression"),
-    (lambda rows: rows.select(x=1 << 63), "beyond int64"),
+    (lambda rows: rows.select(x=1 << 63), "out of int64 range"),
     (lambda rows: rows.where("a"), "where.. needs a function, got 'a'"),
     (lambda rows: rows.group_by("a").agg(x=mr.sum(b * 2)), r"x needs a column name, got <Expr \(b \* 2\)>"),
 ])  # fmt: skip
@@ -120,7 +121,7 @@ def test_what_makes_no_sense_is_refused_at_once(rows, step, said):
 def test_an_int_that_leaves_its_range_ends_the_job(rows):
     large = mr.read_jsonl("x.jsonl").with_columns(x=(a + 1) * (1 << 62))
     for dataset in (large.group_by("a").agg(x=mr.max("x")), large):
-        with pytest.raises(mr.MrcoreError, match="an int left the range of int64"):
+        with pytest.raises(mr.MrcoreError, match="an int overflowed int64"):
             dataset.collect(mr.Inline())
 
 

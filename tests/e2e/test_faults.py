@@ -121,7 +121,7 @@ def test_a_function_that_takes_memory_without_end(shell):
     code = (shell.folder / "job.py").read_text()
     (shell.folder / "job.py").write_text(code.replace("Reduce):", "Reduce):\n    resources = {'memory': '64MiB'}"))
     done = shell.run(*ARGS, "-o", "out", "--max-attempts", "2")
-    assert done.status == 1 and b"out of memory in the job's own code" in done.err and PLACE.encode() in done.err
+    assert done.status == 1 and b"out of memory in user code" in done.err and PLACE.encode() in done.err
     assert not (shell.folder / "out").exists()
 
 

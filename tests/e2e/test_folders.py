@@ -84,7 +84,7 @@ def test_a_condition_on_a_folder_leaves_out_its_files(rows):
     for way in (few.with_columns(w=1), few.map(dict), few.group_by("id").agg(n=mr.count())):
         result = way.write_jsonl("o", overwrite=True, executor=mr.Inline())
         assert (result.counters["bytes_in"], result.counters["records_out"]) == (size, len(wanted))
-        assert "only what may have ((2025 < year) & (place == 'DE'))" in way.explain()
+        assert "predicate pushdown: ((2025 < year) & (place == 'DE'))" in way.explain()
     none = back.where(mr.col("year") == 1999)
     assert none.collect(mr.Inline()) == none.group_by("place").agg(n=mr.count()).collect(mr.Inline()) == []
     cached = few.cache()
@@ -113,7 +113,7 @@ def test_types_of_folders(shell, monkeypatch):
     with pytest.raises(mr.InputError, match=r"not of type int: in/a=1\.5/b=007/c=true/x\.csv, column c"):
         wrong.collect(mr.Inline())
     Path("in/x.csv").write_text("v\n1\n")
-    with pytest.raises(mr.InputError, match=r"files in folders of other columns: in/x\.csv, unlike in/a=1\.5"):
+    with pytest.raises(mr.InputError, match=r"files have different partition columns: in/x\.csv, unlike in/a=1\.5"):
         mr.read_csv("in")
 
 
@@ -136,11 +136,11 @@ def test_what_is_refused(shell, monkeypatch):
     with pytest.raises(mr.UsageError, match="partition_by cannot be combined with single=True"):
         read.write_csv("out", partition_by="k", single=True)
     monkeypatch.setattr("mrcore.engine.rows.folder_parts.FOLDERS_MAX", 2)
-    with pytest.raises(mr.UsageError, match="more than 2 folders: partition by columns with fewer values"):
+    with pytest.raises(mr.UsageError, match="more than 2 partition directories: partition by fewer columns"):
         read.write_csv("out", partition_by="k", reducers=3, executor=mr.Inline())
     assert not os.path.exists("out")
     shell.write("long.csv", b"k,v\n" + b"x" * 300 + b",1\n")
-    with pytest.raises(mr.UsageError, match="too long for the name of a folder: k=xxx"):
+    with pytest.raises(mr.UsageError, match="too long for a directory name: k=xxx"):
         mr.read_csv("long.csv").write_csv("out", partition_by="k", executor=mr.Inline())
 
 

@@ -22,7 +22,7 @@ def hold(size):
 def test_a_task_gets_the_memory_that_it_says_and_no_more(job_memory):
     executor = mr.Local(workers=1, memory=job_memory, resources={"memory": "64MiB"})
     assert mr.from_items([60 * MIB]).map(hold).collect(executor) == [60 * MIB]
-    with pytest.raises(mr.UserCodeError, match=r"out of memory in the job's own code: .*: say more in resources"):
+    with pytest.raises(mr.UserCodeError, match=r"out of memory in user code: .*: request more in resources"):
         mr.from_items([200 * MIB]).map(hold).collect(executor)
 
 
@@ -59,14 +59,14 @@ def test_a_class_says_it_for_the_program_and_for_the_command(shell, monkeypatch)
     shell.write("large", b"200\n")
     monkeypatch.chdir(shell.folder)
     assert shell.run("run", "job.py", "small", "-j", "1").out == b"62914560\t1\n"
-    assert b"out of memory in the job's own code" in shell.run("run", "job.py", "large", "-j", "1").err
+    assert b"out of memory in user code" in shell.run("run", "job.py", "large", "-j", "1").err
     with pytest.raises(mr.UserCodeError, match="out of memory"):
         mr.run(Holds, "large", executor=mr.Local(workers=1, tmp=shell.tmp))
 
 
 def test_a_process_of_ones_own_cannot_be_limited_and_says_so(shell):
     shell.write("in", b"1\n")
-    with pytest.raises(mr.UsageError, match="cannot be limited without a worker process"):
+    with pytest.raises(mr.UsageError, match="can be limited only in a worker process"):
         mr.run(Holds, shell.folder / "in", executor=mr.Inline())
     assert list(mr.run(Holds, shell.folder / "in", executor=mr.Inline(), resources={}).read()) == [(MIB, 1)]
 

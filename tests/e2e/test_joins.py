@@ -92,7 +92,7 @@ def test_keys_of_ints_and_floats_are_grouped_as_floats(tmp_path, how):
     (lambda a, b: a.join(b), "needs a key"), (lambda a, b: a.join(b, "t"), "no column 't'"),
     (lambda a, b: a.join(b, "k", "full"), "join type 'full': use one of inner"),
     (lambda a, b: a.join(b, left_on="t", right_on="v"), "state one type"),
-    (lambda a, b: a.join(b, "k", suffix=""), "two columns of one name in a join: 'v'"),
+    (lambda a, b: a.join(b, "k", suffix=""), "duplicate column name in a join: 'v'"),
     (lambda a, b: a.map(dict).join(b, "k"), "whose columns are known"),
 ])  # fmt: skip
 def test_joins_that_make_no_sense(sides, join, said):
@@ -122,7 +122,7 @@ def test_a_side_with_few_rows_goes_first(sides, how, side):
     else:
         right, b = [row for row in right if row["v"] == 7], b.where(mr.col("v") == 7)
     made, wanted = a.join(b, "k", how), sorted(joined(left, right, how, ["k"], ["k"]), key=repr)
-    goes_first = "shuffled there" in made.explain()
+    goes_first = "already shuffled" in made.explain()
     assert goes_first == (how in FIRST[side])
     for executor in (mr.Inline(), mr.Local(workers=2)):
         assert sorted(made.collect(executor), key=repr) == wanted

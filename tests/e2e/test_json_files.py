@@ -258,7 +258,7 @@ def test_the_advice_works_in_the_command(shell, late, wanted):
 
 def test_the_advice_for_a_key_twice_works():
     Path("x.jsonl").write_text('{"a":"x","z":NaN,"u":{"b":1,"\\u0062":2},"a":1}\n')
-    with pytest.raises(mr.BadRecordError, match=r"a key twice: x\.jsonl, line 1, byte \d+: \"\\u0062\": .*='last'"):
+    with pytest.raises(mr.BadRecordError, match=r"a duplicate key: x\.jsonl, line 1, byte \d+: \"\\u0062\": .*='last'"):
         mr.read_jsonl("x.jsonl").agg(b=mr.sum("u.b")).collect(HERE)
     found = mr.read_jsonl("x.jsonl", duplicates="last").agg(a=mr.sum("a"), b=mr.sum("u.b"))
     assert found.collect(HERE) == [{"a": 1, "b": 2}]

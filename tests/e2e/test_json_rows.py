@@ -62,7 +62,7 @@ def test_a_key_behind_the_sample_is_in_its_row(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     last = mr.read_jsonl("x.jsonl").filter(lambda row: row["a"] == 2)
     assert last.collect(mr.Inline()) == [{"a": 2, "late": [1]}]
-    with pytest.raises(mr.UserCodeError, match="a row has a key that is no column: 'late'"):
+    with pytest.raises(mr.UserCodeError, match="a row has a key that is not a column: 'late'"):
         last.write_csv("o.csv", single=True, executor=mr.Inline())
     done = shell.run("aggregate", "--by", "late", "--type", "late=string", "--agg", "count", "x.jsonl")
     assert done.out == b"late,count\n,200000\n[1],1\n"
@@ -76,7 +76,7 @@ def test_any_elements_are_written_as_json(shell, monkeypatch):
     elements = [1.5, {"x": float("nan")}, [None, True]]
     mr.from_items(elements).write_jsonl("o.jsonl", single=True, executor=mr.Inline())
     assert (shell.folder / "o.jsonl").read_bytes() == b'1.5\n{"x":null}\n[null,true]\n'
-    with pytest.raises(mr.UserCodeError, match="JSON has no set"):
+    with pytest.raises(mr.UserCodeError, match="JSON cannot hold set"):
         mr.from_items([{1}]).write_jsonl("p.jsonl", single=True, executor=mr.Inline())
 
 
@@ -94,7 +94,7 @@ def test_a_faulty_value_inside_a_row_is_named_or_left_out(shell, monkeypatch):
     shell.write("x.jsonl", b'{"a":[1]}\n{"a":["\\q"]}\n{"a":[3]}\n')
     monkeypatch.chdir(shell.folder)
     read = mr.read_jsonl("x.jsonl")
-    with pytest.raises(mr.BadRecordError, match=r"no JSON: .*x.jsonl, line 2, byte 10: mend the line"):
+    with pytest.raises(mr.BadRecordError, match=r"not JSON: .*x.jsonl, line 2, byte 10: fix the line"):
         read.collect(mr.Inline())
 
 
@@ -103,7 +103,7 @@ def test_a_faulty_value_inside_a_row_is_named_or_left_out(shell, monkeypatch):
     (("--by", "u.m", "--agg", "count"), "no column 'u.m': did you mean 'u.n'"),
     (("--by", "k", "--agg", "sum:u.n"), "needs a numeric column"),
     (("--by", "k", "--agg", "count", "--delimiter", ";"), "--delimiter applies only to CSV"),
-    (("--by", "k", "--agg", "count", "y.csv"), "files of several formats: x.jsonl, y.csv: name those of one format"),
+    (("--by", "k", "--agg", "count", "y.csv"), "files of several formats: x.jsonl, y.csv: select one format with"),
 ])  # fmt: skip
 def test_refusals(shell, arguments, message):
     shell.write("x.jsonl", b'{"u":{"n":"a"},"k":1}\n')
@@ -114,10 +114,10 @@ def test_refusals(shell, arguments, message):
 def test_a_file_without_json_lines_is_named(shell):
     shell.write("x.jsonl", b"[1, 2]\n")
     refused = shell.run("aggregate", "--by", "a", "--agg", "count", "x.jsonl")
-    assert refused.failed(3, "no JSON lines: x.jsonl, line 1: [1, 2] is no object: write an object in each line")
+    assert refused.failed(3, "not JSON lines: x.jsonl, line 1: [1, 2] is not an object: write one object per line")
     shell.write("x.jsonl", b'\n{"a": None}\n')
     refused = shell.run("aggregate", "--by", "a", "--agg", "count", "x.jsonl")
-    assert refused.failed(3, "x.jsonl, line 2: JSON is malformed: invalid character (byte 6): write an object")
+    assert refused.failed(3, "x.jsonl, line 2: JSON is malformed: invalid character (byte 6): write one object")
     shell.write("deep.jsonl", b'{"b":1}\n{"a":' + b"[" * 3000 + b"]" * 3000 + b"}\n")
     refused = shell.run("convert", "deep.jsonl")
-    assert refused.failed(3, "objects and arrays more than 200 deep: deep.jsonl, line 2")
+    assert refused.failed(3, "objects and arrays nested more than 200 deep: deep.jsonl, line 2")

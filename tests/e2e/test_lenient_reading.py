@@ -32,7 +32,7 @@ def test_short_rows_have_nulls_at_their_end(tmp_path, packed, executor):
     name = "x.csv.gz" if packed else "x.csv"
     (tmp_path / name).write_bytes(gzip.compress("".join(short).encode()) if packed else "".join(short).encode())
     (tmp_path / "y.csv").write_text("".join(whole))
-    with pytest.raises(mr.BadRecordError, match=r"fewer fields than the 3 of the header: .*, row 1, .* with --fill"):
+    with pytest.raises(mr.BadRecordError, match=r"fewer fields than the 3 of the header: .*, row 1, .* using --fill"):
         answer(mr.read_csv(tmp_path / name))
     filled, wanted = mr.read_csv(tmp_path / name, fill=True), mr.read_csv(tmp_path / "y.csv")
     assert answer(filled, executor) == answer(wanted)
@@ -53,7 +53,7 @@ def test_a_short_row_shows_its_types_and_its_faults(shell):
 def test_of_a_key_that_is_there_twice_the_last_value_counts(shell):
     lines = [b'{"a": 1}', b'{"a": 1, "u": {"b": 1, "b": 2.50}, "a": 3}', b'{"a": "x"}', b'{"a": 5, "a": "x"}']
     shell.write("x.jsonl", b"\n".join(lines[:2]) + b"\n")
-    assert shell.run("head", "x.jsonl").failed(3, "an object with a key twice: x.jsonl, line 2", "--duplicates last")
+    assert shell.run("head", "x.jsonl").failed(3, "object with a duplicate key: x.jsonl, line 2", "--duplicates last")
     how = ("aggregate", "--by", "u.b", "--agg", "sum:a", "--duplicates", "last", "--type", "u.b=string")
     assert shell.run(*how, "x.jsonl").out == b"u.b,sum_a\n,1\n2.50,3\n"
     shell.write("y.jsonl", b"\n".join([lines[0], lines[1], lines[3]]) + b"\n")

@@ -82,5 +82,5 @@ def test_a_side_with_many_rows_is_not_held(tables, monkeypatch):
 def test_an_int_that_leaves_its_range_is_an_error(tables):
     sales, customers = tables
     rows = sales.join(customers.where(mr.col("paid") < 60), on="id").with_columns(x=(mr.col("id") + 1) * 2**62)
-    with pytest.raises(mr.MrcoreError, match="an int left the range of int64"):
+    with pytest.raises(mr.MrcoreError, match="an int overflowed int64"):
         rows.group_by("day").agg(x=mr.max("x")).collect(mr.Inline())

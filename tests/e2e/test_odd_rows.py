@@ -15,18 +15,18 @@ ROWS = 70_000
 PLACES = (1, 65_537, ROWS)
 CSV = {  # a row, and what is said of it; or the sum of `a` and the number of texts, when it is sound
     '1,x"y': "a quote inside a field that is not quoted", '1,"x': "a quote that is never closed",
-    "1": "a row of fewer fields than the 2 of the header", "2,3,4": "a row of more fields than the 2 of the header",
-    '1,"x"y': "something behind the closing quote", "9223372036854775808,x": "a number that does not fit type",
+    "1": "a row with fewer fields than the 2 of the header", "2,3,4": "a row with more fields than the 2 of the header",
+    '1,"x"y': "text after the closing quote", "9223372036854775808,x": "a number that does not fit type",
     "x,x": "not a number of type int", "1.5,x": "not a number of type int", "007,x": (7, 1),
     '5,""': (5, 1), "5,": (5, 0), ",x": (0, 1), "": (0, 0), '"5",x': (5, 1), "5,x\r": (5, 1), '5,"x\ny"': (5, 1),
 }  # fmt: skip
 JSON = {
-    '{"a": 1, "a": 2}': "an object with a key twice", '{"a": NaN}': "a value that is not of type int",
-    '{"a": "1"}': "a value that is not of type int", '{"a": 1}{"a": 2}': "a line that is no object",
-    '{"b": "\\ud800"}': "an escape that JSON does not have, or half", '{"b": "\udcff"}': "text that is not UTF-8",
-    '{"a": 1.5}': "a value that is not of type int", "[1]": "a line that is no object", '{"b": 1}': (0, 1),
-    '{"a": 9223372036854775808}': "a number that does not fit type int", '{"a": 1,}': "a line that is no object",
-    '{"b": "\t"}': "a control character", "": (0, 0), " ": (0, 0), '{"a": null, "b": "x"}': (0, 1), "{}": (0, 0),
+    '{"a": 1, "a": 2}': "an object with a duplicate key", '{"a": NaN}': "a value that is not of type int",
+    '{"a": "1"}': "a value that is not of type int", '{"a": 1}{"a": 2}': "a line that is not a JSON",
+    '{"b": "\\ud800"}': "an invalid JSON escape, or half", '{"b": "\udcff"}': "text that is not UTF-8",
+    '{"a": 1.5}': "a value that is not of type int", "[1]": "a line that is not a JSON", '{"b": 1}': (0, 1),
+    '{"a": 9223372036854775808}': "a number that does not fit type int", '{"a": 1,}': "a line that is not a JSON",
+    '{"b": "\t"}': "an unescaped control", "": (0, 0), " ": (0, 0), '{"a": null, "b": "x"}': (0, 1), "{}": (0, 0),
     '{"b": "x", "a": 5}': (5, 1), ' {"a" : 5 , "b":"x"}\r': (5, 1), '{"a": 5, "b": "", "c": [{}]}': (5, 1),
 }  # fmt: skip
 

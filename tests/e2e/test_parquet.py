@@ -91,7 +91,7 @@ def test_files_with_ints_and_floats_in_one_column(shell, folder):
     assert done.out == b"k,sum_v\n1,1.5\n2,2.0\n"
     pq.write_table(pa.table({"k": [1], "v": ["x"]}), "c.parquet")
     done = shell.run("aggregate", "--by", "k", "--agg", "sum:v", "a.parquet", "c.parquet")
-    assert done.failed(3, "files with other columns: 'v' is string in c.parquet and int in a.parquet: read them apart")
+    assert done.failed(3, "different columns: 'v' is string in c.parquet and int in a.parquet: read them separately")
 
 
 @pytest.mark.parametrize("value", [1.5, "x", datetime.date(2026, 1, 31)])
@@ -172,7 +172,7 @@ def test_damaged_files_and_values_that_do_not_fit(shell, folder):
 def test_without_pyarrow_the_error_names_the_extra(folder, monkeypatch):
     pq.write_table(pa.table({"k": [1]}), "x.parquet")
     monkeypatch.setitem(sys.modules, "pyarrow", None)
-    with pytest.raises(mr.UsageError, match=r"Parquet needs pyarrow, .*: pip install 'mrcore\[arrow\]'"):
+    with pytest.raises(mr.UsageError, match=r"Parquet needs pyarrow: pip install '\.\[arrow\]'"):
         mr.read_parquet("x.parquet")
 
 
@@ -222,7 +222,7 @@ def test_row_groups_that_have_no_wanted_row_are_not_read(folder, monkeypatch):
         lambda some: some.sort_by("s", descending=True),
     )
     for number, way in enumerate(ways):
-        assert "only what may have " in way(few).explain()
+        assert "predicate pushdown: " in way(few).explain()
         outs = {f"o{number}": None, f"p{number}": 900}
         results = [way(few).write_jsonl(out, split=split, executor=mr.Inline()) for out, split in outs.items()]
         assert [result.counters["row_groups_skipped"] for result in results] == [19, 19]

@@ -175,7 +175,7 @@ def test_int96_has_all_years(capsys):
 def test_a_time_that_python_lacks_is_refused():
     rows = stored({"t": pa.array([1 << 62], pa.timestamp("us")), "k": [1]})
     for some in (rows, rows.sort_by("k")):
-        with pytest.raises(mr.InputError, match=r"outside of the years 1 to 9999: in\.parquet.*column t: .*select"):
+        with pytest.raises(mr.InputError, match=r"outside the years 1 to 9999: in\.parquet.*column t: .*select"):
             some.collect(HERE)
     assert values(rows.select("k")) == [1]
 

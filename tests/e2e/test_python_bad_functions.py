@@ -61,13 +61,13 @@ RAISING = {  # what the function does: words of the error, and of its traceback
     "raise ValueError('mine')": ("ValueError: mine", "ValueError: mine"),
     "raise ValueError('a\\nb\\udc80')": ("ValueError: a\\nb\\udc80", "b\\udc80"),
     "raise ValueError('x' * 10_000_000)": ("ValueError: xxx", "xxx"),
-    "raise Odd": ("Odd: (it has no text)", "Odd"),
+    "raise Odd": ("Odd: (no message)", "Odd"),
     "exact()": ("RuntimeError: generator raised StopIteration", "in exact"),
     "recurse(1)": ("RecursionError: maximum recursion depth exceeded", "in recurse"),
-    "sys.exit('enough')": ("the job's own code called exit('enough')", "SystemExit: enough"),
-    "sys.exit(Odd())": ("the job's own code called exit((a Odd without a repr))", "in map"),
+    "sys.exit('enough')": ("user code called exit('enough')", "SystemExit: enough"),
+    "sys.exit(Odd())": ("user code called exit((a Odd without a repr))", "in map"),
     "raise BaseException('base')": ("BaseException: base", "in map"),
-    "raise MemoryError": ("out of memory in the job's own code", "in map"),
+    "raise MemoryError": ("out of memory in user code", "in map"),
     "raise mr.MrcoreError('theirs')": ("theirs", ""),
     "import nowhere": ("ModuleNotFoundError: No module named 'nowhere'", "in map"),
 }
@@ -90,8 +90,8 @@ YIELDING = {  # what is yielded: words of the error
     "1, 2, 3": "not a (key, value) pair: a tuple of 3: (1, 2, 3)",
     "[1, 2]": "not a (key, value) pair: list: [1, 2]",
     "[1], 2": "a key of type list: keys are bytes, str, int, float, or tuples of these; write tuple(key)"[:40],
-    "'1', 2": "a key of type str, where those before were of type int: the keys of a job are of one type",
-    "(1,), 2": "a key of type tuple[int], where those before were of type int",
+    "'1', 2": "a key of type str, but earlier keys were of type int: all keys must have one type",
+    "(1,), 2": "a key of type tuple[int], but earlier keys were of type int",
     "True, 2": "a key of type bool",
     "None, 2": "a key of type NoneType",
     "1 << 63, 2": "a key outside of int64: an int of 64 bits; write str(key)",
@@ -157,7 +157,7 @@ def test_a_workers_own_keyboard_interrupt_is_an_error_of_its_code(shell):
 def test_a_worker_that_takes_memory_without_end(shell):
     limit = "import resource; resource.setrlimit(resource.RLIMIT_DATA, (1 << 28, 1 << 28)); held = []"
     write_job(shell, limit + "\n            while True: held.append(bytearray(1 << 24))")
-    blamed(shell.run("run", "job.py", "in", "-j", "1", *ONCE), 1, "out of memory in the job's own code", PLACE)
+    blamed(shell.run("run", "job.py", "in", "-j", "1", *ONCE), 1, "out of memory in user code", PLACE)
 
 
 ENDLESS = {
@@ -325,7 +325,7 @@ class TestWhatCannotTravel:
                 raise RuntimeError("not here")
 
         for executor in (mr.Inline(), mr.Local(workers=1)):
-            with pytest.raises(mr.SerializationError, match="does not load in the worker: RuntimeError: not here"):
+            with pytest.raises(mr.SerializationError, match="worker cannot load the job: RuntimeError: not here"):
                 mr.run(Job, os.devnull, executor=executor)
 
 
@@ -336,14 +336,14 @@ FILES = {
     "def x(:": (1, "SyntaxError", "while job.py was loaded"),
     "import sys; sys.exit(9)": (1, "called exit(9)", "while job.py was loaded"),
     "": (2, "no job: job.py has no class or function"),
-    "import mrcore\nclass A(mrcore.MapReduce): pass": (2, "a job without map: A"),
-    "import mrcore\nclass A(mrcore.MapReduce): map = 5": (2, "map is no method: A: 5"),
+    "import mrcore\nclass A(mrcore.MapReduce): pass": (2, "job has no map(): A"),
+    "import mrcore\nclass A(mrcore.MapReduce): map = 5": (2, "map is not a method: A: 5"),
     "import mrcore\nclass A(mrcore.MapReduce):\n    def map(self, r, c): pass\n    reduce = mrcore.Sum()":
-        (2, "reduce is no method: A: mr.Sum(): an aggregate goes into combine"),
+        (2, "reduce is not a method: A: mr.Sum(): pass an aggregate as combine"),
     "import mrcore\nclass A(mrcore.MapReduce):\n    def map(self, r, c): pass\n    combine = mrcore.Sum":
-        (2, "not an aggregate but its class: Sum: write mr.Sum()"),
+        (2, "expected an aggregate, got its class: Sum: write mr.Sum()"),
     "import mrcore\nclass A(mrcore.MapReduce):\n    def map(self, r, c): pass\n    encoding = 'klingon'":
-        (2, "not an encoding of text: 'klingon'"),
+        (2, "not a text encoding: 'klingon'"),
     "import mrcore\nclass A(mrcore.MapReduce):\n    def __init__(self, x): pass": (2, "does not take these arguments"),
 }  # fmt: skip
 
@@ -399,5 +399,5 @@ def test_a_module_that_the_worker_does_not_find(shell):
     shell.write("job.py", (lost + JOB.replace("{bad}", "pass").replace("int(record)", "number(record)")).encode())
     shell.env["PYTHONDONTWRITEBYTECODE"] = "1"
     done = shell.run("run", "job.py", "in", "-j", "1", "-o", "out")
-    assert done.failed(1, "a module of the job is missing in the worker: beside: put it beside the job's file")
+    assert done.failed(1, "a module of the job is missing in the worker: beside: put it next to the job's file")
     assert sorted(os.listdir(shell.folder)) == ["in", "job.py"]

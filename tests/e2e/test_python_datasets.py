@@ -230,7 +230,7 @@ def grouped_sums(lines):
 def test_text_that_is_not_what_its_encoding_says(shell, executor):
     shell.write("in", "été\n".encode() + b"caf\xe9\n")
     assert mr.read_text("in", encoding="latin-1").take(2, executor) == ["Ã©tÃ©", "café"]
-    said = re.escape("not utf-8: in, byte 9: name another encoding, or leave it out and take bytes")
+    said = re.escape("not utf-8: in, byte 9: give another encoding, or omit it to read bytes")
     with pytest.raises(mr.BadRecordError, match=said):
         mr.read_text("in", encoding="utf-8").map(len).collect(executor)
 

@@ -71,8 +71,8 @@ def test_lines_of_json_in_several_files(shell, way):
     wanted = [
         {"file": name, "line": number, "reason": reason, "text": lines[number - 1]}
         for name in ("a.jsonl", "b.jsonl.gz") for number in range(1, len(lines) + 1)
-        if (reason := {3: "a value that is not of type int", 4: "a line that is no object of JSON",
-                       5: "a line that is no object of JSON"}.get((number - 1) % 6 + 1))
+        if (reason := {3: "a value that is not of type int", 4: "a line that is not a JSON object",
+                       5: "a line that is not a JSON object"}.get((number - 1) % 6 + 1))
     ]  # fmt: skip
     done = shell.run(
         "aggregate", "--by", "k", "--agg", "sum:v", "--type", "v=int", *way, "--skip-bad", "2000", "--skipped",
@@ -112,7 +112,7 @@ def test_records_on_which_functions_fail(shell, monkeypatch):
     assert lines.skipped == ({"file": "x.txt", "byte": 4, "reason": "a function failed on it"},)
     rows = mr.read_csv("x.csv", types={"k": int}).map(lambda row: 1 / row["k"]).write_text("rows", executor=executor)
     assert [(row["byte"], row["reason"][:10]) for row in rows.skipped] == [
-        (4, "a function"), (7, "a row of m"), (10, "a function")
+        (4, "a function"), (7, "a row with"), (10, "a function")
     ]  # fmt: skip
 
 

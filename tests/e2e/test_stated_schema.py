@@ -24,7 +24,7 @@ def test_a_saved_schema_is_edited_and_used(shell):
     assert shell.run(*by_text, "id int, amout int").failed(2, "no column 'amount': did you mean 'amout'")
     lacks = shell.run("aggregate", "--by", "id", "--agg", "sum:amout", "x.csv", "--schema", "id int, amout int")
     assert lacks.failed(3, "no column 'amout': x.csv: did you mean 'amount'?: its columns are id, city, amount")
-    assert shell.run(*by_text, "id int", "--type", "id=int").failed(2, "types beside a schema")
+    assert shell.run(*by_text, "id int", "--type", "id=int").failed(2, "types cannot be combined")
 
 
 def test_files_are_not_looked_at(shell, monkeypatch):
@@ -64,7 +64,7 @@ def test_parquet_has_what_is_stated(shell, monkeypatch):
     assert [(type(row["id"]), row["v"]) for row in sums] == [(float, 0.5), (float, 1.5)]
     messages = {
         "nam string": "no column 'nam': x.parquet: did you mean 'name'",
-        "name int": "a column of another type: x.parquet: 'name' is string, not int",
+        "name int": "column type mismatch: x.parquet: 'name' is string, not int",
     }
     for schema, message in messages.items():
         wrong = mr.read_parquet("x.parquet", schema=schema)

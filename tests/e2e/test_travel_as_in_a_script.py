@@ -197,7 +197,7 @@ class Job(mr.MapReduce):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("names", "status", "said"), [
-    (["job.py"], 0, b""), (["beside.py"], 1, b"mrcore: a module was edited after the job had begun: %s/beside.py: run"),
+    (["job.py"], 0, b""), (["beside.py"], 1, b"mrcore: a module was edited after the job started: %s/beside.py: rerun"),
 ])  # fmt: skip
 def test_an_edit_during_the_job(shell, names, status, said):
     """The worker dies once, so that another one, which starts after the edit, does its work."""

@@ -30,7 +30,7 @@ def test_counters_add_up_by_name(ctx):
 
 @each("number", [1.0, True, "1", None])
 def test_a_counter_adds_ints_only(ctx, number):
-    with pytest.raises(TypeError, match=f"a counter adds ints, not {type(number).__name__}"):
+    with pytest.raises(TypeError, match=f"a counter takes ints, got {type(number).__name__}"):
         ctx.counter("n").add(number)
     assert ctx.counts() == (("n", 0),)
 
@@ -51,7 +51,7 @@ def test_a_counters_name_is_printable(ctx, name):
 
 @each("name", sorted(RESERVED))
 def test_mrcores_own_counters_are_not_taken(ctx, name):
-    with pytest.raises(UsageError, match=f"mrcore has a counter of this name: {name}"):
+    with pytest.raises(UsageError, match=f"counter name is reserved by mrcore: {name}"):
         ctx.counter(name)
 
 

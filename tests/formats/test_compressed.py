@@ -79,7 +79,7 @@ def test_other_formats_are_refused_by_their_first_bytes(tmp_path, kind):
     with pytest.raises(mr.InputError, match=f"^{kind} data, by its first bytes: .*name says nothing"):
         words(path)
     (tmp_path / "x.br").write_bytes(b"\x0b\x02\x80a b\n\x03")
-    with pytest.raises(mr.InputError, match=r"brotli data, by its name: .*x\.br: unpack it: brotli -dc"):
+    with pytest.raises(mr.InputError, match=r"brotli data, by its name: .*x\.br: decompress it: brotli -dc"):
         words(tmp_path / "x.br")
 
 
@@ -129,7 +129,7 @@ def test_its_bytes_are_taken_as_they_are_where_that_is_said(tmp_path):
     assert [word for word, _ in words(tmp_path, compression="none")] == sorted(set(packed.split()))
     data = mr.read_text(tmp_path, compression="none")
     assert data.collect(HERE) == packed.split(b"\n")[: packed.count(b"\n") + (not packed.endswith(b"\n"))]
-    with pytest.raises(mr.UsageError, match="compression is 'auto' or 'none', not 'gzip'"):
+    with pytest.raises(mr.UsageError, match="compression must be 'auto' or 'none', got 'gzip'"):
         mr.read_text(tmp_path, compression="gzip")
 
 
@@ -137,7 +137,7 @@ def test_standard_input(shell):
     for packed in (gzip.compress(TEXT), zstd.compress(TEXT)):
         for arguments in (["wordcount"], ["wordcount", "-"], ["wordcount", "-j", "1", "-"]):
             assert shell.run(*arguments, stdin_bytes=packed).out == b"a\t2\nb\t1\n"
-    assert shell.run("wordcount", stdin_bytes=gzip.compress(TEXT)[:-9]).failed(3, "ends too early: standard input")
+    assert shell.run("wordcount", stdin_bytes=gzip.compress(TEXT)[:-9]).failed(3, "truncated gzip data: standard input")
     assert shell.run("wordcount", stdin_bytes=FOREIGN["zip"]).failed(3, "standard input: put unzip -p before mrcore")
 
 
@@ -167,8 +167,8 @@ def test_without_the_extra_gzip_is_read_and_zstd_names_it(tmp_path, monkeypatch)
     (tmp_path / "f.gz").write_bytes(gzip.compress(TEXT) + gzip.compress(TEXT))
     assert words(tmp_path) == [(b"a", 4), (b"b", 2)]
     (tmp_path / "f.gz").write_bytes(gzip.compress(TEXT)[:-9])
-    with pytest.raises(mr.InputError, match="ends too early"):
+    with pytest.raises(mr.InputError, match="truncated"):
         words(tmp_path)
     (tmp_path / "f.zst").write_bytes(zstd.compress(TEXT))
-    with pytest.raises(mr.InputError, match=r"install it with pip install 'mrcore\[fast\]'"):
+    with pytest.raises(mr.InputError, match=r"pip install '\.\[fast\]' in mrcore's checkout"):
         words(tmp_path / "f.zst")

@@ -147,7 +147,7 @@ def test_bytes_that_only_begin_as_utf_16_are_bytes(data):
 
 @pytest.mark.parametrize("encoding", ["utf-16le", "utf-16be"])
 def test_utf_16_without_a_mark_is_refused_with_its_byte_order(encoding):
-    with pytest.raises(mr.InputError, match=f"without a byte order mark: a: put iconv -f {encoding} "):
+    with pytest.raises(mr.InputError, match=f"without a byte order mark: a: pipe it through iconv -f {encoding} "):
         words(put("a", "some plain words\n".encode(encoding)))
 
 
@@ -232,7 +232,7 @@ def test_a_failed_download_among_good_files_is_refused(data):
 def test_files_of_several_formats_name_what_works(shell):
     shell.write("a.csv", b'{"v": 1}\n')
     shell.write("b.jsonl", b'{"v": 2}\n')
-    assert shell.run("aggregate", "--agg", "sum:v", ".").failed(2, "by a pattern", "--format")
+    assert shell.run("aggregate", "--agg", "sum:v", ".").failed(2, "with a pattern", "--format")
     assert shell.run("aggregate", "--agg", "sum:v", "./**/*.jsonl").out == b"sum_v\n2\n"
     assert shell.run("aggregate", "--agg", "sum:v", "--format", "jsonl", ".").out == b"sum_v\n3\n"
 
@@ -250,10 +250,10 @@ def test_a_compressed_name_on_other_bytes(shell):
     shell.write("a.jsonl.gz", b'{"a": 1}\n')
     done = shell.run("aggregate", "--agg", "sum:a", "a.jsonl.gz")
     assert (done.out, done.err.count(b"not compressed")) == (b"sum_a\n1\n", 1)
-    with pytest.raises(mr.InputError, match="without the mark of the compression"):
+    with pytest.raises(mr.InputError, match="without the magic bytes of the compression"):
         words(put("b.gz", gzip.compress(b"a b c")[2:]))
     for inner in (table(pq.write_table), gzip.compress(b"a")):
-        with pytest.raises(mr.InputError, match="data inside gzip data: c: unpack it first"):
+        with pytest.raises(mr.InputError, match="data inside gzip data: c: decompress it first"):
             words(put("c", gzip.compress(inner)))
 
 
@@ -284,7 +284,7 @@ def test_the_codecs_of_hadoop_are_read(ending):
     assert words(path) == [(b"a,1", 500), (b"k,v", 1)]
     assert mr.read_csv(path).collect(HERE) == [{"k": "a", "v": 1}] * 500
     assert words(put(f"empty.{ending}", CODECS[ending](b""))) == []
-    with pytest.raises(mr.InputError, match="ends too early"):
+    with pytest.raises(mr.InputError, match="truncated"):
         words(put(path, data[:-7]))
     with pytest.raises(mr.InputError, match="damaged"):
         words(put(path, data[:4] + b"\0\0\0\x02\xff\xff" + data[10:]))

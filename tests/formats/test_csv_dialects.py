@@ -49,8 +49,8 @@ def read(tmp_path):
     ("k,v\na,1,\nb,2,\n", "empty columns at the right=1"),
     ("k,v,\na,1\nb,2\n", "empty columns at the right=1"),
     (",k,v\n,a,1\n,b,2\n", "empty columns at the left=1"),
-    ("k,v\na,1\nk,v\nb,2\n", "repeat the header are left out: 1"),
-    ("\ufeffk,v\r\na,1\r\n\ufeffk,v\r\nb,2\r\n", "repeat the header are left out: 1"),
+    ("k,v\na,1\nk,v\nb,2\n", "repeat the header are skipped: 1"),
+    ("\ufeffk,v\r\na,1\r\n\ufeffk,v\r\nb,2\r\n", "repeat the header are skipped: 1"),
 ])  # fmt: skip
 def test_a_dialect_gives_the_clean_rows(read, capsys, text, told):
     assert read(text).collect(INLINE) == ROWS
@@ -111,7 +111,7 @@ def test_options_win(read, text, options, rows):
 
 @pytest.mark.parametrize(("text", "count", "told"), [
     ("1.5,20\n2.5,30\n1.5,20\n", 2, "looks like a row of data: '1.5,20'"),
-    ("k,v\na,1\n,\n,\n", 3, "rows of delimiters alone .*: 2, .*--drop-empty-rows"),
+    ("k,v\na,1\n,\n,\n", 3, "rows with only delimiters .*: 2, .*--drop-empty-rows"),
     ("k,v\na,1\nb,2\nTotal,3\n", 3, "looks like a total, and counts as a row: 'Total,3'"),
     ("a,b\n1,2\n# by Ann, in May\n3,4\n", 3, "may be a comment.*'# by Ann, in May'"),
     ("Sales, March\nshop,n\na,1\nb,2\n", 3, "line 2 looks like a header.*--skip-lines 1"),

@@ -45,9 +45,9 @@ def test_all_files_decide_whatever_their_order(tmp_path):
 def test_what_the_user_says_counts(tmp_path):
     text = b"zip,n\n01234,5\n"
     assert types(tmp_path, text, stated={"zip": "int", "n": "float"}) == {"zip": "int", "n": "float"}
-    with pytest.raises(UsageError, match="a type for no column: 'nn': did you mean 'n'"):
+    with pytest.raises(UsageError, match="type for unknown column: 'nn': did you mean 'n'"):
         types(tmp_path, text, stated={"nn": "int"})
-    with pytest.raises(UsageError, match="no type 'text': write int, float, string"):
+    with pytest.raises(UsageError, match="unknown type 'text': write int, float, string"):
         types(tmp_path, text, stated={"n": "text"})
 
 
@@ -61,11 +61,11 @@ def test_only_the_first_mib_is_looked_at(tmp_path):
 
 
 def test_files_that_do_not_belong_together(tmp_path):
-    with pytest.raises(InputError, match=r"files with other columns: .*1.csv has a column 'c', unlike .*0.csv"):
+    with pytest.raises(InputError, match=r"files have different columns: .*1.csv has a column 'c', unlike .*0.csv"):
         types(tmp_path, b"a,b\n1,2\n", b"a,c\n1,2\n")
     with pytest.raises(InputError, match="no columns: the files are empty"):
         types(tmp_path, b"", b"")
-    with pytest.raises(BadRecordError, match=r"two columns of one name: .*0\.csv: 'a'"):
+    with pytest.raises(BadRecordError, match=r"duplicate column name: .*0\.csv: 'a'"):
         types(tmp_path, b"a,a\n1,2\n")
 
 

@@ -52,7 +52,7 @@ def test_all_files_decide_whatever_their_order(tmp_path):
 def test_what_the_user_says_counts(tmp_path):
     stated = {"a": "float", "b": "int", "c.d": "bool"}
     assert types(tmp_path, b'\xef\xbb\xbf{"a":1}\n', stated=stated) == ({"a": "float", "b": "int"}, {"c.d": "bool"})
-    with pytest.raises(UsageError, match=r"no type 'text': write int, .*, timestamp, binary, json, decimal"):
+    with pytest.raises(UsageError, match=r"unknown type 'text': write int, .*, timestamp, binary, json, decimal"):
         types(tmp_path, b'{"a":1}\n', stated={"a": "text"})
 
 

@@ -37,11 +37,11 @@ def test_what_json_shows_is_read_back():
 
 
 @pytest.mark.parametrize(("given", "kind", "message"), [
-    ("no file", UsageError, "no type 'file': write int, float, string"),
+    ("no file", UsageError, "unknown type 'file': write int, float, string"),
     ("nofile", InputError, "cannot read: nofile"), ({}, UsageError, "a schema without columns"),
     ("id int, v", UsageError, "a column without a type: schema, line 2: 'v'"),
-    ("id int, id float", UsageError, "two columns of one name: schema: 'id'"),
-    ('{"columns": 3}', UsageError, "no schema: schema: .*mrcore schema --json prints one"),
+    ("id int, id float", UsageError, "duplicate column name: schema: 'id'"),
+    ('{"columns": 3}', UsageError, "invalid schema: schema: .*mrcore schema --json prints one"),
 ])  # fmt: skip
 def test_what_is_no_schema(given, kind, message):
     with pytest.raises(kind, match=f"^{message}"):

@@ -111,7 +111,7 @@ def test_patterns_skip_what_they_do_not_ask_for(capsys):
     put({"in/a.csv": "v\n1\n", "in/_b.csv": "v\n2\n", "in/_temporary/0/c.csv": "v\n4\n", "in/README.md": "v\n8\n"})
     for pattern, wanted in {"in/*": [1], "in/**/*.csv": [1], "in/_*.csv": [2], "in/_temporary/*/*": [4]}.items():
         assert values(mr.read_csv(pattern)) == wanted
-    with pytest.raises(mr.InputError, match=r"no file matches but what is skipped.*all_files=True"):
+    with pytest.raises(mr.InputError, match=r"no file matches except those skipped.*all_files=True"):
         mr.read_csv("in/*.md")
     assert values(mr.read_csv("in/*.md", all_files=True)) == [8]
 
@@ -162,7 +162,7 @@ def test_followed_text_skips_bookkeeping_and_unfinished_files(all_files, words, 
 def test_tables_with_a_log_are_refused_by_name(kind, log, capsys):
     put({"lake/t/data/k=a/new.parquet": {"v": [1]}, "lake/t/data/k=a/old.parquet": {"v": [2]}, f"lake/t/{log}": "{}"})
     for path in ("lake", "lake/t", "lake/t/data/k=a", "lake/t/data/*/*.parquet", "lake/**/*.parquet"):
-        with pytest.raises(mr.InputError, match=f"a table of {kind}.*lake/t: .*name its current data files one by one"):
+        with pytest.raises(mr.InputError, match=f"a {kind} table.*lake/t: .*name its current data files one by one"):
             mr.read_parquet(path)
     assert values(mr.read_parquet("lake/t/data/k=a/new.parquet")) == [1]
     assert "may hold deleted rows" in capsys.readouterr().err
@@ -213,7 +213,7 @@ def test_folders_of_other_columns_name_the_option_that_reads_them(capsys):
     with pytest.raises(mr.InputError, match="hive_partitioning=False"):
         mr.read_csv("out")
     assert values(mr.read_csv("out", hive_partitioning=False)) == values(mr.read_csv("out/*/*")) == [1, 2]
-    assert "are no columns here" in capsys.readouterr().err
+    assert "are not read as partition columns" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(("texts", "wanted"), [

@@ -114,8 +114,8 @@ def test_text_is_written_as_it_is(path, lines, binary):
 
 
 @pytest.mark.parametrize(("elements", "said"), [
-    (["a", "a\nb"], r"a line end in it: 'a\\nb': write_text writes a line of each"), ([b"\n"], "a line end in it"),
-    (["a", b"a"], "text of a str and of a bytes"), ([b"a", 1], "text of a bytes and of a int"),
+    (["a", "a\nb"], r"contains a newline: 'a\\nb': write_text writes one line each"), ([b"\n"], "contains a newline"),
+    (["a", b"a"], "mixed str and bytes elements"), ([b"a", 1], "mixed bytes and int elements"),
     ([1, "a"], "text of a int and of a str"), ([None, ""], "of a literal and of a str"),
     (["\ud800"], "as UTF-8: '.ud800'"),
 ], ids=str)  # fmt: skip

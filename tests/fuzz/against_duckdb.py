@@ -67,7 +67,7 @@ class Comparison:
         try:
             found = self._found()
         except mr.MrcoreError as error:
-            is_overflow = "left the range of" in str(error)
+            is_overflow = "overflowed" in str(error)
             self.outcome = "both refuse" if isinstance(wanted, str) else "one refuses"
             is_expected = is_overflow and (may_differ or isinstance(wanted, str))
             return None if is_expected else f"mrcore alone fails: {error!r}"

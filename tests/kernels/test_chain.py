@@ -40,7 +40,7 @@ def test_a_function_of_records_is_given_the_context() -> None:
 
 @each(
     ("made", "said"),
-    [(None, "returned None"), ("ab", "its letters"), (b"ab", "its letters"), (7, "not iterable")],
+    [(None, "returned None"), ("ab", "into characters"), (b"ab", "into characters"), (7, "not iterable")],
 )
 def test_what_is_no_iterable_is_named_with_the_remedy(made: object, said: str) -> None:
     with pytest.raises(YieldError, match=said):

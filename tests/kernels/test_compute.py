@@ -90,7 +90,7 @@ def test_both_compute_the_same(kind, data):
     try:
         wanted = [compute(row) for row in rows]
     except OverflowError:
-        with pytest.raises(OverflowError, match="left the range of int64"):
+        with pytest.raises(OverflowError, match="overflowed int64"):
             program.run(read(rows))
         return
     try:
@@ -162,12 +162,14 @@ def test_whole_batches_one_after_the_other():
 
 @pytest.mark.parametrize(("expression", "said"), [
     (Call("add", (Col("i"), Col("s"))), r"\(i \+ s\): not of string"),
-    (Call("equal", (Col("i"), Col("s"))), r"\(i == s\): of int and string: both sides are of one type"),
+    (Call("equal", (Col("i"), Col("s"))), r"\(i == s\): got int and string: both sides must have the same type"),
     (Call("and", (Col("i"), Col("b"))), r"\(i & b\): not of int"), (Col("z"), "no column 'z': there are i, j"),
     (Call("length", (Lit(1),)), r"length\(1\): not of int"),
-    (Call("upper", (Col("x"),)), r"upper\(x\): not of binary: make text of it, with cast\(str\)"),
-    (Call("equal", (Col("x"), Col("s"))), "of binary and string"), (Call("add", (Col("x"), Lit(1))), "not of binary$"),
-    (Call("to_int", (Col("x"),)), "not of binary: make text"), (Call("to_binary", (Col("i"),)), "not of int"),
+    (Call("upper", (Col("x"),)), r"upper\(x\): not defined for binary: convert it with cast\(str\)"),
+    (Call("equal", (Col("x"), Col("s"))), "got binary and string"),
+    (Call("add", (Col("x"), Lit(1))), "not defined for binary$"),
+    (Call("to_int", (Col("x"),)), "not defined for binary: convert it"),
+    (Call("to_binary", (Col("i"),)), "not defined for int"),
 ])  # fmt: skip
 def test_types_that_do_not_fit_are_refused(expression, said):
     with pytest.raises(UsageError, match=said):

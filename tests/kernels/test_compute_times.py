@@ -82,9 +82,9 @@ def test_both_compute_the_same(expression):
         try:
             wanted = [function(row)]
         except OverflowError as error:
-            with pytest.raises(OverflowError, match="left the range"):
+            with pytest.raises(OverflowError, match="overflowed"):
                 program.run(batch([row]))
-            assert "left the range" in str(error)
+            assert "overflowed" in str(error)
             faults += 1
             continue
         found = program.run(batch([row]))
@@ -94,11 +94,13 @@ def test_both_compute_the_same(expression):
 
 
 @pytest.mark.parametrize(("make", "said"), [
-    (lambda: d + 1.5, "not of date"), (lambda: d == p, r"of date and decimal\(2\): both sides are of one type"),
-    (lambda: d < "x", "'x' beside a date: write a value such as '2026-01-31'"), (lambda: p.year(), "not of decimal"),
+    (lambda: d + 1.5, "not defined for date"), (lambda: d == p, r"got date and decimal\(2\): both sides must have"),
+    (lambda: d < "x", "'x' to a date: write a value such as '2026-01-31'"),
+    (lambda: p.year(), "not defined for decimal"),
     (lambda: p == "a", "'a' beside a decimal"),
     (lambda: p * q * p * q * p * q * p * q * p * q, "20 places, and decimals have 18"),
-    (lambda: u + 1, "not of timestamp"), (lambda: u.cast(int), "not of timestamp"), (lambda: d + e, "not of date"),
+    (lambda: u + 1, "not defined for timestamp"), (lambda: u.cast(int), "not defined for timestamp"),
+    (lambda: d + e, "not defined for date"),
 ])  # fmt: skip
 def test_what_makes_no_sense(make, said):
     with pytest.raises(UsageError, match=said):

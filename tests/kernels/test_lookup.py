@@ -54,7 +54,7 @@ def test_more_partners_than_a_batch_has_rows(how: str) -> None:
 
 def test_a_table_has_a_limit() -> None:
     table = LookupTable(TYPES, (2,), 1 << 16)
-    with pytest.raises(MemoryError, match="rows or more to look up, for which there are 65,536 bytes"):
+    with pytest.raises(MemoryError, match="rows or more on the build side, and only 65,536 bytes"):
         for columns in json_batches([(number, 0.5, "x" * 100, True, b"") for number in range(1000)], TYPES):
             table.add(columns)
 

@@ -170,7 +170,7 @@ def test_a_sum_that_leaves_int64_is_an_error_and_none_that_stays_inside(runs: li
         reference.merge(runs)
     except OverflowError:
         for emit in EMITS:
-            with pytest.raises(MrcoreError, match="range of int64") as caught:
+            with pytest.raises(MrcoreError, match="overflowed int64") as caught:
                 output(Merge([blocks_of(run, 2) for run in runs], emit=emit))
             assert not isinstance(caught.value, CorruptionError)
     else:

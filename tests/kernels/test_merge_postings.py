@@ -175,7 +175,7 @@ def test_a_sum_that_left_int64_is_refused_again_and_not_wrapped(emit: str) -> No
     runs = [[reference.encode_record(b"k", value)] for value in (most, 0, 1, -5)]
     merge = Merge(runs, emit)
     for _ in range(3):  # the record that did not fit is still to be added
-        with pytest.raises(MrcoreError, match="range of int64"):
+        with pytest.raises(MrcoreError, match="overflowed int64"):
             output(merge)
     assert (merge.records_in, merge.records_out) == (2, 0)
 

@@ -86,7 +86,7 @@ def test_counts_add_up_to_the_largest_and_not_past_it() -> None:
     assert pack(just) == encode([(7, COUNT_MAX), (8, COUNT_MAX)])
     for value in (most + encode([(7, 1)]), most + most, encode([(1, 1)]) + most + encode([(7, 1), (8, 1)])):
         for read in (pack, decode, lambda value: text_of([block_of([(b"w", value)])], [b""] * 9, False)):
-            with pytest.raises(MrcoreError, match="range of int64") as caught:
+            with pytest.raises(MrcoreError, match="overflowed int64") as caught:
                 read(value)
             assert not isinstance(caught.value, CorruptionError)
 

@@ -84,7 +84,7 @@ def test_ids_that_do_not_fit_the_memory_are_known_all_the_same(memory):
 
 def test_too_little_memory_is_said():
     clock, _ = clock_of(1 << 40, 1, (1,), ("int", "int"))
-    with pytest.raises(BudgetError, match=r"3,072 ids .* raise that of the executor"):
+    with pytest.raises(BudgetError, match=r"3,072 ids .* raise the executor's"):
         for columns in json_batches(list(story(random.Random(7), 5 * BATCH, 0, 9)), ("int", "int")):
             clock.run(columns)
 

@@ -32,7 +32,7 @@ def test_columns_have_the_types_of_the_first_part_that_has_any(found, agreed):
 
 
 def test_text_of_two_types_is_refused():
-    with pytest.raises(mr.UserCodeError, match="text of a str and of a bytes"):
+    with pytest.raises(mr.UserCodeError, match="mixed str and bytes elements"):
         agreed_types(parts(("str line",), ("bytes line",)))
 
 

@@ -77,7 +77,7 @@ def test_half_a_line_of_a_writer_that_pauses_is_left_out_with_a_note(tmp_path, c
     path = tmp_path / f"in.{form}"
     with held_by_writer(path, lines + half):
         assert read(path).collect(mr.Inline()) == expected
-    assert capsys.readouterr().err.count(f"its incomplete last line is left out ({len(half)} bytes)") == 1
+    assert capsys.readouterr().err.count(f"its incomplete last line is skipped ({len(half)} bytes)") == 1
 
 
 @pytest.mark.parametrize("mode", ["wb", "ab", "w+b"])

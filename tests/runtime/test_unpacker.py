@@ -88,7 +88,7 @@ def test_the_task_meets_what_the_thread_has_met(tmp_path):
     bench = Bench(tmp_path, gzip.compress(TEXT)[:-1000])
     with Unpacker(bench.specs, bench.folder, bench.disk, 9):
         assert TEXT.startswith(bench.read(0))
-        with pytest.raises(InputError, match="gzip data that ends too early"):
+        with pytest.raises(InputError, match="truncated gzip data"):
             bench.read(len(bench.specs) - 1)
     assert (bench.left(), bench.disk.held) == ([], 0)
 

@@ -15,7 +15,7 @@ import pytest
 import mrcore
 
 LIBRARIES = ("pyarrow", "isal", "backports", "cryptography")
-_NAMED = re.compile(r"pip install 'mrcore\[\w+\]'")
+_NAMED = re.compile(r"pip install '(\.|mrcore)\[\w+\]'")
 _IMPORTED = re.compile(rf"No module named '({'|'.join(LIBRARIES)})\b")
 
 

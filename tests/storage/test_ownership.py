@@ -189,7 +189,7 @@ def test_pickles_in_output_that_others_made_or_may_change_are_not_loaded(tmp_pat
     assert list(result.read()) == [(b"a", {1})]
     os.chown(result.outputs[0], NOBODY if how == "another's" else 0, NOBODY)
     os.chmod(result.outputs[0], 0o644 if how == "another's" else 0o666)
-    with pytest.raises(InputError, match=r"a pickle, which runs when it is read: .*part-00000, byte 0: "):
+    with pytest.raises(InputError, match=r"a pickle, which runs code when it is read: .*part-00000, byte 0: "):
         list(result.read())
     os.chmod(result.outputs[0], 0o644)
     os.chown(result.outputs[0], 0, 0)

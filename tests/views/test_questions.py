@@ -153,11 +153,11 @@ def test_plain_data_comes_back_and_is_strict_json():
 
 
 @pytest.mark.parametrize(("make", "said"), [
-    (lambda path: words(path, follow=True).write_view(path.with_name("v")), "never ends"),
-    (lambda path: mr.read_text(path).write_view(path.with_name("v")), "what has no keys"),
-    (lambda path: sales(path).write_view(path.with_name("v")), "say with key= which columns"),
+    (lambda path: words(path, follow=True).write_view(path.with_name("v")), "needs a bounded"),
+    (lambda path: mr.read_text(path).write_view(path.with_name("v")), "needs keys"),
+    (lambda path: sales(path).write_view(path.with_name("v")), "give the key columns with key="),
     (lambda path: sales(path).write_view(path.with_name("v"), key="shp"), "did you mean 'shop'"),
-    (lambda path: words(path.parent).write_view(path.with_name("v")), "the view lies in the input"),
+    (lambda path: words(path.parent).write_view(path.with_name("v")), "the view is inside the input"),
     (lambda path: mr.serve(path.parent), "no view: .*: write one there"),
     (lambda path: mr.View("v", "shop", "1d", path.parent).end_of(sales(path, follow=True).plan), "at= and keep="),
 ])  # fmt: skip

@@ -140,7 +140,7 @@ def by_shop(rows, **aggregates):
 
 
 REFUSED = {
-    "its steps are others than the stream's": (
+    "its transformations differ from the stream's": (
         lambda rows: by_shop(rows, m=mr.median("price")),
         lambda rows: by_shop(rows.where(mr.col("item") > 0), m=mr.median("price")),
     ),
@@ -173,5 +173,5 @@ def test_another_function_of_the_same_name_is_another_step(tmp_path):
     lines = mr.read_text(tmp_path / "log", follow=True)
     ones = changes(lines.map(lambda line: (line, 1)).reduce_by_key(mr.Sum()))
     twos = changes(lines.map(lambda line: (line, 2)).reduce_by_key(mr.Sum()))
-    with running(ones, mr.View("s"), tmp_path / "state") as stream, pytest.raises(mr.UsageError, match="its steps"):
+    with running(ones, mr.View("s"), tmp_path / "state") as stream, pytest.raises(mr.UsageError, match="differ from"):
         twos.upto(stream.cut()).write_view(tmp_path / "v", executor=INLINE)

@@ -351,5 +351,5 @@ def test_a_state_of_version_1_goes_on_and_says_why_it_has_no_generations(tmp_pat
     with running(words(log, follow=True), mr.View("w"), tmp_path / "state") as stream:
         cut = cut_all(stream, log)
         assert stream.view["cat"] == 2
-        with pytest.raises(mr.UsageError, match=r"since mrcore 0\.8: begin one with a new state"):
+        with pytest.raises(mr.UsageError, match=r"since mrcore 0\.8: start one with a new state"):
             words(log, follow=True).upto(cut).write_view(tmp_path / "view")

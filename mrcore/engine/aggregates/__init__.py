@@ -226,13 +226,13 @@ class Mean(_Native):
 
 
 class Min(_Native):
-    """The smallest value; among equal ones the first. NaN is refused, also inside a tuple or a list."""
+    """The smallest value; among equal ones the first. NaN is rejected, even inside a tuple or a list."""
 
     native = _kind = "min"
 
 
 class Max(_Native):
-    """The largest value; among equal ones the first. NaN is refused, also inside a tuple or a list."""
+    """The largest value; among equal ones the first. NaN is rejected, even inside a tuple or a list."""
 
     native = _kind = "max"
 
@@ -310,10 +310,10 @@ def check_aggregate(found: object) -> None:
         UsageError: it is not one; the error names the object and the likely remedy.
     """
     if isinstance(found, type) and hasattr(found, "fold"):
-        raise UsageError(f"not an aggregate but its class: {found.__name__}: write mr.{found.__name__}()")
+        raise UsageError(f"expected an aggregate, got its class: {found.__name__}: write mr.{found.__name__}()")
     if getattr(found, "column", None) is not None:
-        raise UsageError(f"an aggregate of a column where pairs are aggregated: {found!r}: leave the column away")
+        raise UsageError(f"an aggregate of pairs takes no column: {found!r}: remove the column")
     if not all(hasattr(found, name) for name in ("native", "ones", "fold", "result")):
         raise UsageError(
-            f"not an aggregate: {found!r}: write mr.Sum(), another of its kind, or mr.Aggregate(zero, add, merge)"
+            f"not an aggregate: {found!r}: use a built-in one such as mr.Sum(), or mr.Aggregate(zero, add, merge)"
         )

@@ -22,5 +22,5 @@ var = moments.Var
 
 
 def median(column: str | None = None) -> value_aggregates.Quantile:
-    """Returns the aggregate for the value in the middle; of an even number of values, for the mean of the two there."""
+    """Returns the median aggregate. For an even number of values, it is the mean of the middle two."""
     return value_aggregates.Quantile(column, 0.5, interpolate=True)

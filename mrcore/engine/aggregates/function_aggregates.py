@@ -15,18 +15,18 @@ if TYPE_CHECKING:
 
 
 class Aggregate(Folded):
-    """An aggregate that is made of the user's own functions.
+    """A user-defined aggregate function (UDAF), built from Python functions.
 
-    ``verify=True`` tests the promises that are made here, on the values of the job.
+    ``verify=True`` tests the declared properties against the job's values.
 
     Args:
-        zero: the state of no values, or a function that returns it; what is not a function is copied.
+        zero: the initial state, which is copied, or a function that returns it.
         add: ``add(state, value)`` gives the state with one more value. It may change ``state``.
         merge: ``merge(state, later)`` gives the state of both; must be associative.
         finish: ``finish(state)`` gives the result; by default it is the state.
-        commutative: ``merge`` takes its arguments in either order.
+        commutative: the order of the arguments of ``merge`` does not matter.
         idempotent: merging a state with itself changes nothing.
-        exact: results are equal, not only close, in whatever grouping.
+        exact: results are identical, not merely close, however the values are grouped.
     """
 
     def __init__(

@@ -20,9 +20,9 @@ class TopK(Several):
     So is NaN inside a tuple or a list. In a column of rows, NaN is the largest value.
 
     Args:
-        column: of rows; leave it out for the values of pairs.
-        k: how many, at least 1.
-        key: ``key(value)`` is compared instead of the value itself. Columns have none.
+        column: the column to aggregate; omit it for the values of pairs.
+        k: the number of values, at least 1.
+        key: ``key(value)`` is compared instead of the value itself. Not available for columns.
     """
 
     column: str | None = None
@@ -37,9 +37,9 @@ class TopK(Several):
         if column is not None and not isinstance(column, str):
             column, k, key = None, column, k if key is None else key
         if type(k) is not int or k < 1:
-            raise UsageError(f"TopK of {k!r}: write 1 or more")
+            raise UsageError(f"TopK with k={k!r}: use 1 or more")
         if column is not None and key is not None:
-            raise UsageError(f"TopK of column {column!r} with a key: make a column of it with with_columns()")
+            raise UsageError(f"TopK of column {column!r} takes no key=: compute a column with with_columns()")
         self.column, self.k, self.key = column, min(k, sys.maxsize), key
 
     def add(self, state: list[Any], value: Any, /) -> list[Any]:
@@ -90,7 +90,7 @@ class Collect(Several):
     """All values as a list, in input order. The whole list of a key is in memory, and the budget does not count it.
 
     Args:
-        column: of rows; leave it out for the values of pairs.
+        column: the column to aggregate; omit it for the values of pairs.
     """
 
     def __init__(self, column: str | None = None) -> None:

@@ -93,7 +93,7 @@ class Moments(Folded):
         except (OverflowError, ValueError):
             return (0, -1)
         except AttributeError:
-            raise YieldError(f"{self.name} of a value of type {type(value).__name__}: it takes numbers") from None
+            raise YieldError(f"{self.name} needs numbers, got {type(value).__name__}") from None
         return ratio
 
     def __repr__(self) -> str:
@@ -106,7 +106,7 @@ def spread(count: int, sums: Sequence[int], product: int) -> int:
 
 
 class Var(Moments):
-    """The variance of a sample: squared distances from the mean, divided by n - 1. None for fewer than two values.
+    """The sample variance: squared distances from the mean, divided by n - 1. None for fewer than two values.
 
     The result is the float nearest to the exact one. With an infinity or NaN among the values, it is NaN.
     """
@@ -127,7 +127,7 @@ class Var(Moments):
 
 
 class Std(Var):
-    """The standard deviation of a sample: the square root of :class:`Var`, also rounded once."""
+    """The sample standard deviation: the square root of :class:`Var`, also rounded once."""
 
     name = "Std"
     _rounded = staticmethod(nearest_root)
@@ -136,8 +136,8 @@ class Std(Var):
 class Corr(Moments):
     """Pearson's correlation of two columns, or of values that are pairs of numbers.
 
-    The result is the float nearest to the exact one, from -1 to 1. It is None if all numbers of one side are equal, and
-    NaN if there is an infinity or NaN.
+    The result is the float nearest to the exact one, from -1 to 1. It is None if either side is constant, and NaN if
+    there is an infinity or NaN.
     """
 
     name = "Corr"
@@ -145,7 +145,7 @@ class Corr(Moments):
 
     def __init__(self, column: str | None = None, other: str | None = None) -> None:
         if (column is None) != (other is None):
-            raise UsageError(f"Corr of one column: write mr.corr({column or other!r}, 'another')")
+            raise UsageError(f"Corr needs two columns: write mr.corr({column or other!r}, 'another')")
         self.column, self.other = column, other
 
     def finish(self, state: State, /) -> float | None:

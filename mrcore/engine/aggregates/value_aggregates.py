@@ -49,19 +49,19 @@ def plain(value: Any) -> Any:
 
 
 class Quantile(Several):
-    """The value that has a given part of all values at it or before it, in their order.
+    """A quantile: the first value, in sorted order, at or below which a given fraction of the values lie.
 
-    With ``interpolate`` it is a number between two values: that at this part of the way from the least to the largest
-    one, on the straight line between its neighbours, rounded once. Half of the way is the median.
+    With ``interpolate``, the result is linearly interpolated between the two nearest values and rounded once. The
+    interpolated 0.5 quantile is the median.
 
     Args:
-        column: of rows; leave it out for the values of pairs.
-        quantile: from 0, the least value, to 1, the largest.
-        approx: only estimate it, of numbers, as a float that differs from the exact value by at most 1/128 of it. Then
-            :func:`bucket_of` decides which values are counted together, and a key keeps these counts alone.
+        column: the column to aggregate; omit it for the values of pairs.
+        quantile: from 0 (the minimum) to 1 (the maximum).
+        approx: estimate the quantile of numbers, as a float with a relative error of at most 1/128. Each key then keeps
+            only a histogram, whose buckets :func:`bucket_of` defines.
 
     Raises:
-        UsageError: ``quantile`` is no such number, or the estimate is to be interpolated.
+        UsageError: ``quantile`` is out of range, or both ``approx`` and ``interpolate`` are set.
     """
 
     column: str | None = None
@@ -75,7 +75,7 @@ class Quantile(Several):
         if isinstance(quantile, bool) or not isinstance(quantile, int | float) or not 0 <= quantile <= 1:
             raise UsageError(f"Quantile at {quantile!r}: write a number from 0 to 1, such as 0.95")
         if interpolate and approx:
-            raise UsageError("Quantile(interpolate=True, approx=True): an estimate has no neighbours: leave one out")
+            raise UsageError("Quantile(interpolate=True, approx=True): an estimate cannot be interpolated: remove one")
         assert column is None or isinstance(column, str)
         self.column, self.quantile, self.interpolate, self.approx = column, quantile, interpolate, approx
 
@@ -141,7 +141,7 @@ def bucket_of(value: Any) -> float:
         YieldError: it is no number.
     """
     if not hasattr(value, "as_integer_ratio"):
-        raise YieldError(f"Quantile(approx=True) of a value of type {type(value).__name__}: it takes numbers")
+        raise YieldError(f"Quantile(approx=True) needs numbers, got {type(value).__name__}")
     try:
         number = float(value)
     except OverflowError:
@@ -168,12 +168,12 @@ def _value_at(part: Fraction, buckets: list[tuple[float, int]]) -> float | None:
 
 
 class Distinct(Several):
-    """How many different values there are. NaN equals itself.
+    """The number of distinct values. NaN equals itself.
 
     Args:
-        column: of rows; leave it out for the values of pairs.
+        column: the column to aggregate; omit it for the values of pairs.
         approx: estimate the number with a HyperLogLog, whose standard error is 0.81 %. A key then keeps at most 16 KiB.
-            Numbers that are equal, but of several types, may count several times.
+            Equal numbers of different types may be counted separately.
     """
 
     def __init__(self, column: str | None = None, *, approx: bool = False) -> None:

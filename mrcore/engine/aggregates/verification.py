@@ -98,15 +98,15 @@ def _check_combine(shuffle: Shuffle, key: Any, some: list[Any], ctx: Context) ->
         if not _same(whole, apart, exact=True):
             raise _broken(
                 "combine() is not associative", key,
-                f"of the values {_show(some)} at once it comes to {_show(whole)}, "
-                f"of {_show(some[:cut])} and {_show(some[cut:])} apart to {_show(apart)}",
+                f"the values {_show(some)} give {_show(whole)} at once, but {_show(some[:cut])} and "
+                f"{_show(some[cut:])} combined separately give {_show(apart)}",
             )  # fmt: skip
     once = combined(some)
     if not _same(whole, twice := reduced(once), exact=True):
         raise _broken(
             "combine() is not associative", key,
-            f"of the values {_show(some)} it comes to {_show(whole)}, "
-            f"of what it yields for them, {_show(once)}, to {_show(twice)}",
+            f"the values {_show(some)} give {_show(whole)}, but its own output for them, {_show(once)}, gives "
+            f"{_show(twice)}",
         )  # fmt: skip
 
 
@@ -126,21 +126,21 @@ def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, some: list[Any]) -
         if not _same(whole, apart, exact=aggregate.exact):
             raise _broken(
                 "the aggregate is not associative", key,
-                f"of the values {_show(some)} at once it comes to {_show(whole)}, "
-                f"of {_show(some[:cut])} and {_show(some[cut:])} merged to {_show(apart)}",
+                f"the values {_show(some)} give {_show(whole)} at once, but {_show(some[:cut])} and "
+                f"{_show(some[cut:])} merge to {_show(apart)}",
             )  # fmt: skip
         if aggregate.commutative and not _same(apart, turned := end(merge(b, a)), exact=aggregate.exact):
             raise _broken(
                 "the aggregate is not commutative", key,
-                f"{_show(a)} and {_show(b)} merge to {_show(apart)}, the other way round to {_show(turned)}",
+                f"{_show(a)} and {_show(b)} merge to {_show(apart)}, but in reverse order to {_show(turned)}",
             )  # fmt: skip
     if len(some) > 2:
         _check_one_by_one(aggregate, key, some, whole, end, merge, [state([value]) for value in some])
     if aggregate.idempotent and not _same(end(merge(state(some), state(some))), whole, exact=aggregate.exact):
         raise _broken(
             "the aggregate is not idempotent", key,
-            f"{_show(state(some))} merged with itself comes to {_show(end(merge(state(some), state(some))))}, "
-            f"by itself to {_show(whole)}",
+            f"{_show(state(some))} merged with itself gives {_show(end(merge(state(some), state(some))))}, but alone "
+            f"it gives {_show(whole)}",
         )  # fmt: skip
 
 
@@ -155,8 +155,8 @@ def _check_one_by_one(
         if not _same(whole, apart := end(merged), exact=aggregate.exact):
             raise _broken(
                 "the aggregate is not associative", key,
-                f"of the values {_show(some)} at once it comes to {_show(whole)}, "
-                f"of each alone, merged from the {order} on, to {_show(apart)}",
+                f"the values {_show(some)} give {_show(whole)} at once, but merged one by one from the {order} they "
+                f"give {_show(apart)}",
             )  # fmt: skip
 
 
@@ -176,4 +176,4 @@ def _show(value: Any) -> str:
 
 
 def _broken(what: str, key: Any, how: str) -> UserCodeError:
-    return UserCodeError(f"{what}: key {_show(key)}: {how}: leave it out, or make it so")
+    return UserCodeError(f"{what}: key {_show(key)}: {how}: fix it, or remove it")

@@ -13,14 +13,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
 _NOT_CONVERTED = "values_not_converted"
-_NO_TIMES = "are no dates or times"
-_ADVICE = "state how they are written, as in format='%d/%m/%Y %H:%M'; format='DMY' or 'MDY' says only what comes first"
+_NO_TIMES = "are not dates or times"
+_ADVICE = "give their format, as in format='%d/%m/%Y %H:%M'; format='DMY' or 'MDY' gives only the order"
 _TIME = (_NOT_CONVERTED, _NO_TIMES, _ADVICE)
 _FAILURES = {
-    "to_int": (_NOT_CONVERTED, "are no ints", ""),
-    "to_float": (_NOT_CONVERTED, "are no numbers", ""),
+    "to_int": (_NOT_CONVERTED, "are not ints", ""),
+    "to_float": (_NOT_CONVERTED, "are not numbers", ""),
     "to_text": (_NOT_CONVERTED, "are not UTF-8", ""),
-    "extract": ("values_not_matched", "have no match of {}", ""),
+    "extract": ("values_not_matched", "do not match {}", ""),
     **dict.fromkeys(("to_date", "to_timestamp", "year", "month", "day", "hour", "minute", "second"), _TIME),
     **dict.fromkeys(("parse_date", "parse_timestamp"), (_NOT_CONVERTED, _NO_TIMES + " in the format {}", "")),
 }
@@ -41,14 +41,14 @@ def failures_of(operation: str, shown: Sequence[str]) -> Kind:
 def failures_of_group(name: str, kind: str) -> Kind:
     """Returns the kind of finding for the texts of a group of ``extract()`` that are not of its type."""
     if kind.startswith(("date", "timestamp")):
-        advice = f"state how they are written, as in types={{{name!r}: '{kind.partition('(')[0]}(%d/%m/%Y)'}}"
+        advice = f"give their format, as in types={{{name!r}: '{kind.partition('(')[0]}(%d/%m/%Y)'}}"
         return Kind(_NOT_CONVERTED, f"values of {name} that {_NO_TIMES} became null", advice)
     return Kind(_NOT_CONVERTED, f"values of {name} that are not of type {kind} became null")
 
 
 def unmatched_lines(step: str) -> Kind:
     """Returns the kind of finding for the lines that a step of ``extract()`` leaves out."""
-    return Kind("lines_not_matched", f"lines that do not match {step} are left out")
+    return Kind("lines_not_matched", f"lines that do not match {step} are dropped")
 
 
 def is_of_times(kind: Kind, name: str) -> bool:

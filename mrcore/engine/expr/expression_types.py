@@ -72,7 +72,7 @@ def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
         return leaf.kind or _PLAIN.get(type(leaf.value), "null")
     if leaf.name not in types:
         known = ", ".join(types)
-        raise UsageError(f"no column {leaf.name!r}{did_you_mean(leaf.name, types)}: there are {known}")
+        raise UsageError(f"no column {leaf.name!r}{did_you_mean(leaf.name, types)}: the columns are {known}")
     return types[leaf.name]
 
 
@@ -96,11 +96,11 @@ def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tupl
         _read_texts(arguments, given)
     for wanted, found in zip(operation.takes, given, strict=True):
         if found != "null" and not _fits(found, wanted):
-            raise UsageError(f"{show(expression)}: not of {found}{_remedy(found, wanted)}")
+            raise UsageError(f"{show(expression)}: not defined for {found}{_remedy(found, wanted)}")
     alike = common([found for wanted, found in zip(operation.takes, given, strict=True) if wanted in _ALIKE])
     if alike is None:
         remedy = "convert one, with cast(), date() or timestamp()"
-        raise UsageError(f"{show(expression)}: of {' and '.join(given)}: both sides are of one type: {remedy}")
+        raise UsageError(f"{show(expression)}: got {' and '.join(given)}: both sides must have the same type: {remedy}")
     if name in _CASTS and given[0] == operation.gives:
         return arguments[0], given[0]
     if name in TIME_PARTS and given[0] == "string":
@@ -215,7 +215,7 @@ def _read_text(text: str, beside: str) -> Lit:
     except (ValueError, ArithmeticError):
         found = None
     if found is None:
-        raise UsageError(f"{text!r} beside a {beside}: write a value such as {_EXAMPLES[kind[:4]]}")
+        raise UsageError(f"cannot convert {text!r} to a {beside}: write a value such as {_EXAMPLES[kind[:4]]}")
     return found
 
 
@@ -225,8 +225,8 @@ _EXAMPLES = {"date": "'2026-01-31'", "time": "'2026-01-31 12:30:00'", "deci": "'
 def _product(expression: Call, given: list[str]) -> str:
     places = sum(scale_of(kind) for kind in given)
     if places >= len(DECIMALS):
-        what = f"{places} places, and decimals have {len(DECIMALS) - 1} at most"
-        raise UsageError(f"{show(expression)}: {what}: compute with floats, by cast(float) of one side")
+        what = f"{places} decimal places, and the limit is {len(DECIMALS) - 1}"
+        raise UsageError(f"{show(expression)}: {what}: use floats: apply cast(float) to one side")
     return DECIMALS[places]
 
 
@@ -282,11 +282,11 @@ def _fits(found: str, wanted: str) -> bool:
 
 def _remedy(found: str, wanted: str) -> str:
     if found == "binary" and wanted in ("string", "time", "plain"):
-        return ": make text of it, with cast(str)"
+        return ": convert it with cast(str)"
     if found in ("string", "bool") and wanted in ("number", "float", "int"):
-        return f": make a number of it, with cast({'int' if wanted == 'int' else 'float'})"
+        return f": convert it with cast({'int' if wanted == 'int' else 'float'})"
     if found != "json" and wanted in ("string", "long"):
-        return ": make text of it, with cast(str)"
+        return ": convert it with cast(str)"
     return ": state the type of the column where it is read" if found == "json" else ""
 
 

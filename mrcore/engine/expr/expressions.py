@@ -518,8 +518,8 @@ def _pieces(expression: Expression) -> Iterator[str]:
 def out_of_range(expression: Expression) -> str:
     """Returns what an error says of an expression whose result no column can hold."""
     if isinstance(expression, Call) and expression.operation == "days_after":
-        return f"a date left the range of years 1 to 9999: {show(expression)}"
-    return f"an int left the range of int64: {show(expression)}: compute with floats, by cast(float) of a part"
+        return f"a date overflowed the years 1 to 9999: {show(expression)}"
+    return f"an int overflowed int64: {show(expression)}: use floats: apply cast(float) to an operand"
 
 
 def not_a_number(expression: Call, text: str) -> str:

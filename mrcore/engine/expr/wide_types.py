@@ -38,7 +38,7 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     if name == WIDEN or name in _CASTS:
         wanted = _CASTS.get(name) or str(getattr(call.arguments[1], "value", ""))
         if kind == "uuid" and wanted not in ("uuid", "string"):
-            raise UsageError(f"{show(call)}: not of uuid: make text of it, with cast(str)")
+            raise UsageError(f"{show(call)}: not defined for uuid: convert it with cast(str)")
         return Call(WIDEN, (first, Lit(wanted))), wanted
     if name == "is_null":
         return Call(name, (widened(first, kind),)), "bool"
@@ -50,7 +50,7 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     common = common_wide([found for (_, found), is_text in zip(alike, are_texts, strict=True) if not is_text])
     if common is None or (common == "uuid" and "same" not in takes):
         types = " and ".join([found for _, found in given])
-        raise UsageError(f"{show(call)}: not of {types}: give the values one type, with cast(str) or cast(float)")
+        raise UsageError(f"{show(call)}: not defined for {types}: convert to one type with cast(str) or cast(float)")
     if common == "float" or "float" in takes:
         floats = [(widened(one, "float"), "float") if found in WIDE_TYPES else (one, found) for one, found in given]
         return typed_call(Call(name, call.arguments), floats)
@@ -60,7 +60,7 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     places = [places_of(found) for _, found in alike]
     gives = 0 if name == "floor" else sum(places) if name == "multiply" else max(places)
     if gives >= len(WIDE_DECIMALS):
-        raise UsageError(f"{show(call)}: {gives} places, and decimals have {len(WIDE_DECIMALS) - 1} at most")
+        raise UsageError(f"{show(call)}: {gives} decimal places, and the limit is {len(WIDE_DECIMALS) - 1}")
     made = Call(f"wide_{name}", tuple([one for one, _ in given]))
     if call.operation == name and (name == "floor" or common == "uint64"):  # their results are ints
         wanted = "uint64" if common == "uint64" and name in ("add", "multiply", "absolute", "round") else "int"
@@ -81,7 +81,7 @@ def _literal(text: object, kind: str) -> Expression:
     try:
         widen(text, kind)
     except (ValueError, ArithmeticError):
-        raise UsageError(f"{text!r} beside a {kind}: write a value of that type") from None
+        raise UsageError(f"cannot convert {text!r} to a {kind}: write a value of that type") from None
     return widened(Lit(str(text)), kind)
 
 
@@ -92,7 +92,7 @@ def _is_in(call: Call, value: Expression, kind: str) -> Expression:
         try:
             made = None if one.value is None else widen(one.object, kind)
         except (ValueError, TypeError):
-            raise UsageError(f"{one.object!r} beside a {kind}: write a value of that type") from None
+            raise UsageError(f"cannot convert {one.object!r} to a {kind}: write a value of that type") from None
         except ArithmeticError:  # no value of the type equals it
             continue
         texts.append(None if made is None else widen(made, "string"))

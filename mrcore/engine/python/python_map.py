@@ -112,7 +112,7 @@ class _Task:
         at = self.ctx.input
         place = "no record yet" if at.file is None else f"{shown(at.file)}, byte {at.offset}"
         if self.spec.spans and self.spec.spans[0].document == NO_DOCUMENT:
-            place = f"byte {at.offset} of what the stage before left"
+            place = f"byte {at.offset} of the previous stage's output"
         if isinstance(self.spec.source, ElementSource) and at.file is None:
             is_item = self.spec.source.segments[0].first >= 0
             place = f"item {at.offset} of from_items" if is_item else f"element {at.offset} of its input"
@@ -293,8 +293,8 @@ def _run_span(task: _Task, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Sp
             if not raised_by_us(error):
                 raise
             bad = BadRecordError(
-                f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: "
-                "name another encoding, or leave it out and take bytes"
+                f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: give another "
+                "encoding, or omit it to read bytes"
             )
             bad.record = task.page.read()
             raise bad from error

@@ -136,5 +136,5 @@ def check_number(folders: int) -> None:
     """
     if folders > FOLDERS_MAX:
         raise UsageError(
-            f"more than {FOLDERS_MAX:,} folders: partition by columns with fewer values, or by a part of them"
+            f"more than {FOLDERS_MAX:,} partition directories: partition by fewer columns, or by coarser values"
         )

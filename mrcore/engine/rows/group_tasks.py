@@ -206,12 +206,12 @@ def _part(
 def _too_large(grouping: Grouping, result: int) -> MrcoreError:
     column = grouping.aggregates[result - len(grouping.by)]
     return MrcoreError(
-        f"a sum left the range of int64: {column.name}: read its column as floats, with --type {column.column}=float"
+        f"a sum overflowed int64: {column.name}: read its column as floats, with --type {column.column}=float"
     )
 
 
 def _too_long(grouping: Grouping, result: int, most: int) -> BudgetError:
     return BudgetError(
-        f"lists and texts of more than {most:,} bytes in a row: {grouping.results[result].name}: a task needs "
+        f"lists and strings exceed {most:,} bytes in one row: {grouping.results[result].name}: a task needs "
         f"{LIST_SHARE} times as much memory: raise --memory, or lower -j"
     )

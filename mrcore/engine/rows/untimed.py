@@ -16,11 +16,11 @@ PARSED = "\0parsed"
 """Begins the name of the hidden column with the times of a text column. Of bounded input, its name follows."""
 _TIMED, _UNTIMED = "timed", "untimed"
 LATE = Kind(
-    "rows_late", "rows that came too late for their windows",
-    "with_time(..., disorder=) says how late they may be, and None takes all",
+    "rows_late", "rows that arrived too late for their windows",
+    "with_time(..., disorder=) sets the out-of-orderness bound, and None accepts all rows",
 )  # fmt: skip
 UNTIMED = Kind(
-    "rows_untimed", "rows that no window has, because the column of with_time() is empty there or has no time"
+    "rows_untimed", "rows in no window, because their with_time() column is null or not a time"
 )
 
 
@@ -60,7 +60,7 @@ def check_times(findings: Sequence[Finding]) -> None:
     for one in findings:
         if one.kind.counter == _UNTIMED and one.kind.what not in timed:
             name = one.kind.what.removeprefix(f"{PARSED} ")
-            raise InputError(f"with_time({name!r}) has read no time in any row: {_why(name, one.example, findings)}")
+            raise InputError(f"with_time({name!r}) found no valid time in any row: {_why(name, one.example, findings)}")
 
 
 def _why(name: str, example: str, findings: Sequence[Finding]) -> str:
@@ -69,14 +69,14 @@ def _why(name: str, example: str, findings: Sequence[Finding]) -> str:
 
     example = next((one.example for one in findings if is_of_times(one.kind, name)), example)
     if not example:
-        return "the column is empty in all of them: name another one"
+        return "the column is always empty: choose another one"
     if example[0] not in "\"'":
-        return f"the first value is {example}: write the unit that it has, as in unit='ms'"
+        return f"the first value is {example}: give its unit, as in unit='ms'"
     text = example[1:].partition(example[0])[0]
     if orders := orders_of(text):
         remedy = choice_of_orders(text, orders, "format='ORDER'")
     elif text.isdigit() and len(text) in (9, 10, 13, 16, 19):
         remedy = f"unit={ {13: 'ms', 16: 'us', 19: 'ns'}.get(len(text), 's')!r} if it counts from 1970"
     else:
-        remedy = "its format for strptime, as in format='%d/%m/%Y %H:%M'"
+        remedy = "its strptime format, as in format='%d/%m/%Y %H:%M'"
     return f"the first value is {example}: write {remedy}"

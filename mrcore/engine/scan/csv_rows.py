@@ -25,27 +25,27 @@ WINDOW = 1 << 20  # bytes read at a time, which fit the L2 cache
 ROW_MAX = 1 << 30  # bytes of a row that is only counted
 
 _FAULTS = {
-    "few fields": "a row of fewer fields than the {fields} of the header",
-    "many fields": "a row of more fields than the {fields} of the header",
+    "few fields": "a row with fewer fields than the {fields} of the header",
+    "many fields": "a row with more fields than the {fields} of the header",
     "bare quote": "a quote inside a field that is not quoted",
-    "after quote": "something behind the closing quote of a field",
+    "after quote": "text after the closing quote of a field",
     "open quote": "a quote that is never closed",
     "other type": "not a {what} of type {type}",
     "too large": "a number that does not fit type {type}",
-    "zeros first": "a number with a plus or zeros in front, which would be lost",
+    "zeros first": "a number with a plus sign or leading zeros, which would be lost",
     "not utf-8": "text that is not UTF-8",
     "unnamed": "a value in a column without a name, which is empty in the first MiB",
 }
 _FINDINGS = {
-    "empty rows": Kind("rows_empty", "rows of delimiters alone are rows of nulls", "--drop-empty-rows drops them"),
-    "headers": Kind("headers_repeated", "lines that repeat the header are left out", "--no-detect reads them as rows"),
-    "comments": Kind("comment_lines", "comment lines below the header are left out", "--comment '' reads them as rows"),
+    "empty rows": Kind("rows_empty", "rows with only delimiters are read as nulls", "--drop-empty-rows drops them"),
+    "headers": Kind("headers_repeated", "lines that repeat the header are skipped", "--no-detect reads them as rows"),
+    "comments": Kind("comment_lines", "comment lines below the header are skipped", "--comment '' reads them as rows"),
     "markers": Kind(
-        "values_missing", "markers of missing values among numbers are null",
+        "values_missing", "missing-value markers among numbers are read as null",
         "name them with --null, or keep them with --type COLUMN=string",
     ),
     "respelled": Kind(
-        "numbers_respelled", "numbers behind the first MiB lose a plus, a trailing zero or digits",
+        "numbers_respelled", "numbers after the first MiB lose a plus sign, a trailing zero or digits",
         "if they are keys or codes, keep them with --type COLUMN=string",
     ),
 }  # fmt: skip
@@ -66,7 +66,7 @@ class CsvRows:
         self.columns = Columns([column.type for column in source.columns], msgspec.json.decode, formats)
         self._readers: dict[Header, CsvReader] = {}
         self._fields = 0  # of the file that was opened last
-        self._or_skip = "or leave the row out" + " with --skip-bad" * bool(source.spans)  # streams say how
+        self._or_skip = "or skip the row" + " with --skip-bad" * bool(source.spans)  # streams say how
 
     def open(self, fd: int, path: bytes, *, may_grow: bool = False) -> tuple[CsvReader, int] | None:
         """Returns a kernel that reads the file, and the offset of its first row; None: the file has no header (yet).
@@ -153,7 +153,7 @@ class CsvRows:
 
         skip = self._or_skip
         if fault == "not utf-8":
-            return f"name the encoding, such as --encoding cp1252, write {typed('binary')} to take the bytes, {skip}"
+            return f"give the encoding, such as --encoding cp1252, write {typed('binary')} to read bytes, {skip}"
         remedy = ""
         if fault == "other type" and (option := number_option(value)) and column.type not in ("date", "timestamp"):
             remedy = f"{option}{f' {typed(NUMBERS[1])}' * (column.type == 'int')} if it is a number, or "
@@ -163,7 +163,7 @@ class CsvRows:
             remedy = f"{remedy_for_time(column.name, column.type, value)}, or "
         elif column.type == "int" and fault != "zeros first":
             remedy = f"{typed('float')} if it is a number, or "
-        return f"write {remedy}{typed('string')} to take it as text, {skip}"
+        return f"write {remedy}{typed('string')} to read it as text, {skip}"
 
     def _remedy_for_row(self, fault: str, row: bytes, offset: int, header: Header, *, is_first: bool) -> str:
         form, skip = self._form, self._or_skip
@@ -172,14 +172,14 @@ class CsvRows:
         if fault in _QUOTES:
             if b"\\" + form.quote.encode() in row[: offset + 1] and not form.escape:
                 return f"if a backslash escapes quotes, write --escape '\\'; {skip}"
-            lazy = "" if form.lazy_quotes or fault == "open quote" else "--lazy-quotes to take stray ones as text, or "
+            lazy = "" if form.lazy_quotes or fault == "open quote" else "--lazy-quotes to read stray ones as text, or "
             return f"write {lazy}--quote '' if quotes have no meaning here; {skip}"
         if fault == "unnamed" or (fault == "many fields" and form.trailing):
             return f"name all columns, as in --skip-lines 1 --header a,b,c; {skip}"
         if other := hint(header.names, form):
             return f"{other.removeprefix(': ')}; {skip}"
         if fault == "few fields":
-            return f"take what it lacks as null with --fill, {skip}"
+            return f"fill missing fields with null using --fill, {skip}"
         if len(header.names) == 1 and re.match(rb"-?\d+,\d+\s", row) and form.delimiter == ",":
             return f"if that is a decimal comma, write --delimiter ';' --decimal ','; {skip}"
         title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " * is_first
@@ -234,7 +234,7 @@ def count_rows(fd: int, form: Csv, header: Header, at: int, stop: int, size: int
             return rows, at + done
         if not done:
             if len(buffer) >= ROW_MAX:
-                raise BadRecordError(f"a row of {len(buffer):,} bytes or more: byte {at}: is a quote never closed?")
+                raise BadRecordError(f"a row of {len(buffer):,} bytes or more: byte {at}: check for an unclosed quote")
             buffer += bytes(len(buffer))
         held -= done
         buffer[:held] = buffer[done : done + held]

@@ -133,11 +133,11 @@ def _value_of(column: Column, found: dict[str, str | None], path: bytes) -> Any:
         InputError: there is no such folder, or its name has a value of another type.
     """
     if column.name not in found:
-        raise InputError(f"no folder for column {column.name!r}: {shown(path)}: read the file apart")
+        raise InputError(f"no partition directory for column {column.name!r}: {shown(path)}: read the file separately")
     try:
         return value_of(found[column.name], column.type)
     except ValueError:
-        what = f"a folder whose value is not of type {column.type}: {shown(path)}, column {column.name}"
+        what = f"partition value is not of type {column.type}: {shown(path)}, column {column.name}"
         raise InputError(f"{what}: state its type as string") from None
 
 

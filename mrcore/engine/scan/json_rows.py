@@ -32,15 +32,15 @@ _DEPTH_MAX = 200
 _STRING = rb'"(?:[^"\\]++|\\.)*+"'
 
 _FAULTS = {
-    "structure": "a line that is no object of JSON",
-    "duplicate": "an object with a key twice",
-    "too deep": f"objects and arrays more than {_DEPTH_MAX} deep",
+    "structure": "a line that is not a JSON object",
+    "duplicate": "an object with a duplicate key",
+    "too deep": f"objects and arrays nested more than {_DEPTH_MAX} deep",
     "other type": "a value that is not of type {type}",
     "too large": "a number that does not fit type {type}",
     "inexact": "an integer with more digits than type {type} keeps",
     "not utf-8": "text that is not UTF-8",
-    "bad escape": "an escape that JSON does not have, or half of a surrogate pair",
-    "control": "a control character in a string, which JSON writes as an escape",
+    "bad escape": "an invalid JSON escape, or half of a surrogate pair",
+    "control": "an unescaped control character in a string",
 }
 
 
@@ -58,7 +58,7 @@ class JsonRows:
     def __init__(self, source: RowSource, memory: int = 1 << 32) -> None:
         assert isinstance(source.form, JsonLines)
         self._wanted, self._form, self._memory, self._path = source.columns, source.form, memory, b""
-        self._or_skip = "; or leave it out with --skip-bad (skip_bad=)" if source.spans else ""  # streams say more
+        self._or_skip = "; or skip it with --skip-bad (skip_bad=)" if source.spans else ""  # streams say more
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
         types = [column.type for column in columns]
         self.columns = Columns(types, json_decoder(source.form.nulls), formats_of(columns, source.form))
@@ -96,19 +96,19 @@ class JsonRows:
         if fault in ("other type", "too large", "inexact"):
             remedy = _remedy(column, fault, found) + self._or_skip
         elif fault == "duplicate":
-            remedy = f"take the last value with --duplicates last (duplicates='last'), or mend the line{self._or_skip}"
+            remedy = f"keep the last value with --duplicates last (duplicates='last'), or fix the line{self._or_skip}"
         else:
             start = max(reader.next, reader.fault_at - SHOWN_BYTES // 2)
-            found, remedy = self._reader.excerpt(start, SHOWN_BYTES).strip(), f"mend the line{self._or_skip}"
+            found, remedy = self._reader.excerpt(start, SHOWN_BYTES).strip(), f"fix the line{self._or_skip}"
             if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _PIECE, 0)):
-                remedy = "a file with an array, or with objects over several lines, is read only when it is complete: "
-                remedy += "read it without follow=True, or write an object in each line, as jq -c does"
+                remedy = "a file with an array or multi-line objects can be read only when it is complete: "
+                remedy += "read it without follow=True, or write one object per line, as jq -c does"
         cut = "..." * (len(found) > SHOWN_BYTES)
         return BadRecordError(f"{self.fault_of(reader)[1]}: {place}: {shown(found[:SHOWN_BYTES])}{cut}: {remedy}")
 
     def error_of(self, fd: int, span: Span, at: int, why: str) -> BadRecordError:
         """Returns what to say of the line at offset ``at``, one of whose values is no JSON."""
-        return BadRecordError(f"no JSON: {why}: {self._line(fd, span, at)}, byte {at}: mend the line{self._or_skip}")
+        return BadRecordError(f"not JSON: {why}: {self._line(fd, span, at)}, byte {at}: fix the line{self._or_skip}")
 
     def _column_of(self, reader: TextReader) -> Column:
         return self._wanted[reader.fault_column] if 0 <= reader.fault_column < len(self._wanted) else Column("", "")
@@ -165,7 +165,7 @@ def _remedy(column: Column, fault: str, value: bytes) -> str:
         made = []
     text = made if type(made) is str else value.decode(errors="replace")
     is_number = re.fullmatch(r"-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,2})?|NaN|-?Infinity", text, re.ASCII) is not None
-    as_text = f"write {state('string')} to take all values as text"
+    as_text = f"write {state('string')} to read all values as text"
     keeps = "" if column.numbers else f"{state('json')} to copy, group or join values of any type as they are"
     if fault == "inexact":
         return f"write {state('float')} to round it, or {keeps}"
@@ -175,14 +175,14 @@ def _remedy(column: Column, fault: str, value: bytes) -> str:
     if column.type in TIMES and type(made) is str and re.search(r"\d", text):
         return f"write {remedy_for_time(column.name, column.type, text)}, or {as_text}"
     if fault == "too large" or column.type not in (*NUMBERS, "bool", "string"):
-        return "JSON has bytes in base64: " * (column.type == "binary") + as_text
+        return "binary values in JSON are base64: " * (column.type == "binary") + as_text
     if column.type == "string":
         return f"{as_text}, or {keeps}"
     ways = [f"write {keeps}"] if keeps else []
     if type(made) not in (list, dict) and len(text) <= SHOWN_BYTES and text.isprintable():
         option = f"--null{'=' if text.startswith('-') else ' '}{shlex.quote(text)}"
         ways.insert(0, f"if it stands for a missing value, write {option} (nulls=[{text!r}])")
-    return "; or ".join(ways) or "mend the line"
+    return "; or ".join(ways) or "fix the line"
 
 
 def _without_copies(value: bytes, depth: int) -> bytes:

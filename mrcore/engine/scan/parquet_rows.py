@@ -187,7 +187,7 @@ class ParquetReader:
             if kind == "string":
                 what = f"text that is not UTF-8: {place}: state the type binary for the column, in a schema"
             elif kind in ("date", "timestamp"):
-                what = f"a time outside of the years 1 to 9999: {place}: leave the column out with select()"
+                what = f"a time outside the years 1 to 9999: {place}: drop the column with select()"
             else:
                 wide = kind.replace("(", "(38,")
                 what = f"a decimal of more than 18 digits: {place}: state its type as {wide} or float, in a schema"

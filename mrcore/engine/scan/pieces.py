@@ -146,7 +146,7 @@ class Piece(NamedTuple):
             start, stop, rows, mark = _NUMBERS.unpack(data)
             if mark == _MARK and start <= stop and rows >= -1:
                 return cls(start, stop, rows)
-        raise CorruptionError(f"damaged piece of an unpacked input: {shown(path)}: run the job again")
+        raise CorruptionError(f"corrupt piece of a decompressed input: {shown(path)}: run the job again")
 
 
 class PieceCutter:

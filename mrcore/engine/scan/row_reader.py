@@ -118,7 +118,7 @@ class RowReader:
                 if self.skipped >= self._source.skips:
                     raise files.error_of(*self._open, at, str(error)) from None
                 start = at - self._base
-                self._note(start, self._reader.next, start, "", f"no JSON: {error}")
+                self._note(start, self._reader.next, start, "", f"not JSON: {error}")
                 self.skipped += 1
         return rows, kept
 
@@ -300,8 +300,8 @@ class RowReader:
         if len(self._buffer) > self._memory // ROW_SHARE:
             raise BudgetError(
                 f"a row of {len(self._buffer):,} bytes or more: {shown(span.path)}, byte {at}: a task has "
-                f"{self._memory:,} bytes of memory, and only a row of an {ROW_SHARE}th surely fits: raise --memory, "
-                "or lower -j"
+                f"{self._memory:,} bytes of memory, and rows are only guaranteed to fit up to 1/{ROW_SHARE} of it: "
+                "raise --memory, or lower -j"
             )
         self._buffer += bytes(len(self._buffer))
 

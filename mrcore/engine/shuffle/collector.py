@@ -135,7 +135,7 @@ class Collector:
         assert self.shuffle.place is not None
         place = self.shuffle.place(key, partitions)
         if not hasattr(place, "__index__"):  # bool and NumPy's ints have it too
-            raise TypeError(f"the partition of a key is an int, not {type(place).__name__}")
+            raise TypeError(f"the partition of a key must be an int, got {type(place).__name__}")
         return operator.index(place)
 
     def flush_table(self) -> None:
@@ -273,7 +273,7 @@ def value_of(pair: Any, key: Any) -> Any:
         raise TypeError(f"combine() yielded {type(pair).__name__}: yield (key, value) pairs")
     if pair[0] != key or type(pair[0]) is not type(key):
         raise ValueError(
-            f"combine() yielded the key {shown_value(pair[0])} in the group of {shown_value(key)}: "
-            "a combiner keeps the key"
+            f"combine() yielded the key {shown_value(pair[0])} in the group of {shown_value(key)}: a combiner must "
+            "keep the key"
         )
     return pair[1]

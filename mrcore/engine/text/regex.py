@@ -36,8 +36,8 @@ def compile_tokens(pattern: str) -> re.Pattern[bytes]:
         raise UsageError(f"not a regular expression: {pattern!r}: {error}: see Python's re module") from error
     if found.groups > 1:
         raise UsageError(
-            f"a regular expression with {found.groups} groups: {pattern!r}: a word is what one group matches, or the "
-            "whole match: write (?:...) for the groups that only hold together"
+            f"a regular expression with {found.groups} groups: {pattern!r}: a word is the match of one group, or the "
+            "whole match: use (?:...) for non-capturing groups"
         )
     return found
 

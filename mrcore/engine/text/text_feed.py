@@ -201,5 +201,5 @@ def too_long(path: bytes, error: TokenTooLong, feed: KeyFeed) -> BudgetError:
     memory, fits = feed.sink.memory, feed.sink.memory // feed.sink.key_share
     return BudgetError(
         f"a {feed.unit} of {error.size:,} bytes or more: {shown(path)}, byte {error.at}: a task has {memory:,} bytes "
-        f"of memory, and only a {feed.unit} of up to {fits:,} surely fits: raise --memory, or lower -j"
+        f"of memory, and only a {feed.unit} of up to {fits:,} is guaranteed to fit: raise --memory, or lower -j"
     )

@@ -286,4 +286,4 @@ def _file_parts(file: io.IOBase) -> Any:
             return getattr, (sys, name)
     if isinstance(file, io.StringIO | io.BytesIO):
         return NotImplemented
-    raise pickle.PicklingError("an open file does not travel")
+    raise pickle.PicklingError("an open file cannot be sent to a worker")

@@ -57,7 +57,7 @@ def differences(libraries: Iterable[Library]) -> Iterator[tuple[str, str, str]]:
 
 def warning(name: str, sent: str, found: str, where: str) -> str:
     """Returns the line that tells the user of a difference."""
-    what = f"{name} is version {found} on {where}, but {sent} where the job was sent from"
+    what = f"{name} is version {found} on {where}, but {sent} where the job was submitted"
     return f"{WARNING}{shown(what)}: results may differ: install the same version"
 
 

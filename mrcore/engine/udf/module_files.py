@@ -61,7 +61,7 @@ class _Loader(SourceFileLoader):
         self.check = xxh3_128_hexdigest(self.get_data(path))
         if self._finder.expected.get(path, self.check) != self.check:
             raise SerializationError(
-                f"a module was edited after the job had begun: {shown(path)}: run the job again, all of it"
+                f"a module was edited after the job started: {shown(path)}: rerun the whole job"
             )
         return super().get_code(fullname)
 

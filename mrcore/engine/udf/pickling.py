@@ -88,12 +88,12 @@ def load_program(data: bytes) -> Any:
         raise
     except ModuleNotFoundError as error:
         raise SerializationError(
-            f"a module of the job is missing in the worker: {error.name}: put it beside the job's file, or install it"
+            f"a module of the job is missing in the worker: {error.name}: put it next to the job's file, or install it"
         ) from error
     except Exception as error:
         raise SerializationError(
-            f"the job does not load in the worker: {type(error).__name__}: {shown(str(error))}: "
-            "do at call time what an import or __setstate__ of it does"
+            f"the worker cannot load the job: {type(error).__name__}: {shown(str(error))}: move the failing code from "
+            "the import or __setstate__ into the function"
         ) from error
 
 
@@ -206,8 +206,8 @@ def _dump_by_value(value: object, name: str, sent: dict[str, Any] | None = None,
         where, kind = _culprit(value)
         what = f"{name}{where}" if where else name
         raise SerializationError(
-            f"cannot be pickled: {what}, of type {kind}: {type(error).__name__}: {shown(str(error))}: "
-            "make it inside setup() or the function that uses it"
+            f"cannot be pickled: {what}, of type {kind}: {type(error).__name__}: {shown(str(error))}: create it inside "
+            "setup() or the function that uses it"
         ) from error
     return data
 

@@ -98,13 +98,13 @@ class UserErrors:
                     "raise --memory, lower -j, or yield smaller values"
                 ) from None
             case MemoryError():
-                text = "out of memory in the job's own code"
-                remedy = "say more in resources" if others_limit() else "lower -j"
-                raise _wrapped(error, text, where, record, f"{remedy}, or hold less at a time") from error
+                text = "out of memory in user code"
+                remedy = "request more in resources" if others_limit() else "lower -j"
+                raise _wrapped(error, text, where, record, f"{remedy}, or keep less in memory") from error
             case OSError(errno=errno.ENOSPC | errno.EDQUOT):  # no fault of the record, and none to try again
-                raise DiskFullError(f"no space left for the job's own code: {_said(error)}: {where()}") from error
+                raise DiskFullError(f"no space left for user code: {_said(error)}: {where()}") from error
             case SystemExit():
-                what = f"the job's own code called exit({shown_value(error.code)})"
+                what = f"user code called exit({shown_value(error.code)})"
                 raise _wrapped(error, what, where, record) from error
             case _:
                 raise _wrapped(error, _said(error), where, record, _remedy(error)) from error
@@ -139,7 +139,7 @@ def set_up(setup: Callable[[Any], Any] | None, ctx: Context) -> None:
     """
     made = None if setup is None else setup(ctx)
     if isinstance(made, types.GeneratorType | types.CoroutineType | types.AsyncGeneratorType):
-        raise YieldError("setup() yields or awaits, which nothing here does for it: yield in map() or teardown()")
+        raise YieldError("setup() cannot yield or await: yield in map() or teardown()")
 
 
 def leave_if_forked(own: int, error: BaseException | None = None) -> None:
@@ -172,7 +172,7 @@ def _said(error: BaseException) -> str:
     except BaseException as raised:  # raised by its own __str__, perhaps SystemExit
         if _is_to_stop(raised):
             raise
-        text = "(it has no text)"
+        text = "(no message)"
     if text.strip():
         return f"{name}: {text}"
     last = _traceback_of(error)

@@ -97,7 +97,7 @@ class TokensOf:
             return [token.decode() for token in self._split(element.encode())]
         if isinstance(element, bytes):
             return self._split(element)
-        raise TypeError(f"words, n-grams and lines are of text, not of a {type(element).__name__}: make it str")
+        raise TypeError(f"words, n-grams and lines need text, got {type(element).__name__}: convert it to str")
 
 
 def _splitter(keys: KeyExtraction) -> Callable[[bytes], list[bytes]]:
@@ -156,7 +156,7 @@ def _rank(pair: tuple[Any, Any]) -> tuple[Any, Any]:
     key, number = pair
     if not isinstance(number, int | float) or number != number:
         what = "NaN" if isinstance(number, float) else f"a {type(number).__name__}"
-        raise TypeError(f"top() is by numbers, and {key!r} has {what}")
+        raise TypeError(f"top() ranks by numbers, but {key!r} has {what}")
     return -number, key
 
 

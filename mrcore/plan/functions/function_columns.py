@@ -86,7 +86,7 @@ class FunctionColumns(RowMaker):
 class _Returned(Named):
     """Checks what functions have returned."""
 
-    remedy = "have the function return such a value or None, or state another type behind its ->"
+    remedy = "return such a value or None, or change the function's return annotation"
 
 
 def with_functions(rows: Node, made: tuple[tuple[str, Function | Expression], ...], keeps: bool) -> Node:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     Columns = tuple[tuple[str, str], ...]  # names and types
 
-OTHER_ENCODING = "name another encoding, or leave it out and take bytes"
+OTHER_ENCODING = "give another encoding, or omit it to read bytes"
 NULL = rb"\N"
 LINES_AT_ONCE = 8192
 _NAMES = {b"t": b"\t", b"n": b"\n", b"r": b"\r"}

@@ -144,7 +144,7 @@ class CsvLine:
         if len(row) > len(self.names):
             other = next(key for key in row if key not in self.names)
             remedy = f"state its type when the files are read, as in --type {other}=string"
-            raise ValueError(f"a row has a key that is no column: {other!r}: {remedy}")
+            raise ValueError(f"a row has a key that is not a column: {other!r}: {remedy}")
         return encode_row([row[name] for name in self.names], self.delimiter)
 
 
@@ -211,7 +211,7 @@ def _decoded(value: bytes) -> str:
         return value.decode()
     except UnicodeDecodeError:
         remedy = "name the columns, as named(data=bytes), and they will be base64"
-        raise TypeError(f"JSON has no bytes that are not UTF-8: {value[:SHOWN_MAX]!r}: {remedy}") from None
+        raise TypeError(f"JSON cannot hold bytes that are not UTF-8: {value[:SHOWN_MAX]!r}: {remedy}") from None
 
 
 def _text_of(of_bytes: Callable[[bytes], str], value: Any) -> str:
@@ -219,7 +219,7 @@ def _text_of(of_bytes: Callable[[bytes], str], value: Any) -> str:
         return of_bytes(value)
     if type(value).__name__ == "UUID":
         return str(value)
-    raise TypeError(f"JSON has no {type(value).__name__}: {value!r}: make it a str or a number")
+    raise TypeError(f"JSON cannot hold {type(value).__name__}: {value!r}: convert it to a str or a number")
 
 
 _json_text, _row_text = [json_encoder(functools.partial(_text_of, one)) for one in (_decoded, text_in_json)]
@@ -288,7 +288,7 @@ class RowOfGroup(Several):
             made[one.name] = found = maker.result(stored) if stored else one.definition.empty_result()
             is_large = (type(found) is int and abs(found) > INT_MAX) or (type(found) is Decimal and not counted(found))
             if is_large and one.column not in self.wide:
-                raise OverflowError(f"a sum left the range of int64: {one.name}: read its column as floats")
+                raise OverflowError(f"a sum overflowed int64: {one.name}: read its column as floats")
         return made
 
     def __repr__(self) -> str:

@@ -48,7 +48,7 @@ def _parsed(parse: Callable[[bytes], Any], kind: str) -> Callable[[str], Any]:
         except ValueError:
             return None
         except OverflowError:
-            raise OverflowError(f"a number beyond the range of {kind}: {text[:SHOWN_MAX]}: read it as text") from None
+            raise OverflowError(f"a number out of range for {kind}: {text[:SHOWN_MAX]}: read it as text") from None
 
     return read
 
@@ -63,8 +63,8 @@ def compiled_pattern(pattern: object) -> re.Pattern[str]:
         if isinstance(pattern, str):
             return re.compile(pattern)
     except re.error as error:
-        raise UsageError(f"extract({pattern!r}): no regular expression: {error}") from None
-    raise UsageError(f"extract({pattern!r}): a regular expression is a str")
+        raise UsageError(f"extract({pattern!r}): invalid regular expression: {error}") from None
+    raise UsageError(f"extract({pattern!r}): the pattern must be a str")
 
 
 def _reader_of(kind: str) -> Callable[[str], Any]:
@@ -95,7 +95,7 @@ class Extracted(RowMaker):
         for name, kind in types.items():
             if name not in names:
                 near = did_you_mean(name, names)
-                raise UsageError(f"a type for no group: {name!r}{near}: there are {', '.join(names)}")
+                raise UsageError(f"type for unknown group: {name!r}{near}: the groups are {', '.join(names)}")
             check_type(split_type(kind)[0])
         self.pattern, self.types, self._search = pattern, dict(types), compiled.search
         self.columns = tuple([Column(name, split_type(types.get(name, "string"))[0]) for name in names])
@@ -128,7 +128,7 @@ class Named(RowMaker):
     """Makes a row of an element: of its parts in their order, of a dict by name, or of one column the whole element."""
 
     columns: tuple[Column, ...]
-    remedy = "say so with another type, or change it in a function before"
+    remedy = "declare another type, or convert it in an earlier function"
 
     def __init__(self, columns: tuple[Column, ...]) -> None:
         self.columns = columns
@@ -146,13 +146,13 @@ class Named(RowMaker):
         else:
             parts = (element,) if len(self._parts) == 1 else element
             if not isinstance(parts, tuple | list) or len(parts) != len(self._parts):
-                raise TypeError(f"{len(self._parts)} names, and an element of other parts: {_shown(element)}")
+                raise TypeError(f"{len(self._parts)} names, but an element of a different length: {_shown(element)}")
         row = {}
         for (column, kind, take), value in zip(self._parts, parts, strict=True):
             if value is not None and type(value) is not kind:
                 value = self._taken(take, column, value)
             if kind is int and value is not None and not -INT_MAX - 1 <= value <= INT_MAX:
-                raise OverflowError(f"{column.name!r} is an int beyond int64: {value}: let it be a float")
+                raise OverflowError(f"{column.name!r} is out of int64 range: {value}: declare it as float")
             row[column.name] = value
         return row
 
@@ -160,7 +160,7 @@ class Named(RowMaker):
         try:
             return take(value)
         except (TypeError, ValueError):
-            said = f"{column.name!r} is to be {column.type}, and is {_shown(value)}"
+            said = f"{column.name!r} must be {column.type}, got {_shown(value)}"
             raise TypeError(f"{said}: {self.remedy}") from None
 
 

@@ -25,15 +25,15 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
             lines += _show_native(stage, index, sizing)
     here = f"{sizing.workers or 'none: in this process'}"
     lines.append(f"workers    {'those of the cluster' if is_elsewhere else here}")
-    beside = "" if sizing.tmp_estimate is not None else " beside what the functions hold"
+    beside = "" if sizing.tmp_estimate is not None else " plus what user functions hold"
     lines.append(
-        f"memory     at most {show_size(sizing.memory)}{beside}, {show_size(sizing.share)} a task; "
-        f"it would run with {show_size(sizing.memory_least)}"
+        f"memory     at most {show_size(sizing.memory)}{beside}, {show_size(sizing.share)} per task; the minimum is "
+        f"{show_size(sizing.memory_least)}"
     )
     limit = "no limit" if sizing.tmp_limit is None else f"limit {show_size(sizing.tmp_limit)}"
-    most = "as many bytes of intermediate files as the functions make"
+    most = "intermediate files of unknown size, depending on user functions"
     if sizing.tmp_estimate is not None:
-        unknown = " beside the streams" if sizing.has_streams else ""
+        unknown = " plus those for streams" if sizing.has_streams else ""
         most = f"at most {show_size(sizing.tmp_estimate)} of intermediate files{unknown}"
     lines.append(f"tmp        {most}, {limit}")
     return "\n".join(lines)
@@ -47,11 +47,11 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
         more = f", {streams} streams" if streams else ""
         lines.append(f"input      {files:,} files, {sizing.input_bytes:,} bytes{more}")
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
-    lines += [f"input      {len(found.items):,} items of the program" for found in items]
+    lines += [f"input      {len(found.items):,} in-memory items" for found in items]
     for (index, number), splits in sizing.splits.items():
         read = graph.stages[index].sources[number].read
         assert isinstance(read, Files)
-        size = f"{splits.split_bytes:,} bytes each at most" if splits.split_bytes else "one a file"
+        size = f"at most {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         made = _show_made(graph.stages[index])
         lines.append(f"map        {len(splits.tasks):,} tasks, {size}: {_show_files(read)}{made}")
     return lines
@@ -69,7 +69,7 @@ def _show_made(stage: Stage) -> str:
     if stage.grouping is not None:
         return ", grouped"
     if stage.exchange is None or stage.fold is None:
-        return ", how many"
+        return ", distinct count"
     if stage.is_sketched:
         return ", sketched (HyperLogLog)"
     return ", with the files they are in" if isinstance(stage.fold.aggregate, Postings) else ", counted"

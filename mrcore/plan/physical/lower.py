@@ -441,7 +441,7 @@ class _Lowering:
 def _check_depth(stage: Stage) -> None:
     for chain in (stage.after, *[source.chain for source in stage.sources]):
         if sum(call.kind in ("flat_map", "map_record") for call in chain.calls) > FLAT_MAPS_MAX:
-            raise UsageError(f"more than {FLAT_MAPS_MAX:,} flat_map() steps in a row: call checkpoint() between them")
+            raise UsageError(f"more than {FLAT_MAPS_MAX:,} chained flat_map() calls: call checkpoint() between them")
 
 
 def _is_nested(stage: OpenStage) -> bool:

@@ -37,7 +37,7 @@ COLUMN_BYTES = 17 << 10  # of a batch
 COLUMNS_FREE = 1000  # that a task may read before their batch counts
 CALL_BYTES, VALUE_BYTES = 2 << 10, 200  # objects for an operation and for a value of a set, in both tiers
 TEXT_COPIES = 8  # of a set, in messages, specs and programs
-LEFT_ROWS = "rows that native code does not know"
+LEFT_ROWS = "rows that native code cannot process"
 """Why a stage needs functions although native code does its work: :mod:`mrcore.engine.rows.row_output` has such rows.
 """
 
@@ -285,7 +285,7 @@ def why_python(stage: Stage) -> str:
         return f"text in {texts[0].encoding} is decoded"
     if all(doing_of(stage, source) for source in stage.sources):
         is_taken_over = stage.exchange is None or merging_of(stage) is not None
-        return LEFT_ROWS if is_taken_over else "its reduce tasks make Python objects"
+        return LEFT_ROWS if is_taken_over else "its reduce tasks create Python objects"
     reasons = map(_why_left, stage.sources) if isinstance(stage.emit, Lines) else ()
     return next(filter(None, reasons), "its elements are Python objects")
 

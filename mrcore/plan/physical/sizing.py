@@ -165,8 +165,8 @@ def _check_streams(splits: dict[tuple[int, int], Splits]) -> None:
         for source in found.inputs:
             if source.is_stream and read.setdefault(source.path, at) != at:
                 raise UsageError(
-                    f"a stream can be read once: {shown(source.path)}: give it as a file, "
-                    "or call checkpoint() on what several steps read"
+                    f"a pipe can be read only once: {shown(source.path)}: save it as a file, or call checkpoint() on "
+                    "the dataset that is read several times"
                 )
 
 
@@ -240,8 +240,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     workers, is_native = sizing.workers, all(stage.is_native for stage in graph.stages)
     if not workers and options.task.memory is not None and not is_native:
         raise UsageError(
-            "memory of a task cannot be limited without a worker process: "
-            "run it with workers, or leave memory out of resources"
+            "a task's memory can be limited only in a worker process: run with workers, or remove memory from resources"
         )
     if workers:
         workers = min(workers, most_workers(options, memory))

@@ -523,7 +523,7 @@ class StreamWorker:
                     outputs += stage_rows(rows, self._settings.staged, name, self._output, ahead=self._ahead)
                 except OverflowError as error:
                     raise MrcoreError(
-                        f"a sum left the range of int64: epoch {epoch}: start over with a new state and output, and "
+                        f"a sum overflowed int64: epoch {epoch}: start over with a new state and output, and "
                         "apply cast(float) to the column"
                     ) from error
         outputs += self._added.take_outputs() if self._added else ()

@@ -178,7 +178,7 @@ def test_correlations_of_pairs_in_any_grouping():
     straight = [(value, 3 - 2 * value) for value in range(5)]
     assert (aggregated(mr.Corr(), straight), aggregated(mr.Corr(), [(1, 2), (1, 3)])) == (-1.0, None)
     assert math.isnan(aggregated(mr.Corr(), [(1, 2), (math.inf, 3)]))
-    with pytest.raises(YieldError, match="Corr of a value of type str"):
+    with pytest.raises(YieldError, match="Corr needs numbers, got str"):
         aggregated(mr.Corr(), [("a", 1)])
 
 
@@ -269,7 +269,7 @@ def test_least_and_largest_of_what_is_no_number():
 @each("aggregate", [mr.Sum(), mr.Mean()])
 @each("values", [["a"], [1, None], [1, "a"], [(1,)], [1j]])
 def test_what_cannot_be_added_is_refused_by_its_type(aggregate, values):
-    with pytest.raises(YieldError, match=f"of a value of type {type(values[-1]).__name__}"):
+    with pytest.raises(YieldError, match=f"needs (ints or floats|numbers), got {type(values[-1]).__name__}"):
         aggregated(aggregate, values)
 
 
@@ -296,17 +296,17 @@ def test_a_zero_that_is_no_function_is_not_shared():
 
 
 @each(("made", "said"), [
-    (lambda: mr.TopK(0), "TopK of 0: write 1 or more"), (lambda: check_aggregate(mr.Sum), "write mr.Sum()"),
-    (lambda: check_aggregate(sum), "not an aggregate: <built-in function sum>: write mr.Sum()"),
+    (lambda: mr.TopK(0), "TopK with k=0: use 1 or more"), (lambda: check_aggregate(mr.Sum), "write mr.Sum()"),
+    (lambda: check_aggregate(sum), "not an aggregate: <built-in function sum>: use a built-in"),
     (lambda: mr.Aggregate(0, 1, max), "Aggregate(add=...) is not a function: 1"),
     (lambda: mr.Aggregate(0, max, None), "Aggregate(merge=...) is not a function: None"),
     (lambda: mr.Quantile(1.5), "Quantile at 1.5: write a number from 0 to 1"),
-    (lambda: mr.Quantile(0.5, interpolate=True, approx=True), "an estimate has no neighbours: leave one out"),
+    (lambda: mr.Quantile(0.5, interpolate=True, approx=True), "an estimate cannot be interpolated: remove one"),
     (lambda: mr.Quantile(2, approx=True), "Quantile at 2: write a number from 0 to 1"),
-    (lambda: mr.Quantile("v"), "Quantile at None"), (lambda: mr.top_k("v"), "TopK of None: write 1 or more"),
-    (lambda: mr.TopK("v", 2, key=abs), "make a column of it with with_columns()"),
+    (lambda: mr.Quantile("v"), "Quantile at None"), (lambda: mr.top_k("v"), "TopK with k=None: use 1 or more"),
+    (lambda: mr.TopK("v", 2, key=abs), "compute a column with with_columns()"),
     (lambda: mr.corr("v"), "write mr.corr('v', 'another')"),
-    (lambda: check_aggregate(mr.median("v")), "leave the column away"),
+    (lambda: check_aggregate(mr.median("v")), "remove the column"),
 ])  # fmt: skip
 def test_what_is_no_aggregate_is_refused(made, said):
     with pytest.raises(UsageError) as caught:
@@ -375,5 +375,5 @@ def test_the_engine_calls_what_a_class_of_the_users_replaces(aggregate, result):
 @pytest.mark.parametrize("value", [(math.nan, 1), (0.5, [math.nan])])
 def test_nan_inside_a_tuple_is_refused_by_all_that_order_values(aggregate, value):
     pairs = mr.from_items([(1.0, 2), value, (0.25, 3)]).map(lambda one: ("key", one))
-    with pytest.raises(mr.UserCodeError, match="of NaN, which has no place in an order"):
+    with pytest.raises(mr.UserCodeError, match="of NaN, which cannot be ordered"):
         pairs.reduce_by_key(aggregate).collect(mr.Inline())

@@ -136,7 +136,7 @@ def test_functions_keep_one_state_of_many_rows():
 
 @each("value", ["1", None, b"1", (1,), 1j])
 def test_what_is_no_number_is_refused(value):
-    with pytest.raises(YieldError, match=f"of a value of type {type(value).__name__}: it takes numbers"):
+    with pytest.raises(YieldError, match=f"needs numbers, got {type(value).__name__}"):
         mr.Quantile(0.5, approx=True).fold([1, value])
 
 

@@ -84,7 +84,7 @@ def test_bytes_of_a_class_are_the_same_in_another_process(tmp_path):
 
 @each(("module", "name"), [("nowhere_at_all", "X"), ("os", "nothing"), ("os", "path.nothing")])
 def test_a_name_that_is_not_here_is_said(module, name):
-    with pytest.raises(SerializationError, match=f"there is no {name} in a module {module}"):
+    with pytest.raises(SerializationError, match=f"there is no {name} in module {module}"):
         find_named(module, name)
 
 

@@ -87,13 +87,13 @@ def test_a_row_too_long_for_the_memory_is_named(tmp_path):
 
 
 @pytest.mark.parametrize(("row", "message"), [
-    (b"3\n", "a row of fewer fields than the 2 of the header: .*x.csv, row 3, byte 20"),
-    (b"3,b,c\n", "a row of more fields than the 2 of the header: .*x.csv, row 3, byte 22: '3,b,c': name more columns"),
+    (b"3\n", "a row with fewer fields than the 2 of the header: .*x.csv, row 3, byte 20"),
+    (b"3,b,c\n", "row with more fields than the 2 of the header: .*x.csv, row 3, byte 22: '3,b,c': name more columns"),
     (b'3,b"c\n', "a quote inside a field that is not quoted: .*x.csv, row 3, byte 22: .*--quote ''"),
-    (b'3,"b"c\n', "something behind the closing quote of a field: .*x.csv, row 3, byte 24"),
+    (b'3,"b"c\n', "text after the closing quote of a field: .*x.csv, row 3, byte 24"),
     (b"x,b\n", "not a number of type int: .*x.csv, row 3, byte 19, column n: 'x': .*--type n=string"),
-    (b"007,b\n", "a number with a plus or zeros in front, which would be lost: .*x.csv, row 3, byte 19, column n"),
-    (b"3,\xff\n", "text that is not UTF-8: .*x.csv, row 3, byte 21, column text: .*: name the encoding"),
+    (b"007,b\n", "a number with a plus sign or leading zeros, which would be lost: .*x.csv, row 3, byte 19, column n"),
+    (b"3,\xff\n", "text that is not UTF-8: .*x.csv, row 3, byte 21, column text: .*: give the encoding"),
 ])  # fmt: skip
 def test_a_faulty_row_is_named_or_left_out(tmp_path, row, message):
     path = os.fsencode(tmp_path / "x.csv")

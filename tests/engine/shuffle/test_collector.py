@@ -178,7 +178,7 @@ def test_a_function_chooses_the_partition(path):
 
 def test_a_partition_that_is_no_int_is_refused(path):
     for place in ("1", 1.0, None):
-        with pytest.raises(TypeError, match=f"an int, not {type(place).__name__}"):
+        with pytest.raises(TypeError, match=f"an int, got {type(place).__name__}"):
             Taken(path, Shuffle(place=lambda key, parts, place=place: place), [("a", 1)], partitions=2)
 
 
@@ -204,6 +204,6 @@ def test_what_a_combiner_yields_is_a_pair(pair):
 
 @each("key", ["b", b"a", 1, ("a",)])
 def test_a_combiner_keeps_the_key(key):
-    with pytest.raises(ValueError, match="a combiner keeps the key"):
+    with pytest.raises(ValueError, match="a combiner must keep the key"):
         value_of((key, 1), "a")
     assert value_of(("a", 1), "a") == 1

@@ -98,5 +98,5 @@ def test_what_does_not_parse_is_refused_by_its_text(pattern):
 
 @each("pattern", ["(a)(b)", "((a)b)", "(?P<x>a)|(?P<y>b)", "(a)?(?=(b))"])
 def test_several_groups_are_refused_with_the_way_to_write_them(pattern):
-    with pytest.raises(UsageError, match=r"2 groups.*write \(\?:\.\.\.\)"):
+    with pytest.raises(UsageError, match=r"2 groups.*use \(\?:\.\.\.\)"):
         compile_tokens(pattern)

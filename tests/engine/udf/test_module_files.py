@@ -53,7 +53,7 @@ def test_a_worker_names_the_file_that_differs(folder, name):
     assert load(name)[0].X == 1
     del sys.modules[name]
     path.write_text("X = 2\n")
-    with pytest.raises(SerializationError, match=rf"edited after the job had begun: {path}: run the job again"):
+    with pytest.raises(SerializationError, match=rf"edited after the job started: {path}: rerun the whole job"):
         load(name)
     expect({})
     assert load(name)[0].X == 2

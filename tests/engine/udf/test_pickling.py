@@ -67,7 +67,7 @@ def test_the_attribute_that_cannot_travel_is_named(where):
             dump(CULPRITS[where])
         said = str(caught.value)
         assert said.startswith("cannot be pickled: ") and f"{where}, of type _thread.lock: TypeError: " in said
-        assert said.endswith(": make it inside setup() or the function that uses it")
+        assert said.endswith(": create it inside setup() or the function that uses it")
 
 
 def test_a_global_of_a_function_that_travels_by_value_is_named():
@@ -112,7 +112,7 @@ def test_a_module_that_is_missing_is_named(tmp_path, monkeypatch):
         del sys.modules["beside_only"]
         assert load_program(data).steps[0][1](2) == 4
         del sys.modules["beside_only"]
-    with pytest.raises(SerializationError, match="missing in the worker: beside_only: put it beside the job's file"):
+    with pytest.raises(SerializationError, match="missing in the worker: beside_only: put it next to the job's file"):
         load_program(data)
 
 

@@ -70,8 +70,8 @@ def test_an_exception_without_any_frame_of_the_users():
 
 
 @each(("raised", "said"), [
-    (SystemExit(3), "the job's own code called exit(3)"), (SystemExit("text"), "called exit('text')"),
-    (BaseException("b"), "BaseException: b"), (MemoryError(), "out of memory in the job's own code"),
+    (SystemExit(3), "user code called exit(3)"), (SystemExit("text"), "called exit('text')"),
+    (BaseException("b"), "BaseException: b"), (MemoryError(), "out of memory in user code"),
     (StopIteration(1), "StopIteration: 1"), (GeneratorExit(2), "GeneratorExit: 2: in"),
     (ValueError("x" * 5000), "ValueError: " + "x" * 500 + ": in"),
     (ValueError("a\nb\0\udc80"), r"ValueError: a\nb\x00\udc80: in"),
@@ -124,7 +124,7 @@ def test_an_exception_that_cannot_be_formatted_still_has_its_place():
         raise Odd
 
     error = failed(function, 1)
-    assert str(error).startswith("Odd: (it has no text): in, byte 5")
+    assert str(error).startswith("Odd: (no message): in, byte 5")
     assert "in function" in user_traceback(error.__cause__)
 
 

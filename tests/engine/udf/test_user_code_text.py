@@ -47,7 +47,7 @@ def test_one_without_a_text_says_where_it_was_raised(error):
 
 
 @pytest.mark.parametrize(("error", "text"), [
-    (ExitsAsText(), "ExitsAsText: (it has no text): here: see its traceback"),
+    (ExitsAsText(), "ExitsAsText: (no message): here: see its traceback"),
     (TracebackRaises("x"), "TracebackRaises: x: here: see its traceback"),
     (OfOurs("mine"), "OfOurs: mine: here: see its traceback"),
     (OfUsage("mine"), "OfUsage: mine: here: see its traceback"),

@@ -152,7 +152,7 @@ def test_items_need_no_input():
     (KeyExtraction(n_min=0, n_max=0), "n-grams out of range: 0 to 0: write 1 to 64"),
     (KeyExtraction(n_min=3, n_max=2), "3 to 2"),
     (KeyExtraction(n_max=65), "1 to 65"), (KeyExtraction(n_min=-1), "-1 to 1"),
-    (KeyExtraction("lines", n_max=2), "n-grams of lines"),
+    (KeyExtraction("lines", n_max=2), "n-grams need words"),
 ])  # fmt: skip
 def test_keys_that_do_not_exist(make, keys, said):
     with pytest.raises(UsageError, match=said):
@@ -171,7 +171,7 @@ def test_selections_that_make_no_sense(job, said):
 
 @each(("options", "said"), [
     ({"workers": -1}, "workers out of range: -1: write 0 to 1024"), ({"workers": 1025}, "workers out of range"),
-    ({"task": TaskResources(cpu=0)}, "processors out of range"), ({"task": TaskResources(0)}, "memory out of range"),
+    ({"task": TaskResources(cpu=0)}, "CPUs out of range"), ({"task": TaskResources(0)}, "memory out of range"),
 ])  # fmt: skip
 def test_options_that_make_no_sense(options, said):
     with pytest.raises(UsageError, match=said):
@@ -198,7 +198,7 @@ def test_missing_input_is_found_before_memory_is_thought_of(tmp_path):
 
 
 def test_the_memory_of_a_function_can_only_be_limited_in_a_worker(source):
-    with pytest.raises(UsageError, match="cannot be limited without a worker"):
+    with pytest.raises(UsageError, match="can be limited only in a worker"):
         size(of_lines(source).plan, Options(0, task=TaskResources(GIB)))
 
 
@@ -276,13 +276,13 @@ def test_it_says_what_will_be_done(source):
     lines = show_sizing(graph, size_graph(graph, Options(2, 0, memory=GIB))).splitlines()
     assert lines == [
         "input      5 files, 25,000 bytes, 1 streams",
-        "map        6 tasks, one a file: 1-3-grams (ascii, lower), across lines, counted",
+        "map        6 tasks, one per file: 1-3-grams (ascii, lower), across lines, counted",
         "shuffle    5 partitions by key hash: sorted runs on disk",
         "reduce     5 tasks: merge, add, count >= 2",
         "workers    2",
         *lines[5:],
     ]
-    assert lines[5].startswith("memory     at most 1GiB, 512MiB a task; it would run with ")
+    assert lines[5].startswith("memory     at most 1GiB, 512MiB per task; the minimum is ")
     assert lines[6].startswith("tmp        at most ")
     assert lines[6].endswith(" of intermediate files beside the streams, no limit")
 

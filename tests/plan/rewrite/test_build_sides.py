@@ -22,7 +22,7 @@ def test_the_side_with_fewer_bytes_goes_first(tmp_path):
         (tmp_path / f"{name}.csv").write_text("k,v\n" + "".join(f"{number},{number}\n" for number in range(rows)))
     few, many = mr.read_csv(tmp_path / "few.csv"), mr.read_csv(tmp_path / "many.csv")
     both = few.where(col("v") > 5).join(many.where(col("v") > 5), "k").explain()
-    assert both.index("shuffled for") < both.index("shuffled there")
+    assert both.index("shuffled for") < both.index("already shuffled")
     first = both.partition("stage 1")[0].rpartition("map")[2]
     assert "few.csv" in both and "k int, v int" in first
     assert "shuffled" not in few.join(many, "k").explain()

@@ -76,7 +76,7 @@ def test_functions_that_do_nothing_are_refused(tmp_path):
         pass
 
     rows = clicks(tmp_path, follow=True)
-    with pytest.raises(mr.UsageError, match="yields or awaits"):
+    with pytest.raises(mr.UsageError, match="generator or an async function"):
         rows.submit(mr.ForEachEpoch(later), state=tmp_path / "state")
     with pytest.raises(mr.UsageError, match="needs a function"):
         rows.submit(mr.ForEachEpoch("print"), state=tmp_path / "other")

@@ -77,7 +77,7 @@ def test_late_rows_of_fixed_windows_by_key(tmp_path):
     make_inputs(tmp_path, 500)
     windows = rows_of(tmp_path).window(mr.Tumbling("1s"))
     assert windows.group_by("user").late().collect(mr.Inline()) == windows.late().collect(mr.Inline()) != []
-    with pytest.raises(mr.UsageError, match=r"each key has its own: write group_by\('user'\).late\(\)"):
+    with pytest.raises(mr.UsageError, match=r"sessions needs a key: write group_by\('user'\).late\(\)"):
         rows_of(tmp_path).window(mr.Sessions("1s")).late()
 
 

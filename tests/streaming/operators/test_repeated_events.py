@@ -125,7 +125,7 @@ def test_a_stream_whose_ids_need_more_memory_goes_on_with_it(tmp_path, monkeypat
         sink = timed.distinct("id", within="1d").write_csv(tmp_path / "out", run=False)
         return mr.submit([sink], state=tmp_path / "state", executor=mr.Inline(memory=memory))
 
-    with pytest.raises(mr.BudgetError, match=r"3,072 ids of events that may come again: raise that of the executor"):
+    with pytest.raises(mr.BudgetError, match=r"3,072 ids kept for de-duplication: raise the executor's"):
         stream("16MiB").drain()
     assert stream("64MiB").drain().rows == 5000
 

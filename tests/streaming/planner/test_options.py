@@ -33,7 +33,7 @@ def test_options_of_ends_hold_for_the_stream(tmp_path):
 
 def test_two_values_and_unknown_names_are_refused(tmp_path):
     end = rows(tmp_path).submit(mr.ForEachEpoch(print), run=False, on_gap="skip")
-    with pytest.raises(mr.UsageError, match="two values for on_gap: 'fail' in the call, and 'skip' of an end"):
+    with pytest.raises(mr.UsageError, match="two values for on_gap: 'fail' in the call, and 'skip' in a sink"):
         mr.submit([end], state=tmp_path / "state", on_gap="fail")
     with pytest.raises(TypeError, match="on_gpa"):
         rows(tmp_path).write_csv(tmp_path / "out", run=False, on_gpa="skip")

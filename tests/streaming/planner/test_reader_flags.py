@@ -20,7 +20,7 @@ def test_the_command_names_arguments_in_errors_and_notes(tmp_path, monkeypatch, 
 
 
 @pytest.mark.parametrize(("text", "expected"), [
-    ("1,a\n2\n", "null with fill=True"),
+    ("1,a\n2\n", "null using fill=True"),
     ("1,a\nn/a,b\n", "nulls=['n/a'] if"),
     ("1,a\n#x\n", "write comment='#';"),
     ("1,a\n2,b,c\n", "skip_lines=1, header=['a', 'b', 'c'], fill=True"),

@@ -15,7 +15,7 @@ def test_a_counter_is_reported_at_once_then_once_a_minute_and_at_the_end(capsys)
     reports.tell_totals({"rows_late": 6, "rows_untimed": 4})
     again, late, untimed = capsys.readouterr().err.splitlines()
     assert "windows: 4 more, 5 so far: with_time(" in again and late.endswith("windows: 6 in all")
-    assert "has no time: 4 in all: with_time(..., format=)" in untimed
+    assert "not a time: 4 in all: with_time(..., format=)" in untimed
 
 
 @pytest.mark.slow
@@ -29,13 +29,13 @@ def test_a_running_stream_reports_rows_although_no_window_closes_and_counts_on_a
     program = counts(mr.read_csv(log, schema=SCHEMA, follow=True).with_time("ts", unit="s"))
     stream = start(program, tmp_path, snapshot="1h")
     until(lambda: said.append(capsys.readouterr().err) or "max_ahead=" in "".join(said))
-    assert "has no time: 2 so far" in "".join(said) and "advance the watermark: 1 so far" in "".join(said)
+    assert "not a time: 2 so far" in "".join(said) and "advance the watermark: 1 so far" in "".join(said)
     assert stream.describe().counters == {"rows_untimed": 2, "rows_future": 1}
     crash(stream)
     append(log, *rows)
     capsys.readouterr()
     assert start(program, tmp_path).drain().counters == {"rows_untimed": 4, "rows_future": 2}
-    assert "has no time: 4 in all" in capsys.readouterr().err
+    assert "not a time: 4 in all" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("ends", [crash, lambda stream: stream.stop()], ids=["crash", "stop"])

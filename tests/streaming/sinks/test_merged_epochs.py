@@ -229,5 +229,5 @@ def test_the_option(tmp_path):
     rows = clicks(tmp_path, follow=True)
     with pytest.raises(mr.UsageError, match="compact='1k': write the size"):
         rows.write_csv(tmp_path / "out", state=tmp_path / "state", compact="1k")
-    with pytest.raises(mr.UsageError, match="compact= without files"):
+    with pytest.raises(mr.UsageError, match="compact= only applies to file sinks"):
         rows.submit(mr.View("a", key="user"), state=tmp_path / "state", **COMPACT)

@@ -120,7 +120,7 @@ def test_what_no_view_can_be(tmp_path, monkeypatch):
         rows.submit(mr.View("a"), state=tmp_path / "state")
     with pytest.raises(mr.UsageError, match="without column 'usr': did you mean 'user'"):
         rows.submit(mr.View("a", key="usr"), state=tmp_path / "state")
-    with pytest.raises(mr.UsageError, match="of a dataset that ends"):
+    with pytest.raises(mr.UsageError, match="needs an unbounded dataset"):
         clicks(tmp_path).submit(mr.View("a", keep="1d"), state=tmp_path / "state")
     with pytest.raises(mr.UsageError, match="not running"):
         mr.open_view(tmp_path / "state")

@@ -21,12 +21,12 @@ def counted(rows):
 
 @pytest.mark.parametrize(("end", "said"), [
     (lambda rows, out: counted(rows).collect(), "is unbounded: write it"),
-    (lambda rows, out: counted(rows).write_csv(out), "say where its state is: state='DIR'"),
+    (lambda rows, out: counted(rows).write_csv(out), "give a state directory: state='DIR'"),
     (lambda rows, out: rows.group_by("user").agg(n=mr.count()).write_csv(out, state=out), "without a window"),
     (lambda rows, out: counted(rows).write_csv(out, state=out / "s", sync="often"), "'epoch', 'interval' or 'none'"),
     (lambda rows, out: counted(rows).write_csv(out, state=out / "s", snapshot=10), "is not a duration"),
     (lambda rows, out: counted(rows).write_csv(out, state=out / "s", executor=mr.Inline("1MiB")), "needs 16 MiB"),
-    (lambda rows, out: mr.submit(2 * [counted(rows).write_csv(out, run=False)], state=out / "s"), "of one name"),
+    (lambda rows, out: mr.submit(2 * [counted(rows).write_csv(out, run=False)], state=out / "s"), "the same name"),
     (lambda rows, out: mr.submit([
         one.write_csv(out / name, run=False)
         for name, one in (("a", counted(rows)), ("b", counted(rows.where(mr.col("ts") > 1))))
@@ -91,7 +91,7 @@ def test_a_stream_does_not_read_what_it_writes(tmp_path, monkeypatch, path, out,
 @pytest.mark.parametrize("text", ["", "ts,user\n"])
 def test_columns_of_a_log_without_rows_need_names(tmp_path, text):
     (tmp_path / "a.csv").write_text(text)
-    with pytest.raises(mr.InputError, match=r"no rows yet, .*: name them, as in schema="):
+    with pytest.raises(mr.InputError, match=r"no rows yet, .*: give them, as in schema="):
         mr.read_csv(tmp_path / "a.csv", follow=True)
     stream = run(mr.read_csv(tmp_path / "a.csv", schema="ts int, user string", follow=True), tmp_path)
     with (tmp_path / "a.csv").open("a") as file:
@@ -142,7 +142,7 @@ def test_a_drained_stream_has_ended(tmp_path, rows):
 def test_a_file_that_nobody_can_unpack_is_named(tmp_path):
     (tmp_path / "logs").mkdir()
     (tmp_path / "logs" / "a.csv.zip").write_bytes(b"PK\3\4" + bytes(100))
-    with pytest.raises(mr.InputError, match=r"zip data, by its first bytes: .*unpack it"):
+    with pytest.raises(mr.InputError, match=r"zip data, by its first bytes: .*decompress it"):
         run(mr.read_csv(tmp_path / "logs", schema={"ts": int, "user": str}, follow=True), tmp_path).drain()
 
 

@@ -82,7 +82,7 @@ def test_a_compressed_file_that_somebody_still_writes(folder):
 
 
 @pytest.mark.parametrize(("data", "said"), [
-    (gzip.compress(text_of(0).encode())[:-100], r"ends too early: .*a\.csv\.gz, in the [\d,]+ bytes"),
+    (gzip.compress(text_of(0).encode())[:-100], r"truncated gzip data: .*a\.csv\.gz, in the [\d,]+ bytes"),
     (gzip.compress(text_of(0).encode())[:-5] + b"12345", r"damaged gzip data: .*a\.csv\.gz, in the [\d,]+ bytes"),
     (gzip.compress(text_of(0).encode() + b"three,cat\n"), r"a\.csv\.gz, row 3001, byte 20678, column ts"),
     (gzip.compress(text_of(0).encode() + b"three,cat"), r"a\.csv\.gz, row 3001, byte 20678, column ts"),

@@ -82,9 +82,9 @@ def last_ids(rows):
 
 TOO_LARGE = b'{"id":%d}\n' % HUGE
 KINDS = {
-    "no json": (of_json, b"Segmentation fault\n", "no object of JSON"),
+    "no json": (of_json, b"Segmentation fault\n", "not a JSON object"),
     "wrong type": (of_json, b'{"id":"x"}\n', "not of type int"),
-    "expression": (lambda path: of_json(path).where(mr.col("id") * 4 > 0), TOO_LARGE, "range of int64"),
+    "expression": (lambda path: of_json(path).where(mr.col("id") * 4 > 0), TOO_LARGE, "overflowed int64"),
     "expression in groups": (lambda path: last_ids(of_json(path).where(mr.col("id") * 4 > 0)), TOO_LARGE, "int64"),
     "function": (lambda path: of_json(path).map(checked), TOO_LARGE, "ValueError: too large"),
     "generator": (lambda path: of_json(path).flat_map(yields_first), TOO_LARGE, "ValueError: too large"),
@@ -167,7 +167,7 @@ def test_an_expression_that_fails_on_a_late_row(tmp_path):
 
 def test_a_sum_that_overflows_is_an_error_with_a_remedy(tmp_path):
     (tmp_path / "a.csv").write_text("ts,n\n" + f"1,{HUGE // 4}\n" * 3)
-    with pytest.raises(mr.MrcoreError, match=r"a sum left the range of int64: .*cast\(float\)"):
+    with pytest.raises(mr.MrcoreError, match=r"a sum overflowed int64: .*cast\(float\)"):
         submit(windows_of(tmp_path / "a.csv"), tmp_path, skip_bad=1).drain()
 
 

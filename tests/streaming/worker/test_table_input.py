@@ -113,7 +113,7 @@ def test_columns_are_checked_as_in_a_batch_job(folder):
     put(folder, "a", "parquet")
     running = stream(folder, "parquet")
     parquet.write_table(arrow.table({"at": ["x"], "user": ["y"], "v": [1]}), folder / "b.parquet")
-    with pytest.raises(mr.InputError, match=r"column of another type: .*b\.parquet: 'at' is string, not timestamp"):
+    with pytest.raises(mr.InputError, match=r"column type mismatch: .*b\.parquet: 'at' is string, not timestamp"):
         running.drain()
 
 
