@@ -59,7 +59,7 @@ def flat_maps(made, count):
 
 
 CASES = {  # what the error says: what meets it, what follows the advice, and its column v
-    "write & | ~": (lambda: values(n > 0 and n < 2), lambda: values((n > 0) & (n < 2)), [True, False]),
+    "use &, | and ~": (lambda: values(n > 0 and n < 2), lambda: values((n > 0) & (n < 2)), [True, False]),
     "convert one, with cast()": (lambda: values(n == s), lambda: values(n.cast(str) == s), [False, False]),
     "date() or timestamp()": (
         lambda: values(day > datetime.date(2026, 1, 31), day="binary"),

@@ -128,7 +128,7 @@ def test_output_is_not_replaced_unless_it_is_asked_for(source, tmp_path):
 
 
 @each(("job", "said"), [
-    (5, "not a job: 5"), (int, "not a job: int: derive it"), (mr.MapReduce, "job has no map(): MapReduce"),
+    (5, "not a job: 5"), (int, "not a job: int: derive it"), (mr.MapReduce, r"no map\(\): MapReduce"),
     (type("Bad", (Words,), {"map": 5}), "map is not a method: Bad: 5"),
     (type("Bad", (Words,), {"reduce": mr.Sum()}), "pass an aggregate as combine"),
     (type("Bad", (Words,), {"combine": mr.Sum}), "expected an aggregate, got its class"),

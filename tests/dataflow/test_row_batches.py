@@ -152,7 +152,7 @@ def job(inputs):
     (lambda rows: rows.map_batches(lambda batch: None), "got NoneType: return a record batch"),
     (lambda rows: rows.map_batches(lambda batch: {"a": []}), "cannot infer the type of column 'a' without values"),
     (lambda rows: rows.map_batches(lambda batch: batch, batch_rows=0), "batch_rows must be .* got 0"),
-    (lambda rows: rows.map_batches(lambda batch: batch, schema={"a": "x"}), "no type 'x'"),
+    (lambda rows: rows.map_batches(lambda batch: batch, schema={"a": "x"}), "unknown type 'x'"),
     (lambda rows: rows.map_batches(lambda batch: batch, schema=["a"]), "write a dict of types"),
     (lambda rows: rows.map_batches(lambda batch: batch.select([])), "give each a unique name"),
     (lambda rows: rows.map(len).map_batches(lambda batch: batch), "take rows whose columns are known"),

@@ -59,7 +59,7 @@ def test_loops_may_make_unions_of_unions(years):
     rows = years[0].union(years[1])
     for _ in range(60):
         rows = rows.union(rows.where(mr.col("amount") > 9))
-    with pytest.raises(mr.UsageError, match="no column 'z': there are k, amount"):
+    with pytest.raises(mr.UsageError, match="no column 'z': the columns are k, amount"):
         rows.where(mr.col("z") > 1)
 
 

@@ -46,7 +46,7 @@ def test_other_verbs_take_it_and_say_what_is_wrong(shell, files):
     assert shell.run("distinct", "--field", "t", "x.csv").out == b"6\n"
     assert shell.run("index", "--field", "t", "x.csv").out.startswith(b"a\tx.csv\n")
     assert shell.run("top", "2", "--field", "id", "x.jsonl").out.count(b"\t1\n") == 2  # a number as it is written
-    assert shell.run("top", "2", "--field", "w", "x.csv").failed(2, "no column 'w': there are id, t")
+    assert shell.run("top", "2", "--field", "w", "x.csv").failed(2, "no column 'w': the columns are id, t")
     assert shell.run("top", "2", "--format", "csv", "x.csv").failed(2, "a text column: add --field COLUMN")
     shell.write("bad.csv", b"id,t\n1,a\n2\n3,b\n")
     assert shell.run("wordcount", "--field", "t", "bad.csv").failed(3, "bad.csv, row 2, byte 10")

@@ -169,7 +169,7 @@ def test_int96_has_all_years(capsys):
     assert capsys.readouterr().err == ""
     fine = stored({"t": pa.array([1001], pa.timestamp("ns"))}, use_deprecated_int96_timestamps=True)
     assert values(fine) == [datetime.datetime(1970, 1, 1, microsecond=1)]
-    assert "nanoseconds of INT96 column 't' are cut off: in.parquet" in capsys.readouterr().err
+    assert "nanoseconds of INT96 column 't' are truncated: in.parquet" in capsys.readouterr().err
 
 
 def test_a_time_that_python_lacks_is_refused():

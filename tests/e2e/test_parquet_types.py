@@ -197,7 +197,7 @@ def test_a_note_says_that_nanoseconds_are_cut(capsys):
     ]  # fmt: skip
     said = capsys.readouterr().err
     assert said.count("\n") == 1
-    assert "nanoseconds of column 't' are cut off: in.parquet" in said
+    assert "nanoseconds of column 't' are truncated: in.parquet" in said
 
 
 def test_plain_types_are_those_of_version_0_9():

@@ -212,7 +212,7 @@ def test_a_group_larger_than_the_memory_streams_to_the_reducer(jobs, shell, monk
 READS = {
     "twice": (
         "list(values); return [(key, x) for x in values]",
-        "were read twice: they can be read once, in their order",
+        "were read twice: they are a one-pass iterator",
     ),
     "iter twice": ("sum(1 for _ in values); return iter(values)", "were read twice"),
     "kept": (

@@ -194,7 +194,7 @@ def test_a_list_that_is_too_long_says_so(shell):
     ("quantile:v:95", "Quantile at 95.0: write a number from 0 to 1, such as 0.95"),
     ("top:v:x", "top needs a column and a count: write top:COLUMN:20"), ("top:v:0", "TopK with k=0: use 1 or more"),
     ("corr:v", "corr needs a column and a second column: write corr:COLUMN:COLUMN"),
-    ("corr:v:w", "no column 'w': there are k, v"), ("median", "needs a column: use mr.median('column')"),
+    ("corr:v:w", "no column 'w': the columns are k, v"), ("median", "needs a column: use mr.median('column')"),
     ("median:k", "mr.Quantile('k', 0.5, interpolate=True) needs a numeric column"),
     ("corr:v:k", "mr.Corr('v', 'k') needs a numeric column"), ("median:vv", "no column 'vv': did you mean 'v'"),
 ])  # fmt: skip

@@ -138,7 +138,7 @@ def test_standard_input(shell):
         for arguments in (["wordcount"], ["wordcount", "-"], ["wordcount", "-j", "1", "-"]):
             assert shell.run(*arguments, stdin_bytes=packed).out == b"a\t2\nb\t1\n"
     assert shell.run("wordcount", stdin_bytes=gzip.compress(TEXT)[:-9]).failed(3, "truncated gzip data: standard input")
-    assert shell.run("wordcount", stdin_bytes=FOREIGN["zip"]).failed(3, "standard input: put unzip -p before mrcore")
+    assert shell.run("wordcount", stdin_bytes=FOREIGN["zip"]).failed(3, "standard input: pipe it through unzip -p")
 
 
 def test_a_pipe_that_brings_a_byte_at_a_time_is_told(tmp_path):

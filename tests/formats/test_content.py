@@ -154,7 +154,7 @@ def test_utf_16_without_a_mark_is_refused_with_its_byte_order(encoding):
 def test_a_stated_encoding_wins_and_its_errors_name_what_works():
     rows = [{"k": "上"}]
     assert mr.read_csv(put("a", gzip.compress(marked("k\n上\n"))), encoding="utf-16").collect(HERE) == rows
-    with pytest.raises(mr.InputError, match="name utf-16-le"):
+    with pytest.raises(mr.InputError, match="use utf-16-le"):
         mr.read_csv(put("b", "k\n上\n".encode("utf-16-le")), encoding="utf-16")
     assert mr.read_csv("b", encoding="utf-16-le").collect(HERE) == rows
 

@@ -41,7 +41,7 @@ def test_what_json_shows_is_read_back():
     ("nofile", InputError, "cannot read: nofile"), ({}, UsageError, "a schema without columns"),
     ("id int, v", UsageError, "a column without a type: schema, line 2: 'v'"),
     ("id int, id float", UsageError, "duplicate column name: schema: 'id'"),
-    ('{"columns": 3}', UsageError, "invalid schema: schema: .*mrcore schema --json prints one"),
+    ('{"columns": 3}', UsageError, "invalid schema: schema: .*mrcore schema --json prints a valid one"),
 ])  # fmt: skip
 def test_what_is_no_schema(given, kind, message):
     with pytest.raises(kind, match=f"^{message}"):

@@ -116,7 +116,7 @@ def test_text_is_written_as_it_is(path, lines, binary):
 @pytest.mark.parametrize(("elements", "said"), [
     (["a", "a\nb"], r"contains a newline: 'a\\nb': write_text writes one line each"), ([b"\n"], "contains a newline"),
     (["a", b"a"], "mixed str and bytes elements"), ([b"a", 1], "mixed bytes and int elements"),
-    ([1, "a"], "text of a int and of a str"), ([None, ""], "of a literal and of a str"),
+    ([1, "a"], "mixed int and str elements"), ([None, ""], "mixed literal and str"),
     (["\ud800"], "as UTF-8: '.ud800'"),
 ], ids=str)  # fmt: skip
 def test_what_is_no_line_of_the_text_is_refused(path, elements, said):

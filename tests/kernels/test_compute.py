@@ -161,10 +161,11 @@ def test_whole_batches_one_after_the_other():
 
 
 @pytest.mark.parametrize(("expression", "said"), [
-    (Call("add", (Col("i"), Col("s"))), r"\(i \+ s\): not of string"),
+    (Call("add", (Col("i"), Col("s"))), r"\(i \+ s\): not defined for string"),
     (Call("equal", (Col("i"), Col("s"))), r"\(i == s\): got int and string: both sides must have the same type"),
-    (Call("and", (Col("i"), Col("b"))), r"\(i & b\): not of int"), (Col("z"), "no column 'z': there are i, j"),
-    (Call("length", (Lit(1),)), r"length\(1\): not of int"),
+    (Call("and", (Col("i"), Col("b"))), r"\(i & b\): not defined for int"),
+    (Col("z"), "no column 'z': the columns are i, j"),
+    (Call("length", (Lit(1),)), r"length\(1\): not defined for int"),
     (Call("upper", (Col("x"),)), r"upper\(x\): not defined for binary: convert it with cast\(str\)"),
     (Call("equal", (Col("x"), Col("s"))), "got binary and string"),
     (Call("add", (Col("x"), Lit(1))), "not defined for binary$"),

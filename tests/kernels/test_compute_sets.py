@@ -81,7 +81,7 @@ def test_each_value_of_a_set_is_found_and_no_other(count):
 
 
 def test_a_set_of_another_type_is_refused_as_a_comparison_is():
-    with pytest.raises(mr.UsageError, match=r"\(x == 'b'\): of int and string"):
+    with pytest.raises(mr.UsageError, match=r"\(x == 'b'\): got int and string"):
         typed(x.is_in([1, "b"]).made, {"x": "int"})
 
 

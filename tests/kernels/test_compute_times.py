@@ -97,8 +97,8 @@ def test_both_compute_the_same(expression):
     (lambda: d + 1.5, "not defined for date"), (lambda: d == p, r"got date and decimal\(2\): both sides must have"),
     (lambda: d < "x", "'x' to a date: write a value such as '2026-01-31'"),
     (lambda: p.year(), "not defined for decimal"),
-    (lambda: p == "a", "'a' beside a decimal"),
-    (lambda: p * q * p * q * p * q * p * q * p * q, "20 places, and decimals have 18"),
+    (lambda: p == "a", "'a' to a decimal"),
+    (lambda: p * q * p * q * p * q * p * q * p * q, "20 decimal places, and the limit is 18"),
     (lambda: u + 1, "not defined for timestamp"), (lambda: u.cast(int), "not defined for timestamp"),
     (lambda: d + e, "not defined for date"),
 ])  # fmt: skip

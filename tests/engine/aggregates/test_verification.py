@@ -173,7 +173,7 @@ class Means(mr.MapReduce):
 @each("behind", [lambda data: data, lambda data: data.map(lambda pair: pair),
                                     lambda data: data.partition_by(2)])  # fmt: skip
 def test_a_wrong_merge_is_found_among_items_each_in_a_task_of_its_own(behind):
-    with pytest.raises(UserCodeError, match=r"not associative: key 'a': of the values \[1, 2, 3, 4, 5\]"):
+    with pytest.raises(UserCodeError, match=r"not associative: key 'a': the values \[1, 2, 3, 4, 5\]"):
         behind(mr.from_items(PAIRS).verify()).reduce_by_key(DROPS).collect(mr.Inline())
     with pytest.raises(UserCodeError, match="not associative"):
         mr.from_items(PAIRS).reduce_by_key(DROPS).verify().collect(mr.Inline())

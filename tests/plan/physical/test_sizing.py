@@ -284,7 +284,7 @@ def test_it_says_what_will_be_done(source):
     ]
     assert lines[5].startswith("memory     at most 1GiB, 512MiB per task; the minimum is ")
     assert lines[6].startswith("tmp        at most ")
-    assert lines[6].endswith(" of intermediate files beside the streams, no limit")
+    assert lines[6].endswith(" of intermediate files plus those for streams, no limit")
 
 
 def test_it_says_that_the_workers_are_those_of_a_cluster(source):

@@ -227,7 +227,7 @@ def test_how_many_folders_there_are(monkeypatch):
 def test_the_option(tmp_path):
     make_inputs(tmp_path, 10)
     rows = clicks(tmp_path, follow=True)
-    with pytest.raises(mr.UsageError, match="compact='1k': write the size"):
+    with pytest.raises(mr.UsageError, match="compact='1k': write a target file size"):
         rows.write_csv(tmp_path / "out", state=tmp_path / "state", compact="1k")
     with pytest.raises(mr.UsageError, match="compact= only applies to file sinks"):
         rows.submit(mr.View("a", key="user"), state=tmp_path / "state", **COMPACT)

@@ -118,7 +118,7 @@ def test_what_no_view_can_be(tmp_path, monkeypatch):
     rows = clicks(tmp_path, follow=True)
     with pytest.raises(mr.UsageError, match="keep='1d'"):
         rows.submit(mr.View("a"), state=tmp_path / "state")
-    with pytest.raises(mr.UsageError, match="without column 'usr': did you mean 'user'"):
+    with pytest.raises(mr.UsageError, match="has no column 'usr': did you mean 'user'"):
         rows.submit(mr.View("a", key="usr"), state=tmp_path / "state")
     with pytest.raises(mr.UsageError, match="needs an unbounded dataset"):
         clicks(tmp_path).submit(mr.View("a", keep="1d"), state=tmp_path / "state")
