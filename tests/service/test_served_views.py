@@ -51,7 +51,7 @@ def test_an_answer_says_the_cut_and_the_watermark_and_comes_also_without_the_str
     assert [row["total"] for row in found["rows"]] == [2.0, 7.0]
     assert found["as_of"] == {"version": 1, "cut": cut.epoch, "epoch": epoch, "watermark": "1970-01-01T00:00:24.999999"}
     assert served.get("views/by%2Fshop?key=1970-01-01T00:00:10&key=a")["rows"] == found["rows"][1:]
-    assert served.ask("GET", "views/by/shop?key=noon").is_problem(400, "usage", "no timestamp: noon")
+    assert served.ask("GET", "views/by/shop?key=noon").is_problem(400, "usage", "invalid timestamp: noon")
 
 
 def test_views_that_are_switched_damaged_doubled_and_removed(served):

@@ -285,7 +285,7 @@ def test_a_peer_whose_messages_have_no_stamps_is_refused():
 
 def test_another_layout_of_the_handshake_is_named():
     step = a_side(Role.COORDINATOR).handle_bytes(MAGIC[:-1] + b"\x01", 0)
-    assert "layout 1, ours 2: install the same mrcore" in str(step.error)
+    assert "format 1, not 2: install the same mrcore" in str(step.error)
 
 
 # Errors that people see.
