@@ -120,7 +120,7 @@ def test_without_a_free_descriptor_a_stranger_goes_or_the_listener_rests(ground)
     ground.listener._accept(Full(full, BlockingIOError()))
     assert (ground.listener.refused, len(ground.loop.handlers)) == (1, 1)
     ground.listener._accept(Full(full))
-    assert "too many open files: raise the limit" in ground.notes[-1]
+    assert "too many open files: raise the open file limit" in ground.notes[-1]
     assert not ground.loop.handlers
     assert 0 < ground.listener.timeout_s <= 1
     ground.time_is_up()
@@ -145,7 +145,7 @@ def test_connections_leave_descriptors_to_the_rest_of_the_process(ground, monkey
     monkeypatch.setattr(listener, "descriptors", lambda: 4)
     ground.stranger()
     ground.loop.until(lambda: ground.notes)
-    assert "too many open files: raise the limit" in ground.notes[-1]
+    assert "too many open files: raise the open file limit" in ground.notes[-1]
     assert not ground.listener._strangers
     monkeypatch.undo()
     ground.time_is_up()
