@@ -63,6 +63,16 @@ def pytest_runtest_teardown(item: pytest.Item) -> Iterator[None]:
         pytest.fail(f"{item.nodeid} left the process in {here}")
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Iterator[None]:
+    """Suspends garbage collection: nearly all objects that test collection creates stay alive."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
+
+
 def pytest_collection_finish() -> None:
     """Ten thousand tests are a million objects, which no garbage collection need go through again."""
     gc.collect()

@@ -19,6 +19,7 @@ else:
     from backports import zstd
 
 TEXT = b"".join(b"line %d\n" % (number * number) for number in range(100_000))
+GZIP, BGZIP, FRAMES = gzip.compress(TEXT, 1), bgzip(TEXT), frames(TEXT)
 
 
 def streamed(text):
@@ -33,7 +34,9 @@ def entries_of(path, data):
     return find_entries(source)
 
 
-@pytest.mark.parametrize(("name", "data", "kind"), [("x.gz", bgzip(TEXT), "gzip"), ("x.zst", frames(TEXT), "zstd")])
+@pytest.mark.parametrize(("name", "data", "kind"), [
+    ("x.gz", BGZIP, "gzip"), ("x.zst", FRAMES, "zstd"),
+], ids=["bgzip", "zstd"])  # fmt: skip
 def test_from_each_place_the_rest_can_be_read(tmp_path, name, data, kind):
     entries = entries_of(tmp_path / name, data)
     assert len(entries) > len(TEXT) // APART / 2
@@ -47,11 +50,11 @@ def test_from_each_place_the_rest_can_be_read(tmp_path, name, data, kind):
 
 
 @pytest.mark.parametrize(("name", "data"), [
-    ("x.gz", gzip.compress(TEXT)), ("x.gz", gzip.compress(TEXT) * 2), ("x.gz", bgzip(TEXT)[:-1]),
-    ("x.gz", bgzip(TEXT) + gzip.compress(TEXT)), ("x.gz", bgzip(TEXT)[:12]), ("x.gz", bgzip(b"one")),
-    ("x.zst", zstd.compress(TEXT)), ("x.zst", frames(TEXT)[:-1]), ("x.zst", frames(TEXT)[:20]),
+    ("x.gz", GZIP), ("x.gz", GZIP * 2), ("x.gz", BGZIP[:-1]),
+    ("x.gz", BGZIP + GZIP), ("x.gz", BGZIP[:12]), ("x.gz", bgzip(b"one")),
+    ("x.zst", zstd.compress(TEXT)), ("x.zst", FRAMES[:-1]), ("x.zst", FRAMES[:20]),
     ("x.zst", streamed(TEXT) * 2), ("x.txt", TEXT),
-])  # fmt: skip
+], ids=lambda value: value if isinstance(value, str) else len(value))  # fmt: skip
 def test_other_files_have_no_such_place(tmp_path, name, data):
     assert entries_of(tmp_path / name, data) == []
 
