@@ -1,6 +1,9 @@
 """Verbs print users' text in a locale that cannot encode it: data as UTF-8, and text for people with escapes."""
 
+import pytest
+
 JOB = """
+import pytest
 import mrcore as mr
 
 class Job(mr.MapReduce):
@@ -10,6 +13,7 @@ class Job(mr.MapReduce):
 """
 
 
+@pytest.mark.slow
 def test_text_outside_of_the_locale_is_printed(shell):
     (shell.folder / "job.py").write_text(JOB)
     (shell.folder / "in.csv").write_bytes("café\n€\n".encode())

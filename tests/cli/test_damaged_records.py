@@ -94,6 +94,7 @@ def some_of(all_of_them: Iterator[object], count: int = 150) -> list[object]:
     return random.Random(2).sample(found, min(count, len(found)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["job.json", "status.json"])
 def test_documents_with_values_of_every_type_and_size(jobs, capsys, name):
     path = jobs / name
@@ -103,6 +104,7 @@ def test_documents_with_values_of_every_type_and_size(jobs, capsys, name):
         every_command_goes_on(jobs, capsys, variant)
 
 
+@pytest.mark.slow
 def test_events_with_values_of_every_type_and_size(jobs, capsys):
     path = jobs / "events.jsonl"
     lines = path.read_bytes().splitlines()

@@ -32,6 +32,7 @@ def test_a_reader_that_has_enough_ends_it(followed):
     assert followed.stderr.read() == b""
 
 
+@pytest.mark.slow
 def test_counts_go_on_with_their_state(shell):
     how = ("wordcount", "--follow", "--min-count", "2", "--state", "state", "a.log")
     for line, wanted in ((b"a b a\n", b"a\t2\n"), (b"b c\n", b"b\t2\n")):
@@ -60,6 +61,7 @@ def test_options_that_do_not_fit_are_refused(shell, options, said):
     assert shell.run("wordcount", *options, *(() if "-" in options else ("a.log",))).failed(2, said)
 
 
+@pytest.mark.slow
 def test_several_workers(shell):
     counts, words = {}, b"the cat and a dog sat on my mat".split()
     for name in ("a.log", "b.log"):

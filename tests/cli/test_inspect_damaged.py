@@ -142,6 +142,7 @@ def scheduled():
     return encode_ledger(scheduler.ledger), records
 
 
+@pytest.mark.slow
 def test_journals_of_any_bytes_under_right_checksums(tmp_path, capsys, scheduled):
     path = tmp_path / "journal"
     snapshot, records = scheduled

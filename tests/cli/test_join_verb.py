@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from each import some
 
 from mrcore.cli.join import HOWS
 from mrcore.plan import joins
@@ -19,10 +20,10 @@ def files(shell):
 ON = ("--left-on", "k", "--right-on", "id")
 
 
-@pytest.mark.parametrize(("how", "rows"), [
+@pytest.mark.parametrize(("how", "rows"), some([
     ("inner", "1,a,1.5 3,c,2.0"), ("left", "1,a,1.5 2,b, 3,c,2.0"), ("right", "1,a,1.5 3,c,2.0 9,,2.0"),
     ("outer", "1,a,1.5 2,b, 3,c,2.0 9,,2.0"), ("semi", "1,a 3,c"), ("anti", "2,b"),
-])  # fmt: skip
+], 0, 3, 5))  # fmt: skip
 def test_each_way(shell, how, rows):
     assert how in HOWS == joins.HOWS
     done = shell.run("join", *ON, "--how", how, "l.csv", "r.jsonl")

@@ -1,6 +1,7 @@
 """The command's border: usage, closed or full standard descriptors, one line an error."""
 
 import pytest
+from each import some, thinned
 
 import mrcore
 
@@ -33,16 +34,18 @@ def test_help_and_version_go_to_standard_output(shell):
         assert done.out.startswith(b"usage: mrcore")
 
 
-@pytest.mark.parametrize("command", ["--help", "wordcount --help", "doctor", "wordcount x", "wordcount --dry-run x",
-                                     "wordcount --json --top 2 x"])  # fmt: skip
+@pytest.mark.parametrize("command", some([
+    "--help", "wordcount --help", "doctor", "wordcount x", "wordcount --dry-run x", "wordcount --json --top 2 x",
+], 0, 3))  # fmt: skip
 def test_a_reader_that_has_enough_is_no_error(shell, command):
     shell.write("x", b"a b c " * 50_000)
     done = shell.sh(f"set -o pipefail; mrcore {command} | true")
     assert (done.status, done.err) == (0, b"")
 
 
-@pytest.mark.parametrize("command", ["wordcount x", "wordcount --dry-run x", "wordcount --json --top 1 x", "doctor",
-                                     "wordcount --json -o out x"])  # fmt: skip
+@pytest.mark.parametrize("command", some([
+    "wordcount x", "wordcount --dry-run x", "wordcount --json --top 1 x", "doctor", "wordcount --json -o out x",
+], 0, 3))  # fmt: skip
 def test_a_full_standard_output_is_an_error(shell, command):
     shell.write("x", b"a")
     assert shell.sh(f"mrcore {command} >/dev/full").failed(5, "no space left: standard output")
@@ -68,8 +71,7 @@ def test_an_error_that_cannot_be_said_still_has_its_status(shell, where):
     assert (done.status, done.out, done.err) == (3, b"", b"")
 
 
-@pytest.mark.parametrize("where", ["2>&-", "2>/dev/full", "2> >(true)"])
-@pytest.mark.parametrize("option", ["--progress on", "-v"])
+@pytest.mark.parametrize(("where", "option"), thinned(["2>&-", "2>/dev/full", "2> >(true)"], ["--progress on", "-v"]))
 def test_notes_that_cannot_be_written_do_not_stop_the_job(shell, where, option):
     shell.write("x", b"a b a")
     done = shell.sh(f"mrcore wordcount {option} x {where}")

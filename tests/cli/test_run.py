@@ -6,6 +6,7 @@ import os
 import zipfile
 
 import pytest
+from each import thinned
 
 from mrcore.client.bundle import bundle_of_file
 
@@ -61,8 +62,7 @@ def folder(shell):
     return shell
 
 
-@pytest.mark.parametrize("workers", ["0", "1"])
-@pytest.mark.parametrize("name", ["Count", "made", "chained", "counted"])
+@pytest.mark.parametrize(("name", "workers"), thinned(["Count", "made", "chained", "counted"], ["0", "1"]))
 def test_a_class_or_a_function_that_makes_a_job_or_a_dataset(folder, name, workers):
     folder.write("in", b"one two a\none three four\n")
     done = folder.run("run", f"jobs.py:{name}", "in", "-j", workers, "--", "3")

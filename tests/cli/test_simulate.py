@@ -11,6 +11,7 @@ def test_a_seed_ends_in_one_line_with_the_digest_of_its_story(shell):
     assert re.fullmatch(rb"seed 5: [\d.]+ s, [\d,]+ lines, job-0 \w+.*; digest [0-9a-f]{64}\n", first.out)
 
 
+@pytest.mark.slow
 def test_a_seed_tells_the_same_under_any_hash_seed(shell):
     told = []
     for hash_seed in ("1", "2"):

@@ -8,6 +8,7 @@ import sys
 import time
 
 import pytest
+from each import some
 
 import mrcore as mr
 from mrcore.cli.parsing import parse
@@ -83,9 +84,9 @@ def test_rows_go_where_the_command_says_and_arguments_to_the_function(folder):
     assert [json.loads(line)["n"] for line in path.read_text().splitlines()] == [3, 2]
 
 
-@pytest.mark.parametrize(("number", "status", "outcome"), [
+@pytest.mark.parametrize(("number", "status", "outcome"), some([
     (signal.SIGINT, 130, "stopped"), (signal.SIGTERM, 143, "stopped"), (signal.SIGKILL, -signal.SIGKILL, "crashed"),
-])  # fmt: skip
+], 0, 2))  # fmt: skip
 def test_the_same_command_goes_on_after_a_signal(folder, number, status, outcome):
     with folder.start(*RUN) as process:
         wait(lambda: rows_of(folder.folder / "out"))

@@ -157,6 +157,7 @@ def test_the_command_joins_keys_of_two_types_with_the_option_that_it_names(shell
     assert shell.run(*words, *option.split()).out.splitlines()[1:] == [b"1,7,2026-01-31,1.5,%d,3" % TOP]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("made", "wanted"), [
     (lambda: mr.read_csv("long.csv").agg(v=mr.collect("s")).map(lambda row: len(row["v"])), [3000]),
     (lambda: mr.from_items([1]).map(lambda key: (key, "x" * (9 << 20))).group_by_key().map(lambda pair: pair[0]), [1]),

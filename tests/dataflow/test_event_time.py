@@ -65,6 +65,7 @@ def test_windows_of_files(events, tmp_path, windows, disorder, grace):
     assert handle.counters.get("rows_late", 0) == late
 
 
+@pytest.mark.slow
 def test_many_windows_of_few_groups_in_little_memory(tmp_path):
     lines = [f"{time},{time % 700},{time % 9}\n" for time in range(20_000)]
     (tmp_path / "x.csv").write_text("ts,user,v\n" + "".join(lines))

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from each import some
 
 import mrcore as mr
 from mrcore.plan import properties
@@ -39,7 +40,7 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", some(CASES, 0, 2, 5, 7, 9))
 def test_stages_that_read_rows_of_others(tmp_path, monkeypatch, sides, case):
     found, plans = [], []
     for way in ("native", "functions"):

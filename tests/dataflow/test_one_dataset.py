@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from each import each
+from each import each, some
 from hypothesis import given
 from plan_reference import interpret
 from plan_strategies import plans, texts
@@ -56,7 +56,7 @@ def test_steps_stand_behind_counts_and_words_behind_functions(source, words):
     assert words.distinct().map(len).distinct().collect(HERE) == [2, 3]
 
 
-@pytest.mark.parametrize("executor", [HERE, mr.Local(2)], ids=["inline", "workers"])
+@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0), ids=["inline", "workers"])
 def test_top_is_of_numbers_or_of_counts(words, executor):
     assert words.top(2).collect(executor) == words.count().top(2).collect(executor) == [(b"be", 3), (b"to", 2)]
     assert words.count().filter(lambda pair: pair[1] < 3).top(1).collect(executor) == [(b"to", 2)]
@@ -231,6 +231,7 @@ def _given(end, result):
     return result.elements if isinstance(end, nodes.Collect) else Path(*result.outputs).read_bytes()
 
 
+@pytest.mark.slow
 @given(plan=plans(), files=texts)
 def test_what_runs_is_what_the_plan_says(plan, files):
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:

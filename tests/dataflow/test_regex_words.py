@@ -5,6 +5,7 @@ import itertools
 import re
 
 import pytest
+from each import thinned
 
 import mrcore as mr
 
@@ -26,8 +27,7 @@ def words(tmp_path):
     return lambda pattern, lower=False: mr.read_text(path).words(tokenizer=f"regex:{pattern}", lower=lower)
 
 
-@pytest.mark.parametrize("lower", [False, True])
-@pytest.mark.parametrize("pattern", PATTERNS)
+@pytest.mark.parametrize(("pattern", "lower"), thinned(PATTERNS, [False, True]))
 def test_counts_distinct_index_and_functions_see_what_findall_finds(words, pattern, lower):
     lines = found(pattern, lower)
     counted = collections.Counter(word for line in lines for word in line)

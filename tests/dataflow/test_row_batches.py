@@ -10,6 +10,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
+from each import some
 
 import mrcore as mr
 from mrcore.engine.rows.row_output import RowTaker
@@ -54,7 +55,7 @@ SOURCES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("name", SOURCES)
+@pytest.mark.parametrize("name", some(SOURCES, 0, 3, 7))
 def test_rows_of_any_source(name):
     rows = SOURCES[name]()
     wanted = rows.map(doubled_one).collect(HERE)
@@ -63,7 +64,7 @@ def test_rows_of_any_source(name):
     assert len(wanted) > 8
 
 
-@BOTH
+@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0), ids=["inline", "workers"])
 def test_native_code_takes_what_comes_out(executor, monkeypatch, folder):
     taken, take = [], RowTaker.take
     monkeypatch.setattr(RowTaker, "take", lambda taker, columns: taken.append(take(taker, columns)) or taken[-1])
@@ -128,6 +129,7 @@ def test_a_schema_says_what_comes():
             rows.map_batches(best, schema=schema).collect(HERE)
 
 
+@pytest.mark.slow
 def test_an_error_names_the_place_and_a_batch_can_be_left_out(shell):
     job = """
 import mrcore as mr

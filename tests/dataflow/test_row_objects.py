@@ -4,6 +4,7 @@ import json
 import random
 
 import pytest
+from each import some
 
 import mrcore as mr
 from mrcore import col
@@ -114,7 +115,7 @@ SHUFFLES = {
 }
 
 
-@pytest.mark.parametrize("steps", [*STEPS, *SHUFFLES])
+@pytest.mark.parametrize("steps", some([*STEPS, *SHUFFLES], 0, 3, 4, 6, 8))
 def test_a_table_has_the_rows_in_their_order(rows, steps):
     pytest.importorskip("pyarrow")
     from mrcore.formats.arrow_arrays import table_of
@@ -144,8 +145,9 @@ def test_only_the_number_of_rows_is_wanted(rows):
 
 
 @pytest.mark.parametrize("steps", [
-    lambda rows: rows, lambda rows: rows.where(col("k") < 7), lambda rows: rows.with_columns(w=col("k") * 2**61),
-    lambda rows: rows.where(col("k") * 2**61 >= 0),
+    lambda rows: rows, lambda rows: rows.where(col("k") < 7),
+    pytest.param(lambda rows: rows.with_columns(w=col("k") * 2**61), marks=pytest.mark.slow),
+    pytest.param(lambda rows: rows.where(col("k") * 2**61 >= 0), marks=pytest.mark.slow),
 ])  # fmt: skip
 def test_faulty_rows_count_as_those_of_collect(tmp_path, steps):
     """They end the job, or are left out, even if nobody needs their values."""

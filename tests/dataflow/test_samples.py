@@ -7,6 +7,7 @@ import sys
 
 import cloudpickle
 import pytest
+from each import some
 
 import mrcore as mr
 
@@ -54,7 +55,7 @@ DATASETS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("name", DATASETS)
+@pytest.mark.parametrize("name", some(DATASETS, 0, 6, 9, 13))
 def test_a_sample_is_the_same_wherever_it_is_drawn(name, tmp_path):
     dataset = DATASETS[name]()
     elements, some = dataset.collect(HERE), dataset.sample(0.3, seed=4)

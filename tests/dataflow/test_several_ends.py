@@ -8,7 +8,7 @@ from pathlib import Path
 
 import cloudpickle
 import pytest
-from each import each
+from each import each, some
 
 import mrcore as mr
 from mrcore.executors.job_events import StageBegan, WorkerBegan
@@ -154,7 +154,7 @@ def test_where_the_last_place_fails_nothing_of_the_others_stands(tmp_path, words
     assert done and os.listdir(tmp_path) == ["in"]
 
 
-@BOTH
+@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0), ids=["inline", "workers"])
 def test_a_job_that_fails_leaves_the_outputs_that_it_was_to_replace(tmp_path, words, executor):
     """A file comes into the way of the first place while the job runs."""
     old = [tmp_path / "old", tmp_path / "old.tsv"]
@@ -206,6 +206,7 @@ print([result.was_complete for result in mr.run(ends, executor=mr.Local(2))])
 """
 
 
+@pytest.mark.slow
 def test_a_job_that_died_between_two_places_is_gone_on_with(tmp_path, words):
     """The second place stands on another file system, if there is one."""
     with_room = "/dev/shm" if os.access("/dev/shm", os.W_OK) else str(tmp_path)
@@ -244,6 +245,7 @@ print(mr.run(ends, executor=mr.Local(2))[1].number)
 """
 
 
+@pytest.mark.slow
 def test_a_refused_resumption_leaves_the_work_for_the_next_one(tmp_path, words):
     script = CRASH.replace("{place!r}", repr(["main", "other"]))
     run = [sys.executable, "-P", "-c", script]
@@ -256,6 +258,7 @@ def test_a_refused_resumption_leaves_the_work_for_the_next_one(tmp_path, words):
     assert subprocess.run(run, cwd=tmp_path, stdout=subprocess.PIPE, check=True).stdout == b"[False, False]\n"
 
 
+@pytest.mark.slow
 def test_a_resumed_job_makes_the_end_that_was_edited_again(tmp_path, words):
     begun, edited = ([sys.executable, "-P", "-c", EDITED.format(what=what)] for what in ("word[:1]", "word[-1:]"))
     assert subprocess.run([*begun, "die"], cwd=tmp_path).returncode == 9

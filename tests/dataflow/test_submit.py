@@ -115,6 +115,7 @@ else:
 BESIDE = "mr.submit(Job, 'in', executor=mr.Local(2), split=2)\n    handle.wait()"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("waits", ["handle.wait()", "list(handle.events())", BESIDE], ids=["wait", "events", "beside"])
 def test_who_interrupts_a_waiting_caller_interrupts_the_job(tmp_path, waits):
     """All processes are gone in 2 s, and the job can be gone on with."""

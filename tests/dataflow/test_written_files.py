@@ -10,6 +10,7 @@ import sys
 
 import lz4.frame
 import pytest
+from each import some
 
 import mrcore as mr
 from mrcore.errors import InputError, UsageError
@@ -140,14 +141,14 @@ def test_compressed_parts_are_listed_resumed_replaced_and_read():
 
 
 @pytest.mark.parametrize("method", ["write_parquet", "write_ipc"])
-@pytest.mark.parametrize("make", [
+@pytest.mark.parametrize("make", some([
     lambda many: many,
     lambda many: many.filter(lambda row: row["id"] % 5),
     lambda many: many.group_by("word").agg(x=mr.max("x"), ids=mr.collect("id")),
     lambda many: many.group_by("word").agg(ids=mr.collect("id")).sort_by("word"),
     lambda many: many.sort_by("word"),
     lambda many: many.where(mr.col("id") < 0),
-], ids=["copy", "function", "groups", "sorted lists", "sorted", "empty"])  # fmt: skip
+], 0, 2, 5), ids=["copy", "function", "groups", "sorted lists", "sorted", "empty"])  # fmt: skip
 def test_one_table_has_the_same_bytes_for_any_split(method, make):
     made = make(many_rows(3000))
     result = getattr(made, method)("one", single=True, **HERE)

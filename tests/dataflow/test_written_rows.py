@@ -1,6 +1,7 @@
 """Rows that native code writes: the same bytes as those of functions, which write what it does not know."""
 
 import pytest
+from each import thinned
 
 import mrcore as mr
 from mrcore.engine.python import python_reduce
@@ -49,8 +50,7 @@ def written(rows, writer, folder):
     return [path.read_bytes() for path in sorted(folder.glob("part-*"))]
 
 
-@pytest.mark.parametrize("steps", STEPS)
-@pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
+@pytest.mark.parametrize(("steps", "form"), thinned(STEPS, ["csv", "jsonl", "parquet"]))
 def test_native_code_writes_what_functions_write(tmp_path, monkeypatch, batches, form, steps):
     source = tmp_path / "source"
     mr.from_items(ROWS).select("k", "v", "t", "b").write_jsonl(source, single=True, executor=mr.Inline())

@@ -237,6 +237,7 @@ def test_files_of_several_formats_name_what_works(shell):
     assert shell.run("aggregate", "--agg", "sum:v", "--format", "jsonl", ".").out == b"sum_v\n3\n"
 
 
+@pytest.mark.slow
 def test_the_advice_for_other_formats_works_in_a_stream(shell):
     shell.write("a", PDF)
     assert b"--compression none" in shell.run("wordcount", "--follow", "a").err

@@ -6,6 +6,7 @@ import pkgutil
 import random
 
 import pytest
+from each import thinned
 
 import mrcore as mr
 from mrcore.formats.encodings import check_encoding, is_signed
@@ -23,6 +24,7 @@ ELSEWHERE = {"mbcs", "oem", "aliases"}
 NAMES = sorted({module.name for module in pkgutil.iter_modules(encodings.__path__)} - ELSEWHERE)
 
 
+@pytest.mark.slow
 def test_every_encoding_of_python_is_either_read_rightly_or_refused():
     rng = random.Random(4)
     for name in NAMES:
@@ -73,8 +75,9 @@ def test_a_codec_that_a_program_registers_is_tried_too():
         codecs.unregister(find)
 
 
-@pytest.mark.parametrize("split", [None, "1", "5"])
-@pytest.mark.parametrize("text", ["\ufeffa\n\ufeffb\n", "\ufeff\n\ufeff\ufeffx", "a\n\ufeffb", "\ufeff\ufeff"])
+@pytest.mark.parametrize(("text", "split"), thinned(
+    ["\ufeffa\n\ufeffb\n", "\ufeff\n\ufeff\ufeffx", "a\n\ufeffb", "\ufeff\ufeff"], [None, "1", "5"]
+))  # fmt: skip
 def test_a_byte_order_mark_is_one_at_the_begin_of_a_file_alone(tmp_path, text, split):
     for name in ("one", "two"):
         (tmp_path / name).write_text(text, encoding="utf-8")

@@ -122,6 +122,7 @@ def test_an_empty_folder_is_no_input_and_no_error(folder):
     assert names(folder, b"") == []
 
 
+@pytest.mark.slow
 def test_a_folder_as_deep_as_a_path_may_be(folder):
     depth = (4000 - len(folder)) // 2
     for level in range(1, depth + 1):  # os.makedirs recurses

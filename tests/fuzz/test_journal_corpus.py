@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from descriptors import none_left_open
+from each import some
 
 from mrcore.errors import CorruptionError
 from mrcore.storage.disk import RealDisk
@@ -56,7 +57,7 @@ def test_each_file_is_what_the_list_says(name, tmp_path):
         tracemalloc.stop()
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", some(range(8), 0, 1))
 def test_mutations_lose_whole_batches_from_the_end_or_are_damage(seed, tmp_path, monkeypatch):
     for name in ("fsync", "fdatasync"):
         monkeypatch.setattr(os, name, lambda fd: None)

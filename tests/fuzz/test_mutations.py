@@ -144,6 +144,7 @@ def number(rng, near):
     return rng.choice(NUMBERS) if rng.random() < 0.5 else max(0, rng.randrange(2 * near + 2))
 
 
+@pytest.mark.slow
 def test_numbers_of_run_files_under_right_checksums(path):
     """Some lies are true, such as more partitions, or other records; then everything in the file agrees."""
     rng = random.Random(2)

@@ -158,6 +158,7 @@ def test_first_keeps_the_bits_of_its_value() -> None:
 # ---- splits, spills and merges ---------------------------------------------------------------
 
 
+@pytest.mark.slow
 @each_kind
 @settings(deadline=None)
 @given(data=st.data(), order=st.randoms(use_true_random=False))

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 
+import pytest
 from each import each
 
 from mrcore.kernels import cpu
@@ -175,6 +176,7 @@ def test_process_goes_on_where(scenario) -> None:
     assert (process.stderr, process.returncode) == ("", 0)
 
 
+@pytest.mark.slow
 @each("scenario", [
     other_fault_ends_the_process,
     other_fault_ends_the_process_with_the_traceback_of_faulthandler,

@@ -4,6 +4,7 @@ import random
 import tracemalloc
 from fractions import Fraction
 
+import pytest
 import reference
 from each import each
 from hypothesis import given
@@ -18,6 +19,7 @@ class Counter:
     records = 0
 
 
+@pytest.mark.slow
 @each("kind", ["sum", "mean"])
 @each("value", [True, 2**63 - 1, 2**70, -(2**70)])
 def test_a_group_of_any_size_is_folded_in_a_little_memory(kind: str, value: int) -> None:

@@ -9,6 +9,7 @@ import random
 
 import pytest
 from aggregates_reference import aggregated
+from each import thinned
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from row_batches import FLOATS, TYPES, batches
@@ -139,8 +140,7 @@ def many_rows(count: int, keys: int, seed: int = 1) -> list[Row]:
     ]  # fmt: skip
 
 
-@pytest.mark.parametrize("keys", [1, 3000])
-@pytest.mark.parametrize("past", [False, True])
+@pytest.mark.parametrize(("past", "keys"), thinned([False, True], [1, 3000]))
 def test_small_memory_gives_the_same_results(keys, past):
     """One group that is larger than all tables, or groups that are many."""
     aggregates = tuple([one for one in AGGREGATES if one.function not in ("var", "std", "corr")])

@@ -106,6 +106,7 @@ def test_tokens_around_the_border_of_blocks(level: str, tokenizer: str, lower: b
     check((b"x " * (2 * BLOCK))[:3 * BLOCK + off], 10, tokenizer, lower)  # most tokens a block
 
 
+@pytest.mark.slow
 @each_lower
 @each("length", [BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK, 65_536, 200_000, STEP + 1, 2 * STEP + 5])
 def test_tokens_longer_than_blocks_and_steps(level: str, length: int, lower: bool) -> None:
@@ -327,6 +328,7 @@ def test_estimates_lie_within_four_standard_errors(distinct: int) -> None:
         assert (sketch.estimate() == 0) == (distinct == 0)
 
 
+@pytest.mark.slow
 @pytest.mark.exhaustive
 def test_errors_of_many_sets_have_the_standard_error_and_no_bias() -> None:
     """200 sets: their root mean square estimates 0.81 % to a twentieth, their mean is 0 to 0.06 %."""

@@ -75,6 +75,7 @@ def test_any_runs_equal_the_reference(runs: list[list[Pair]], block_records: int
     check(runs, block_records, room)
 
 
+@pytest.mark.slow
 def test_one_call_ends_and_the_next_goes_on_after_many_records() -> None:
     """A call into C takes 200,000 records at most, here in the middle of a key and between keys."""
     one = [reference.encode_records([(b"k", 1)] * 500_000)]

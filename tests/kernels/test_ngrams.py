@@ -95,6 +95,7 @@ def test_what_is_an_ngram(level: str, data: bytes, rule: tuple, grams: list[byte
     check(data, *rule)
 
 
+@pytest.mark.slow
 @each_tokenizer
 @each_range
 @each("newlines_break", [0, 1, 2])

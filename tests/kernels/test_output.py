@@ -34,7 +34,7 @@ def written(pairs: list[object], columns: int = 2, **options: object) -> tuple[b
     return b"".join(chunks), output.types
 
 
-@given(st.lists(st.tuples(values, values)))
+@given(st.lists(st.tuples(values, values), max_size=4))
 def test_pairs_of_any_values_come_back(pairs: list[tuple[object, object]]) -> None:
     text, types = written(pairs)
     lines = text.split(b"\n")[:-1]

@@ -146,6 +146,7 @@ def test_tokens_of_every_length_are_sorted_and_added_in_their_partition(
     assert [part for part in spills.found() if part] == [[(b"again", 1)]]
 
 
+@pytest.mark.slow
 @each_lower
 @each_tokenizer
 @each("off", [-17, -16, -15, -8, -1, 0, 1])
@@ -188,6 +189,7 @@ def test_keys_of_a_table_go_to_their_partition_with_their_counts(
     assert spills.found() == expected
 
 
+@pytest.mark.slow
 def test_a_table_larger_than_the_buffer_is_taken_in_many_calls() -> None:
     tokens = random_words(60_000, LENGTHS, seed=5) + random_words(40, LONG_LENGTHS, seed=5)
     table = table_of(b" ".join(tokens))
@@ -233,6 +235,7 @@ def documents_and_their_postings() -> tuple[list[tuple[int, bytes]], list[tuple[
     return documents, [(token, counted(ones)) for token, ones in postings.items()]
 
 
+@pytest.mark.slow
 @each("bytes_max", [bytes_min(7), 32 << 20])
 @each_way
 def test_postings_of_many_documents_and_a_document_in_pieces(
@@ -273,6 +276,7 @@ def many_words_added(partitions: int, splitters: tuple[bytes, ...] | None) -> li
     return added(Counter(many_words().split()).items(), partitions, None if splitters is None else list(splitters))
 
 
+@pytest.mark.slow
 def test_a_hot_key_is_spilled_alone_and_the_others_go_on_filling() -> None:
     draw = random.Random(3)
     rare = random_words(40_000, [5, 9, 20], seed=3)

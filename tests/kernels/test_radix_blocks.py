@@ -168,6 +168,7 @@ def test_choosing_the_largest_of_an_empty_buffer_or_of_equals_chooses_none() -> 
     assert buffer.empty
 
 
+@pytest.mark.slow
 @each("partitions", [1, 10, 33, 500])
 @each("kind", ["sum", "posting"])
 def test_memory_stays_inside_the_limit(partitions: int, kind: str) -> None:

@@ -99,6 +99,7 @@ def many(count: int, distinct: int, seed: int = 1) -> list[Pair]:
     return [(b"key %d" % min(draw.randrange(distinct), draw.randrange(distinct)), i) for i in range(count)]
 
 
+@pytest.mark.slow
 @each("largest", [False, True])
 @each("partitions", [1, 3])
 def test_order_is_kept_through_spills_of_all_or_of_the_largest_range(partitions: int, largest: bool) -> None:

@@ -89,6 +89,7 @@ def test_too_little_memory_is_said():
             clock.run(columns)
 
 
+@pytest.mark.slow
 def test_partitions_have_ids_of_their_own_and_changes_bring_them_back():
     draw, within, types = random.Random(8), 4 * BATCH, ("int", "int")
     events = {name: list(story(draw, 100 * BATCH, 0.1, within)) for name in (b"a", b"b")}

@@ -143,6 +143,7 @@ def test_tokens_longer_than_blocks_and_than_a_reference_holds(
         check(tables["whitespace", lower], gap.join([long, *others, long, b"x", long]), "whitespace", lower)
 
 
+@pytest.mark.slow
 @each_lower
 @each_tokenizer
 @each("off", [-17, -16, -9, -8, -2, -1, 0, 1])
@@ -261,6 +262,7 @@ def test_text_that_ends_with_its_page_is_not_read_beyond(
 # ---- memory ------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @each(("part", "lengths"), [("short", [5, 6, 7]), ("middle", [8, 12, 15]), ("long", [16, 20, 40])])
 @each_lower
 def test_each_part_grows_and_is_used_again(part: str, lengths: list[int], lower: bool) -> None:
@@ -349,6 +351,7 @@ def test_any_splits_own_each_token_once_and_by_its_first_byte(
         check_counts(table, sorted(Counter(token for _, token in begins[first:last]).items()))
 
 
+@pytest.mark.slow
 def test_align_looks_past_its_step_for_the_end_of_a_token(level: str, tables: dict) -> None:
     step = 32 << 20  # SKIP_STEP: signals are looked at there
     for size in (step - 1, step, step + 1):

@@ -33,6 +33,7 @@ def counted_words(lengths: tuple[int, ...]) -> tuple[bytes, dict[bytes, int]]:
     return data, dict(Counter(data.split()))
 
 
+@pytest.mark.slow
 @each("bytes_max", [3 << 19, 2 << 20, 5 << 20])
 @each("lengths", [[4, 5, 6, 7], [8, 12, 15], [16, 40], [1, 7, 8, 15, 16, 100, 700]])
 def test_a_full_table_holds_no_more_than_its_limit_and_loses_nothing(lengths: list[int], bytes_max: int) -> None:

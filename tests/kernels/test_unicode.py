@@ -125,6 +125,7 @@ def test_case_is_what_this_python_says_where_that_is_one_letter() -> None:
     assert unicode.change_case("İ ẞ \U00010d50 \ua7cb ǅ", False) == "i ß \U00010d70 \u0264 ǆ"
 
 
+@pytest.mark.slow
 @each("fold", BOTH)
 def test_every_code_point_in_text(fold: bool) -> None:
     tokens = [point for point in POINTS if unicode.is_token(point)]
@@ -168,11 +169,13 @@ def test_every_byte_at_every_place_of_a_word() -> None:
         check(b" " * at + bytes([byte]) + b"\n" * (17 - at))
 
 
+@pytest.mark.slow
 def test_every_pair_of_bytes_between_letters() -> None:
     check(b"".join(b"a%cb" % byte for byte in range(256)))
     check(b"".join(b"a%c%cb" % pair for pair in itertools.product(range(256), repeat=2)))
 
 
+@pytest.mark.slow
 @pytest.mark.exhaustive
 def test_broken_sequences_of_three_and_four_bytes_between_letters() -> None:
     ways = [(False, True), (True, False)]

@@ -94,6 +94,7 @@ def short_stack():
     sys.setrecursionlimit(limit)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_it_runs_in_both_tiers(name, short_stack):
     make, wanted = CASES[name]
@@ -130,6 +131,7 @@ def test_unions_with_steps_between_them_are_cut_into_stages():
     assert max(len(stage.sources) for stage in graph_of(made.collect(run=False).end).stages) < 40
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("behind_function", [False, True])
 def test_a_stream_runs_a_long_chain_and_goes_on_with_it(behind_function, short_stack):
     def start():

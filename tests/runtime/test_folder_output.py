@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 import pytest
+from each import some
 
 import mrcore as mr
 from mrcore.runtime.sinks import publication
@@ -74,7 +75,7 @@ def die_at(count: int, **how) -> None:
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 9
 
 
-@pytest.mark.parametrize("count", [1, 3, 7])
+@pytest.mark.parametrize("count", some([1, 3, 7], 1))
 def test_a_job_that_is_killed_while_it_publishes_is_resumed(count):
     write()
     whole = tree()

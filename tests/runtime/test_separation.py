@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from each import some
 from native_verbs import MemorySink, counts, index, run_verb
 
 import mrcore as mr
@@ -101,11 +102,11 @@ def test_a_descriptor_that_leads_into_the_input(given):
         os.close(fd)
 
 
-@pytest.mark.parametrize("command", [
+@pytest.mark.parametrize("command", some([
     ">> c/f mrcore wordcount c", ">> c/f mrcore distinct -j 0 hard", "mrcore wordcount < c/f >> c/f",
     "(read x; mrcore wordcount) < c/f >> hard", "mrcore wordcount -o - c/f 1<> c/f", ">> c/f mrcore index -j 2 c",
     "mrcore wordcount --single -o /dev/stdout c >> c/f", "mrcore run job.py c/f >> c/f",
-])  # fmt: skip
+], 0, 2, 4, 6))  # fmt: skip
 def test_what_the_shell_redirects(here, command):
     (here / "job.py").write_text("import mrcore as mr\nclass J(mr.MapReduce):\n    def map(self, r, ctx): yield r, 1\n")
     env = os.environ | {"PATH": os.path.dirname(sys.executable) + ":" + os.environ["PATH"]}

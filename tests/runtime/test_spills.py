@@ -47,6 +47,7 @@ def test_counts_are_spilled_as_often_as_memory_is_full(million, mebibytes, spill
     assert (found["tokens"], found["map_records"], found["records_out"]) == (10**6, 10**6, 10**6)
 
 
+@pytest.mark.slow
 @each(("mebibytes", "spills"), [(6, 5), (8, 4), (12, 2), (24, 1), (64, 0)])
 def test_postings_are_spilled_as_often_as_memory_is_full(million, mebibytes, spills):
     found = counters(index((million,)), memory=mebibytes * MIB)

@@ -129,6 +129,7 @@ def test_power_is_lost_at_any_call_and_any_blocks_survive(is_busy, at):
         story.go_on(left)
 
 
+@pytest.mark.slow
 @each(("is_busy", "at"), CALLS[::4])
 def test_power_is_lost_again_during_any_call_of_the_recovery(is_busy, at):
     disk, story = stopped(is_busy, at)

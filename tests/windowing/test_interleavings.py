@@ -69,6 +69,7 @@ def check(partitions, windows, disorder, grace, draw, most):
     assert last == {one: tuple(sorted(events)) for one, events in wanted.last.items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
 def test_a_thousand_orders_of_one_story(windows):
     draw = random.Random(17)

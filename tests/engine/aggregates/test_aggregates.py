@@ -135,6 +135,7 @@ def stored(aggregate, values):
     return b"".join(data for _, data in reference.decode_bytes_records(block))
 
 
+@pytest.mark.slow
 @each("name", AGGREGATES)
 def test_value_by_value_it_comes_to_the_states_and_results_of_whole_groups(name):
     aggregate, wanted = AGGREGATES[name]

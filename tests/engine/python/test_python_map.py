@@ -131,6 +131,7 @@ def test_records_that_do_not_decode_are_passed_over_undecoded(folder):
     assert (result.records_in, result.skipped) == (3, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tokenizer", ["unicode", "regex:.", "regex:[a-z]+"])
 def test_tokens_that_are_written_out_before_they_are_run_have_names_of_their_own(folder, tokenizer):
     """More of them than the buffer between the stages holds, and of `.` more bytes than the text had."""

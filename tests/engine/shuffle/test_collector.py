@@ -98,11 +98,11 @@ def test_a_store_serves_task_after_task(path, tmp_path):
     assert second.groups() == {"a": [5]}
 
 
-@each("aggregate", [Sum(), Mean()])
-@each(("count", "keys", "least", "most"), [  # states and values that reach the buffer
+@pytest.mark.parametrize("aggregate", [Sum(), Mean()], ids=["sum", "mean"])
+@pytest.mark.parametrize(("count", "keys", "least", "most"), [  # states and values that reach the buffer
     (0, 1, 0, 0), (1, 1, 1, 1), (100_000, 100, 100, 100),  # the table holds them all
     (90_000, 200_000, 70_000, 90_000),  # it is given up after a trial
-    (400_000, 45_000, 80_000, 250_000),  # it is full now and then
+    pytest.param(400_000, 45_000, 80_000, 250_000, marks=pytest.mark.slow),  # it is full now and then
 ])  # fmt: skip
 def test_floats_are_added_up_before_the_buffer(tmp_path, aggregate, count, keys, least, most):
     draw = random.Random(count)

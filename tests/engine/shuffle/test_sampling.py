@@ -3,6 +3,7 @@
 import os
 
 import pytest
+from each import some
 
 from mrcore.engine.shuffle.sampling import plan_splitters
 from mrcore.engine.spec import KeyExtraction
@@ -55,12 +56,12 @@ def test_text_of_few_words_has_few_partitions(tmp_path, content):
     assert len(plan_splitters(find_inputs([os.fsencode(tmp_path)]), 1000, KeyExtraction())) <= 2
 
 
-@pytest.mark.parametrize("keys", [
+@pytest.mark.parametrize("keys", some([
     KeyExtraction("unicode", True), KeyExtraction("regex:[a-f]+"), KeyExtraction("whitespace", n_max=3),
     KeyExtraction("unicode", n_min=2, n_max=2),
     KeyExtraction("lines"), KeyExtraction("ascii", True, 2, 3, True),
     KeyExtraction("regex:.", n_max=8, cross_lines=True),
-], ids=str)  # fmt: skip
+], 0, 1, 2, 3, 4, 5), ids=str)  # fmt: skip
 def test_every_kind_of_key_is_sampled(inputs, keys):
     splitters = plan_splitters(inputs, 16, keys)
     assert 0 < len(splitters) < 16

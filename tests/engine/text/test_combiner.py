@@ -162,6 +162,7 @@ def test_windows_shorter_than_a_token(path, text, window):
 # ---- spills ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("memory", "spills"), some([(4, 3), (8, 1), (16, 0)], 0))
 def test_so_many_spills_has_this_text_in_this_memory(path, memory, spills):
     text = distinct(300_000)
@@ -260,6 +261,7 @@ def test_text_that_is_distinct_only_later_goes_past_the_table_when_the_table_is_
     assert way.bytes(len(first), len(text)) > len(then) // 2
 
 
+@pytest.mark.slow
 def test_text_that_is_frequent_only_later_goes_through_the_table_again_after_a_spill(path, way):
     """The spill shows it: few records came of many tokens."""
     first, then = distinct(200_000), frequent(1_000_000)

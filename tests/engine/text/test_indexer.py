@@ -5,6 +5,7 @@ from collections import defaultdict
 
 import pytest
 import reference
+from each import some
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -122,7 +123,7 @@ def test_runs_are_sorted_and_documents_ascend_in_each(folder, text):
             last[key] = postings[-1][0]
 
 
-@pytest.mark.parametrize("memory", [4 * MIB, 64 * MIB])
+@pytest.mark.parametrize("memory", some([4 * MIB, 64 * MIB], 0))
 def test_memory_shows_in_spills_only(folder, memory):
     words = [b"%060x" % (i * 2654435761 % (1 << 40)) for i in range(60_000)]
     documents = [(number, b" ".join(words[number * 3000 : (number + 1) * 3000])) for number in range(20)]
@@ -134,6 +135,7 @@ def test_memory_shows_in_spills_only(folder, memory):
     assert indexer.tokens == 60_000
 
 
+@pytest.mark.slow
 def test_a_document_larger_than_the_table_is_counted_in_parts(folder):
     big = b" ".join(b"%x" % (i * 2654435761 % (1 << 40)) for i in range(150_000)) + b" again" * 10
     found = read(write(Indexer(scheme(4 * MIB)), [(0, b"again"), (1, big), (1, b"again"), (2, b"again")], folder))

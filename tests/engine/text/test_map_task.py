@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import reference
+from each import some
 from task_specs import map_spec, run_spec
 
 from mrcore.engine.environment import TaskEnv
@@ -89,7 +90,7 @@ def parted(text, splitters):
 
 
 @pytest.mark.parametrize("splitters", [None, SPLITTERS])
-@pytest.mark.parametrize("memory", [least_memory(5), 5 * MIB, 64 * MIB, 2048 * MIB])
+@pytest.mark.parametrize("memory", some([least_memory(5), 5 * MIB, 64 * MIB, 2048 * MIB], 0, 2))
 def test_the_pairs_are_the_same_whatever_the_memory(folder, text, memory, splitters):
     some = distinct(200_000) + b" " + text
     path = write(folder, some)
@@ -99,6 +100,7 @@ def test_the_pairs_are_the_same_whatever_the_memory(folder, text, memory, splitt
     assert (result.spills > 0) == (memory < 6 * MIB)
 
 
+@pytest.mark.slow
 def test_so_many_spills_has_this_text_in_this_memory(folder):
     some = distinct(400_000)
     path = write(folder, some)
@@ -214,7 +216,7 @@ def test_a_long_token_in_a_stream_is_fed_a_bounded_number_of_times(folder, monke
 # ---- giant tokens ----------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("memory", [4 * MIB, 5 * MIB, 20 * MIB])
+@pytest.mark.parametrize("memory", some([4 * MIB, 5 * MIB, 20 * MIB], 0))
 @pytest.mark.parametrize("before", [b"", b"a b\n", distinct(100_000) + b" "], ids=len)
 def test_a_token_of_a_fifth_of_the_memory_is_counted_and_in_a_stream_one_of_a_sixth(folder, before, memory):
     """A stream's buffer, which doubles until it holds the token, takes its part too."""

@@ -140,6 +140,7 @@ def test_cycles_end_and_are_told_apart():
     assert digests == {name: CanonicalHasher().walk(value) for name, value in loops().items()}
 
 
+@pytest.mark.slow
 @each(("wrap", "depth"), [
     (lambda inner: [inner], DEEP), (lambda inner: (inner, None), DEEP), (lambda inner: {"k": inner}, DEEP),
     (lambda inner: frozenset({inner}), DEEP // 5), (lambda inner: frozenset({(inner, 1)}), DEEP // 5),

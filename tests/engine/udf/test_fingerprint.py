@@ -191,6 +191,7 @@ def known(tmp_path_factory):
 # ---- the same job --------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_it_is_the_same_under_every_hash_seed_and_with_or_without_a_cache(tmp_path):
     folder = write(tmp_path / "job")
     found = {tuple(in_another_process(folder, seed)) for seed in ("0", "1", "12345", "random", "random")}

@@ -15,6 +15,7 @@ import weakref
 from typing import Any, NamedTuple
 
 import numpy as np
+import pytest
 from each import each
 
 from mrcore.engine.udf import fingerprint as module
@@ -196,6 +197,7 @@ def test_what_has_no_pickle_counts_by_its_type_and_never_by_its_address():
     assert len({fingerprint_of(value) for value in first.values()}) == len(first)
 
 
+@pytest.mark.slow
 def test_a_long_chain_of_objects_does_not_exhaust_the_stack():
     def chain(last):
         thing = Mine(last)

@@ -8,6 +8,7 @@ import time
 from collections import Counter
 
 import pytest
+from each import some
 from task_specs import map_spec, python_map_spec
 
 from mrcore.engine.spec import Span
@@ -222,7 +223,7 @@ def test_what_a_crash_took_is_made_again_and_only_that(work, harm):
     assert calls(folder) == {task: 2 if task == before[2].task else 1 for task in range(4)}
 
 
-@pytest.mark.parametrize("after", [0, 2, 4, 5])
+@pytest.mark.parametrize("after", some([0, 2, 4, 5], 1, 3))
 def test_two_halves_go_on_to_the_same_bytes(work, after):
     interrupted(work, work.count_step(4), after)
     control = JobControl()
@@ -348,6 +349,7 @@ def test_who_is_interrupted_while_it_waits_for_the_end_waits_again(work, monkeyp
     assert Interrupted.times >= 2
 
 
+@pytest.mark.slow
 def test_a_stranger_on_the_socket_is_let_go_when_a_step_fails(work):
     folder = marks(work)
 

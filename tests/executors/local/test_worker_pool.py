@@ -199,6 +199,7 @@ def test_clones_that_are_being_made_end_with_the_pool(after_s):
     assert [pid for pid in left if resources.process_state(pid) not in ("Z", "")] == []
 
 
+@pytest.mark.slow
 def test_clones_end_with_their_parent(tmp_path):
     parquet = pytest.importorskip("pyarrow.parquet")
     rows = {"n": list(range(1 << 20))}
