@@ -88,9 +88,10 @@ def test_who_was_away_gets_the_files_of_jobs(group, tmp_path):
     group.start_seat(two, joins=True)
     group.await_all_voting()
     group.stop_seat(leader)
-    for step in list(group.server._ledger.jobs):
-        group.server.loop.soon(lambda step=step: group.server.end_step(step))
-    thread.join()
+    while thread.is_alive():  # a driver that reconnects late submits its step again
+        for step in list(group.server._ledger.jobs):
+            group.server.loop.soon(lambda step=step: group.server.end_step(step))
+        thread.join(0.2)
 
 
 @pytest.mark.slow
