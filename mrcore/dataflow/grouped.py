@@ -138,7 +138,7 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
     if types is None:
         return
     if name not in types:
-        known = f"there are {', '.join(types)}" if types else "the input has no rows: declare the column types"
+        known = f"the columns are {', '.join(types)}" if types else "the input has no rows: declare the column types"
         raise UsageError(f"no column {name!r}{did_you_mean(name, types)}: {known}")
     if types[name] == "json" and not is_counted:
         inner = next((f"use a field, such as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
