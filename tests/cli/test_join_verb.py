@@ -23,7 +23,7 @@ ON = ("--left-on", "k", "--right-on", "id")
 @pytest.mark.parametrize(("how", "rows"), some([
     ("inner", "1,a,1.5 3,c,2.0"), ("left", "1,a,1.5 2,b, 3,c,2.0"), ("right", "1,a,1.5 3,c,2.0 9,,2.0"),
     ("outer", "1,a,1.5 2,b, 3,c,2.0 9,,2.0"), ("semi", "1,a 3,c"), ("anti", "2,b"),
-], 0, 3, 5))  # fmt: skip
+], 0, 3, 5, rest="slow"))  # fmt: skip
 def test_each_way(shell, how, rows):
     assert how in HOWS == joins.HOWS
     done = shell.run("join", *ON, "--how", how, "l.csv", "r.jsonl")
@@ -51,7 +51,7 @@ def test_formats_types_and_places(shell):
     (("--left-on", "k", "l.csv", "l.csv"), "join needs a key"), (("--on", "x", "l.csv", "l.csv"), "no column 'x'"),
     (("--on", "k", "--type", "w=int", "l.csv", "l.csv"), "--type w=int: no column 'w'"),
     (("--on", "k", "--schema", "s", "l.csv", "l.csv"), "join does not accept --schema"),
-    (("--on", "v", "l.csv", "r.jsonl"), "a join of 'v', which is string, with 'v', which is float"),
+    (("--on", "v", "l.csv", "r.jsonl"), "differ in type: 'v' is string, and 'v' is float"),
 ])  # fmt: skip
 def test_what_makes_no_sense(shell, words, said):
     assert shell.run("join", *words).failed(2, said)

@@ -36,7 +36,7 @@ def test_help_and_version_go_to_standard_output(shell):
 
 @pytest.mark.parametrize("command", some([
     "--help", "wordcount --help", "doctor", "wordcount x", "wordcount --dry-run x", "wordcount --json --top 2 x",
-], 0, 3))  # fmt: skip
+], 0, 3, rest="slow"))  # fmt: skip
 def test_a_reader_that_has_enough_is_no_error(shell, command):
     shell.write("x", b"a b c " * 50_000)
     done = shell.sh(f"set -o pipefail; mrcore {command} | true")
@@ -45,7 +45,7 @@ def test_a_reader_that_has_enough_is_no_error(shell, command):
 
 @pytest.mark.parametrize("command", some([
     "wordcount x", "wordcount --dry-run x", "wordcount --json --top 1 x", "doctor", "wordcount --json -o out x",
-], 0, 3))  # fmt: skip
+], 0, 3, rest="slow"))  # fmt: skip
 def test_a_full_standard_output_is_an_error(shell, command):
     shell.write("x", b"a")
     assert shell.sh(f"mrcore {command} >/dev/full").failed(5, "no space left: standard output")
@@ -71,7 +71,9 @@ def test_an_error_that_cannot_be_said_still_has_its_status(shell, where):
     assert (done.status, done.out, done.err) == (3, b"", b"")
 
 
-@pytest.mark.parametrize(("where", "option"), thinned(["2>&-", "2>/dev/full", "2> >(true)"], ["--progress on", "-v"]))
+@pytest.mark.parametrize(
+    ("where", "option"), thinned(["2>&-", "2>/dev/full", "2> >(true)"], ["--progress on", "-v"], rest="slow")
+)
 def test_notes_that_cannot_be_written_do_not_stop_the_job(shell, where, option):
     shell.write("x", b"a b a")
     done = shell.sh(f"mrcore wordcount {option} x {where}")

@@ -86,7 +86,7 @@ def test_rows_go_where_the_command_says_and_arguments_to_the_function(folder):
 
 @pytest.mark.parametrize(("number", "status", "outcome"), some([
     (signal.SIGINT, 130, "stopped"), (signal.SIGTERM, 143, "stopped"), (signal.SIGKILL, -signal.SIGKILL, "crashed"),
-], 0, 2))  # fmt: skip
+], 0, 2, rest="slow"))  # fmt: skip
 def test_the_same_command_goes_on_after_a_signal(folder, number, status, outcome):
     with folder.start(*RUN) as process:
         wait(lambda: rows_of(folder.folder / "out"))

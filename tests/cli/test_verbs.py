@@ -99,7 +99,7 @@ def test_an_index_calls_standard_input_by_its_name(shell, text):
     assert shell.sh("mrcore index - < x").out == shell.sh("cat x | mrcore index -").out
 
 
-@pytest.mark.parametrize("verb", some(["wordcount", "ngrams -n 1", "index", "distinct", "top 9"], 0, 4))
+@pytest.mark.parametrize("verb", some(["wordcount", "ngrams -n 1", "index", "distinct", "top 9"], 0, 4, rest="slow"))
 def test_options_and_paths_in_any_order(shell, text, verb):
     shell.write("y", b"y z")
     first, *own = verb.split()
@@ -141,7 +141,7 @@ def test_a_pattern_that_python_warns_about_is_taken_quietly(shell, text):
     assert shell.run("wordcount", "--tokenizer", "regex:[[a]", text).err == b""
 
 
-@pytest.mark.parametrize("verb", some(["ngrams", "index", "distinct", "top 3"], 1))
+@pytest.mark.parametrize("verb", some(["ngrams", "index", "distinct", "top 3"], 1, rest="slow"))
 def test_readers_that_leave_full_and_closed_standard_output(shell, verb):
     shell.write("many", b"".join(b"%d %d\n" % (i, i * 7) for i in range(60_000)))
     done = shell.sh(f"set -o pipefail; mrcore {verb} many | head -c 1 >/dev/null")

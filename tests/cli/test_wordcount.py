@@ -31,7 +31,7 @@ def test_what_is_counted(shell, source, text, count_lines, options):
     assert shell.run("wordcount", *args, source).out == count_lines(text, **options)
 
 
-@pytest.mark.parametrize("top", some([1, 20, 10**9], 1))
+@pytest.mark.parametrize("top", some([1, 20, 10**9], 1, rest="slow"))
 def test_the_top(shell, source, text, top):
     best = sorted((-count, word) for word, count in Counter(text.split()).items())[:top]
     done = shell.run("wordcount", "--top", str(top), "-j", "2", "-R", "3", source)
@@ -51,7 +51,7 @@ def test_any_bytes_are_text(shell, content, count_lines):
 
 @pytest.mark.parametrize("name", some([
     b"a b", b"new\nline", b"\xff\xfe", b"-dash", b"\xc3\xa9", b"[x]", b"'$(x)",
-], 2, 3), ids=ascii)  # fmt: skip
+], 2, 3, rest="slow"), ids=ascii)  # fmt: skip
 def test_any_name_is_a_name(shell, name):
     shell.write(name, b"a b a")
     assert shell.run("wordcount", "-j", "2", "--", name).out == b"a\t2\nb\t1\n"
@@ -225,7 +225,7 @@ class TestOutput:
         assert shell.run("wordcount", "--dry-run", "missing").failed(3)
 
 
-@pytest.mark.parametrize(("split", "workers"), thinned(["1", "7B", "1K", "4095", "file"], ["0", "2"]))
+@pytest.mark.parametrize(("split", "workers"), thinned(["1", "7B", "1K", "4095", "file"], ["0", "2"], rest="slow"))
 def test_a_token_across_any_number_of_splits_is_one_token(shell, split, workers):
     content = b"aa " + b"y" * (30 if split in ("1", "7B") else 20_000) + b" bb\n aa"
     shell.write("x", content)

@@ -75,7 +75,7 @@ def die_at(count: int, **how) -> None:
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 9
 
 
-@pytest.mark.parametrize("count", some([1, 3, 7], 1))
+@pytest.mark.parametrize("count", some([1, 3, 7], 1, rest="slow"))
 def test_a_job_that_is_killed_while_it_publishes_is_resumed(count):
     write()
     whole = tree()

@@ -106,7 +106,7 @@ def test_a_descriptor_that_leads_into_the_input(given):
     ">> c/f mrcore wordcount c", ">> c/f mrcore distinct -j 0 hard", "mrcore wordcount < c/f >> c/f",
     "(read x; mrcore wordcount) < c/f >> hard", "mrcore wordcount -o - c/f 1<> c/f", ">> c/f mrcore index -j 2 c",
     "mrcore wordcount --single -o /dev/stdout c >> c/f", "mrcore run job.py c/f >> c/f",
-], 0, 2, 4, 6))  # fmt: skip
+], 0, 2, 4, 6, rest="slow"))  # fmt: skip
 def test_what_the_shell_redirects(here, command):
     (here / "job.py").write_text("import mrcore as mr\nclass J(mr.MapReduce):\n    def map(self, r, ctx): yield r, 1\n")
     env = os.environ | {"PATH": os.path.dirname(sys.executable) + ":" + os.environ["PATH"]}

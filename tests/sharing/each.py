@@ -50,20 +50,21 @@ def each(names: str | tuple[str, ...], values: Iterable[Any]) -> Callable[[Calla
     return decorate
 
 
-def some(values: Iterable[Any], *kept: int) -> list[Any]:
-    """Values for ``parametrize``: those at these positions are run always, the others by ``make soak``.
+def some(values: Iterable[Any], *kept: int, rest: str = "soak") -> list[Any]:
+    """Values for ``parametrize``: those at these positions are run always; the others get the marker ``rest``.
 
     A tuple is of several arguments; a single one that is a sequence is to be a list.
     """
     found = list(values)
     assert kept and max(kept) < len(found), "nothing would be left"
-    marked = (pytest.param(*(value if type(value) is tuple else [value]), marks=pytest.mark.soak) for value in found)
+    mark = getattr(pytest.mark, rest)
+    marked = (pytest.param(*(value if type(value) is tuple else [value]), marks=mark) for value in found)
     return [value if at in kept else soak for at, (value, soak) in enumerate(zip(found, marked, strict=True))]
 
 
-def thinned(*lists: Iterable[Any]) -> list[Any]:
+def thinned(*lists: Iterable[Any], rest: str = "soak") -> list[Any]:
     """Tuples for ``parametrize``: of all combinations, those whose positions add up to a multiple of the last list's
-    length are run always, the others by ``make soak``.
+    length are run always; the others get the marker ``rest``.
 
     So each combination of the values of all lists but the last is run with one value of the last, and in turn with
     each of them (a Latin square, where there are two lists more).
@@ -71,7 +72,7 @@ def thinned(*lists: Iterable[Any]) -> list[Any]:
     found = [list(values) for values in lists]
     last = len(found[-1])
     return [
-        values if sum(places) % last == 0 else pytest.param(*values, marks=pytest.mark.soak)
+        values if sum(places) % last == 0 else pytest.param(*values, marks=getattr(pytest.mark, rest))
         for places, values in zip(
             itertools.product(*(range(len(values)) for values in found)), itertools.product(*found), strict=True
         )

@@ -1,6 +1,6 @@
 """``pytest --without-extras``: the tests where no extra is installed, which need none to run.
 
-A test that needs an extra must end with the error that names it: ``pip install 'mrcore[arrow]'`` or so. It then counts
+A test that needs an extra must end with the error that names it: ``pip install '.[arrow]'`` or so. It then counts
 as skipped, and so does a file of tests that itself imports the library of an extra. Every other error is a failure.
 """
 
@@ -15,7 +15,7 @@ import pytest
 import mrcore
 
 LIBRARIES = ("pyarrow", "isal", "backports", "cryptography")
-_NAMED = re.compile(r"pip install '(\.|mrcore)\[\w+\]'")
+_NAMED = re.compile(r"pip install '\.\[\w+\]'")
 _IMPORTED = re.compile(rf"No module named '({'|'.join(LIBRARIES)})\b")
 
 

@@ -90,7 +90,9 @@ def test_a_file_without_records(path, partitions, kind):
         assert reader.kind == kind
 
 
-@pytest.mark.parametrize(("partitions", "runs"), some([(1, 300), (2, 1), (7, 13), (1000, 2), (65_536, 1)], 0, 1, 2, 3))
+@pytest.mark.parametrize(
+    ("partitions", "runs"), some([(1, 300), (2, 1), (7, 13), (1000, 2), (65_536, 1)], 0, 1, 2, 3, rest="slow")
+)
 def test_many_partitions_and_many_runs_of_each(path, partitions, runs):
     """Every third partition has fewer runs, and the last has none."""
     some = [[[(b"%d" % p, r)] for r in range(runs if p % 3 else runs // 2)] for p in range(partitions - 1)] + [[]]
@@ -153,7 +155,7 @@ def test_a_record_larger_than_a_block(path, size, noise):
     assert (os.path.getsize(path) < 30_000) == (not noise and size < 4 << 20)  # larger ones are not tried
 
 
-@pytest.mark.parametrize("flip", some([0x01, 0x80, 0xFF], 0))
+@pytest.mark.parametrize("flip", some([0x01, 0x80, 0xFF], 0, rest="slow"))
 def test_every_single_byte_that_is_changed_is_noticed(path, good, flip):
     for at in range(len(good)):
         damaged = bytearray(good)

@@ -90,7 +90,7 @@ def parted(text, splitters):
 
 
 @pytest.mark.parametrize("splitters", [None, SPLITTERS])
-@pytest.mark.parametrize("memory", some([least_memory(5), 5 * MIB, 64 * MIB, 2048 * MIB], 0, 2))
+@pytest.mark.parametrize("memory", some([least_memory(5), 5 * MIB, 64 * MIB, 2048 * MIB], 0, 2, rest="slow"))
 def test_the_pairs_are_the_same_whatever_the_memory(folder, text, memory, splitters):
     some = distinct(200_000) + b" " + text
     path = write(folder, some)
@@ -216,7 +216,7 @@ def test_a_long_token_in_a_stream_is_fed_a_bounded_number_of_times(folder, monke
 # ---- giant tokens ----------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("memory", some([4 * MIB, 5 * MIB, 20 * MIB], 0))
+@pytest.mark.parametrize("memory", some([4 * MIB, 5 * MIB, 20 * MIB], 0, rest="slow"))
 @pytest.mark.parametrize("before", [b"", b"a b\n", distinct(100_000) + b" "], ids=len)
 def test_a_token_of_a_fifth_of_the_memory_is_counted_and_in_a_stream_one_of_a_sixth(folder, before, memory):
     """A stream's buffer, which doubles until it holds the token, takes its part too."""

@@ -33,7 +33,7 @@ TEXT = Scan(("one",))
 COUNTS = Group(Tokens(TEXT), Counting())
 
 
-@pytest.mark.parametrize("rule", some([*RULES, share, rewrite], 10), ids=lambda rule: rule.__name__)
+@pytest.mark.parametrize("rule", some([*RULES, share, rewrite], 10, rest="slow"), ids=lambda rule: rule.__name__)
 def test_a_rule_never_changes_what_comes_out(rule):
     @given(plans(), texts)
     def law(plan, files):
@@ -48,7 +48,7 @@ def test_python_functions_do_what_native_code_does(native, plan, files):
     assert interpret(choose_tiers(plan, native=native), files) == interpret(plan, files)
 
 
-@pytest.mark.parametrize(("native", "tasks"), thinned([True, False], [1, 3]))
+@pytest.mark.parametrize(("native", "tasks"), thinned([True, False], [1, 3], rest="slow"))
 @given(plan=plans(), files=texts)
 def test_stages_do_what_the_plan_says(native, tasks, plan, files):
     assert stage_reference.run(lower(rewrite(plan), native=native), files, tasks) == interpret(plan, files)
