@@ -654,16 +654,3 @@ def reader_of(fd: int, state: FileState | None = None) -> Reading:
     if state is None:
         return reader_from(fd) or (lambda view: os.readv(fd, [view]))
     return reader_from(fd) or (lambda view: os.readv(fd, [view[: max(0, state.size - os.lseek(fd, 0, os.SEEK_CUR))]]))
-
-
-def count_lines(fd: int, packing: str, path: bytes, stop: int) -> int:
-    """Returns how many lines end in the first ``stop`` bytes of a compressed file's text, which it reads for that."""
-    text, buffer, lines, at = Decompressor(reader_of(fd), packing, path), bytearray(1 << 20), 0, 0
-    while at < stop:
-        with memoryview(buffer) as view:
-            count = text.readinto(view[: stop - at])
-        if not count:
-            break
-        lines += buffer.count(b"\n", 0, count)
-        at += count
-    return lines

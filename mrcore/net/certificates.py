@@ -5,7 +5,7 @@ token. So the only thing that counts is its hash, the *binding*. The certificate
 the caller names: a coordinator's state, or a worker's directory. So the hash stays the same, and those who want to can
 pin it (:func:`mrcore.net.tls.parse_pin`).
 
-It is made by the package ``cryptography``, if that is installed (``pip install 'mrcore[cluster]'``), else by the
+It is made by the package ``cryptography``, if that is installed (``pip install '.[cluster]'``), else by the
 command ``openssl``. Whoever has a PKI gives files of his own with :func:`given_certificate`.
 """
 

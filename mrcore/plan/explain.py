@@ -19,47 +19,11 @@ from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping, Lookup
 from mrcore.engine.udf.program import BatchFunction
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
-from mrcore.plan import functions
+from mrcore.plan import functions, nodes
 from mrcore.plan.functions import row_functions
 from mrcore.plan.functions.row_makers import RowMaker
 from mrcore.plan.functions.sampled import ByContent, ByPlace
-from mrcore.plan.nodes import (
-    Apply,
-    Batches,
-    Best,
-    Cached,
-    Changes,
-    Clocked,
-    Collect,
-    Counting,
-    Distinct,
-    EventTime,
-    FollowedTable,
-    Group,
-    GroupBy,
-    InSessions,
-    InWindows,
-    Items,
-    Join,
-    LateForDays,
-    LateForSessions,
-    Limit,
-    Node,
-    Order,
-    Postings,
-    Repartition,
-    RowBatches,
-    Sample,
-    Scan,
-    Select,
-    Sort,
-    Table,
-    Tokens,
-    Total,
-    Union,
-    Where,
-    Write,
-)
+from mrcore.plan.nodes import Node
 from mrcore.plan.physical.map_joins import map_join_of
 from mrcore.plan.physical.native_rows import LEFT_ROWS, conditions_on
 from mrcore.plan.physical.operators import show_join
@@ -98,7 +62,10 @@ STEPS_SHOWN = 12
 DEPTH_MAX = 30  # nodes below this depth are not indented further
 
 _KINDS = {"map_record": "map", "batches": "map_batches"}  # the public names of these calls
-_TimeNode = Changes | EventTime | Clocked | InWindows | InSessions | LateForDays | LateForSessions
+_TimeNode = (
+    nodes.Changes | nodes.EventTime | nodes.Clocked | nodes.InWindows | nodes.InSessions | nodes.LateForDays
+    | nodes.LateForSessions
+)  # fmt: skip
 _DISORDER, _FUTURE = 5 * UNITS["s"], UNITS["h"]  # the defaults of with_time()
 _LATER_OPTIONS = (
     "fills", "skip_lines", "escape", "comment", "lazy_quotes", "skip_spaces", "decimal", "thousands", "drop_empty_rows"
@@ -156,60 +123,60 @@ def _show_io(verb: str, name: str, arguments: str) -> str:
 
 def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     """Returns the call that built a node, with at most ``most`` characters of each expression."""
-    if isinstance(node, Scan) and node.form is not None and node.column is not None:
+    if isinstance(node, nodes.Scan) and node.form is not None and node.column is not None:
         return f"{_show_io('read', file_format(node.form).name, _show_paths(node.paths))}.field({node.column.name!r})"
-    if isinstance(node, Scan):
+    if isinstance(node, nodes.Scan):
         return f"read_text({_show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
-    if isinstance(node, Table):
-        given = _show_read_options(node) if isinstance(node, FollowedTable) else ""
+    if isinstance(node, nodes.Table):
+        given = _show_read_options(node) if isinstance(node, nodes.FollowedTable) else ""
         return _show_io("read", file_format(node.form).name, _show_paths(node.paths) + given)
-    if isinstance(node, Where):
+    if isinstance(node, nodes.Where):
         return f"where({show(node.condition, most)})"
-    if isinstance(node, Order):
+    if isinstance(node, nodes.Order):
         return f"sort_by({', '.join([f'-{name}' if descends else name for name, descends in node.by])})"
-    if isinstance(node, Join):
+    if isinstance(node, nodes.Join):
         on = [a if a == b else f"{a}={b}" for a, b in zip(node.left_on, node.right_on, strict=True)]
         return f"join(on={', '.join(on)}, how={node.how!r})"
     if isinstance(node, _TimeNode):
         return _show_time(node)
-    if isinstance(node, Select):
+    if isinstance(node, nodes.Select):
         columns = ", ".join(f"{name}={show(one, most)}" for name, one in node.columns if not name.startswith(HIDDEN))
         return f"{'with_columns' if node.keeps else 'select'}({columns})"
-    if isinstance(node, GroupBy):
+    if isinstance(node, nodes.GroupBy):
         return f"group_by({', '.join(map(repr, node.by))}).agg({show_aggregates(node.aggregates)})"
-    if isinstance(node, Items):
+    if isinstance(node, nodes.Items):
         return f"from_items({len(node.items):,})"
-    if isinstance(node, Cached):
+    if isinstance(node, nodes.Cached):
         return "cached()"
-    if isinstance(node, Union):
+    if isinstance(node, nodes.Union):
         return f"union({len(node.branches)})"
-    if isinstance(node, Tokens):
+    if isinstance(node, nodes.Tokens):
         return _show_tokens(node.keys)
-    if isinstance(node, Apply) and isinstance(node.code, row_functions.ColumnOf):
+    if isinstance(node, nodes.Apply) and isinstance(node.code, row_functions.ColumnOf):
         return f"field({node.code.name!r})"
-    if isinstance(node, Apply) and isinstance(node.code, RowMaker):
+    if isinstance(node, nodes.Apply) and isinstance(node.code, RowMaker):
         return repr(node.code)
-    if isinstance(node, Apply):
+    if isinstance(node, nodes.Apply):
         return f"{node.kind.replace('map_record', 'map')}({show_code(node.code)})"
-    if isinstance(node, Batches | RowBatches):
+    if isinstance(node, nodes.Batches | nodes.RowBatches):
         return f"map_batches({show_code(node.code)})"
-    if isinstance(node, Group):
+    if isinstance(node, nodes.Group):
         return _show_group(node)
-    if isinstance(node, Repartition):
+    if isinstance(node, nodes.Repartition):
         by = "" if node.partitioner is None else f", {show_code(node.partitioner)}"
         return f"partition_by({node.partitions or ''}{by})"
-    if isinstance(node, Sort):
+    if isinstance(node, nodes.Sort):
         return f"top({node.limit})"
-    if isinstance(node, Limit | Best | Sample):
+    if isinstance(node, nodes.Limit | nodes.Best | nodes.Sample):
         return _show_part(node)
-    if isinstance(node, Distinct):
+    if isinstance(node, nodes.Distinct):
         return f"distinct({'approx=True' if node.approx else ''})"
     return _show_sink(node)
 
 
 def _skip_hidden(node: Node) -> Node:
     """Skips projections that only add hidden columns."""
-    while isinstance(node, Select) and node.keeps and all(name.startswith(HIDDEN) for name, _ in node.columns):
+    while isinstance(node, nodes.Select) and node.keeps and all(name.startswith(HIDDEN) for name, _ in node.columns):
         node = node.input
     return node
 
@@ -219,16 +186,16 @@ def show_aggregates(aggregates: tuple[RowAggregate, ...]) -> str:
     return ", ".join(map(str, aggregates))
 
 
-def _show_part(node: Limit | Best | Sample) -> str:
-    if isinstance(node, Limit):
+def _show_part(node: nodes.Limit | nodes.Best | nodes.Sample) -> str:
+    if isinstance(node, nodes.Limit):
         return f"limit({node.limit})"
-    if isinstance(node, Sample):
+    if isinstance(node, nodes.Sample):
         return f"sample({node.fraction}{f', seed={node.seed}' if node.seed else ''})"
     order = ", ".join([f"-{name}" if descends else name for name, descends in node.order])
     return f"group_by({', '.join(map(repr, node.by))}).top({node.limit}, {order})"
 
 
-def _show_read_options(table: FollowedTable) -> str:
+def _show_read_options(table: nodes.FollowedTable) -> str:
     """Returns the reader arguments of a stream that differ from their defaults."""
     shown = f", types={dict(table.given)}" if table.given else ""
     if isinstance(table.form, Csv):
@@ -241,24 +208,24 @@ def _show_read_options(table: FollowedTable) -> str:
 
 def _show_time(node: _TimeNode) -> str:
     """Returns the calls that built an event-time node."""
-    if isinstance(node, Changes):
+    if isinstance(node, nodes.Changes):
         return "changes()"
-    if isinstance(node, EventTime | Clocked):
-        clock = node.clock if isinstance(node, EventTime) else node.step
+    if isinstance(node, nodes.EventTime | nodes.Clocked):
+        clock = node.clock if isinstance(node, nodes.EventTime) else node.step
         name = clock.time
-        form: object = node.format if isinstance(node, EventTime) else ""
-        if name.startswith(HIDDEN) and isinstance(node.input, Select):
+        form: object = node.format if isinstance(node, nodes.EventTime) else ""
+        if name.startswith(HIDDEN) and isinstance(node.input, nodes.Select):
             parsed = dict(node.input.columns)[name]
             (name,) = columns_in(parsed)
             stated = parsed.arguments[-1] if isinstance(parsed, expressions.Call) else None
             form = stated.value if isinstance(stated, Lit) else ""
         return f"with_time({name!r}{f', format={form!r}' * bool(form)}{_show_clock(clock)}){_show_deduplication(clock)}"
-    if isinstance(node, InWindows):
+    if isinstance(node, nodes.InWindows):
         return f"window({node.shown}{_show_lateness(node.step.grace, node.step.early)})"
-    if isinstance(node, LateForDays):
+    if isinstance(node, nodes.LateForDays):
         return f"window({node.shown}{_show_lateness(node.step.windows.grace, 0)}).late()"
-    when = _show_lateness(node.grace, node.early if isinstance(node, InSessions) else 0)
-    late = f".group_by({', '.join(map(repr, node.by))}).late()" if isinstance(node, LateForSessions) else ""
+    when = _show_lateness(node.grace, node.early if isinstance(node, nodes.InSessions) else 0)
+    late = f".group_by({', '.join(map(repr, node.by))}).late()" if isinstance(node, nodes.LateForSessions) else ""
     return f"window(Sessions(gap={show_duration(node.gap)!r}){when}){late}"
 
 
@@ -283,17 +250,17 @@ def _show_deduplication(clock: Clock) -> str:
 
 
 def _show_sink(node: Node) -> str:
-    if isinstance(node, Write):
+    if isinstance(node, nodes.Write):
         return _show_io("write", node.format.replace("tabs", "tsv"), "single=True" if node.single else "")
-    if isinstance(node, Collect):
+    if isinstance(node, nodes.Collect):
         return "collect()" if node.limit is None else f"take({node.limit})"
-    return "sum()" if isinstance(node, Total) else f"{type(node).__name__.lower()}()"
+    return "sum()" if isinstance(node, nodes.Total) else f"{type(node).__name__.lower()}()"
 
 
-def _show_group(node: Group) -> str:
-    if isinstance(node.aggregate, Counting):
+def _show_group(node: nodes.Group) -> str:
+    if isinstance(node.aggregate, nodes.Counting):
         return f"count({f'min_count={node.aggregate.least}' if node.aggregate.least > 1 else ''})"
-    if isinstance(node.aggregate, Postings):
+    if isinstance(node.aggregate, nodes.Postings):
         return f"index({'counts=True' if node.aggregate.counts else ''})"
     if node.reduce is not None or node.combine is not None:
         return f"reduce({show_code(node.reduce)})"
@@ -435,9 +402,9 @@ def _show_merge(stage: Stage) -> str:
 
 
 def _show_fold(fold: Fold) -> str:
-    if isinstance(fold.aggregate, Counting):
+    if isinstance(fold.aggregate, nodes.Counting):
         return "count" + (f" >= {fold.aggregate.least}" if fold.aggregate.least > 1 else "")
-    if isinstance(fold.aggregate, Postings):
+    if isinstance(fold.aggregate, nodes.Postings):
         return "files with counts" if fold.aggregate.counts else "files"
     if isinstance(fold.aggregate, Grouping):
         made, by = show_aggregates(fold.aggregate.aggregates), fold.aggregate.by

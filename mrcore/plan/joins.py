@@ -73,7 +73,7 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
         if kinds[0] != kinds[1] and not all(kind in (JOINED_TYPES if "json" in kinds else NUMBERS) for kind in kinds):
             other = b if kinds[0] == "string" else a
             raise UsageError(
-                f"a join of {a!r}, which is {kinds[0]}, with {b!r}, which is {kinds[1]}: state one type for both "
+                f"join keys differ in type: {a!r} is {kinds[0]}, and {b!r} is {kinds[1]}: declare one type for both "
                 f"where the files are read, as in --type {other}=string or types={{{other!r}: 'string'}}; for Parquet "
                 "and Arrow, in the schema= of each"
             )

@@ -12,44 +12,8 @@ from mrcore.engine.expr import expressions
 from mrcore.engine.row_spec import Grouping, columns_after, columns_made, columns_used
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, JsonLines
-from mrcore.plan.nodes import (
-    Apply,
-    Best,
-    Cache,
-    Cached,
-    Changes,
-    Checkpoint,
-    Clocked,
-    Collect,
-    Counting,
-    Distinct,
-    EventTime,
-    Group,
-    GroupBy,
-    InSessions,
-    InWindows,
-    Join,
-    LateForDays,
-    LateForSessions,
-    Limit,
-    Node,
-    Order,
-    Postings,
-    Repartition,
-    RowBatches,
-    Sample,
-    Scan,
-    Select,
-    Size,
-    Sort,
-    Table,
-    Tokens,
-    Union,
-    Verify,
-    Where,
-    Write,
-    cached_in_nodes,
-)
+from mrcore.plan import nodes
+from mrcore.plan.nodes import Node
 from mrcore.plan.schemas import Schema
 
 TYPE_CHECKING = False
@@ -57,10 +21,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
 _SAME = (  # nodes that leave elements as they are
-    Verify, Checkpoint, Cache, Collect, Where, Order, Best, Limit, Sample, EventTime, Changes, LateForDays
+    nodes.Verify, nodes.Checkpoint, nodes.Cache, nodes.Collect, nodes.Where, nodes.Order, nodes.Best, nodes.Limit,
+    nodes.Sample, nodes.EventTime, nodes.Changes, nodes.LateForDays
 )  # fmt: skip
-_TIMED = Clocked | InWindows | InSessions
-_OF_ROWS = Select | GroupBy | Join | Union | _TIMED | LateForSessions  # they make rows of the rows of their inputs
+_TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
+_OF_ROWS = nodes.Select | nodes.GroupBy | nodes.Join | nodes.Union | _TIMED | nodes.LateForSessions  # rows from rows
 NATIVE_ENCODINGS = ("utf-8", "ascii")  # sorting and writing the bytes of such text gives the same as decoding it
 
 
@@ -70,10 +35,10 @@ def maker_of(node: Node) -> Node:
 
 
 def _leaves_alone(node: Node) -> bool:
-    return isinstance(node, _SAME) or (isinstance(node, Apply) and node.kind == "filter")
+    return isinstance(node, _SAME) or (isinstance(node, nodes.Apply) and node.kind == "filter")
 
 
-@cached_in_nodes(lambda node: [one for one in node.inputs if _leaves_alone(one)])
+@nodes.cached_in_nodes(lambda node: [one for one in node.inputs if _leaves_alone(one)])
 def _maker_below(node: Node) -> Node:
     return maker_of(node.inputs[0])
 
@@ -81,33 +46,34 @@ def _maker_below(node: Node) -> Node:
 def element_type(node: Node) -> str | None:
     """Returns ``bytes``, ``str`` or ``pairs``, or None where only the user's functions determine the type."""
     maker = maker_of(node)
-    while isinstance(maker, Distinct) or (isinstance(maker, Tokens) and not maker.document):
+    while isinstance(maker, nodes.Distinct) or (isinstance(maker, nodes.Tokens) and not maker.document):
         maker = maker_of(maker.input)
-    if isinstance(maker, Cached):
+    if isinstance(maker, nodes.Cached):
         return maker.type
-    if isinstance(maker, Scan):
+    if isinstance(maker, nodes.Scan):
         return "bytes" if maker.encoding is None else "str"
-    if isinstance(maker, Tokens | Repartition | Sort) or (isinstance(maker, Apply) and maker.kind == "key_by"):
+    is_key_by = isinstance(maker, nodes.Apply) and maker.kind == "key_by"
+    if is_key_by or isinstance(maker, nodes.Tokens | nodes.Repartition | nodes.Sort):
         return "pairs"
-    return "pairs" if isinstance(maker, Group) and maker.reduce is None else None
+    return "pairs" if isinstance(maker, nodes.Group) and maker.reduce is None else None
 
 
 def was_text(plan: Node) -> bool:
     """Whether the elements are lines of text that was kept, so that nothing is known any more of the files' ends."""
     kept = plan
-    while isinstance(kept, Checkpoint | Cache):
+    while isinstance(kept, nodes.Checkpoint | nodes.Cache):
         kept = kept.input
-    return kept is not plan and isinstance(kept, Scan)
+    return kept is not plan and isinstance(kept, nodes.Scan)
 
 
 def has_numbers(node: Node) -> bool:
     """Whether the elements are pairs of a key and its number, or of a key and what an aggregate made of its values."""
     maker = maker_of(node)
-    while isinstance(maker, Repartition):
+    while isinstance(maker, nodes.Repartition):
         maker = maker_of(maker.input)
-    if isinstance(maker, Group):
-        return maker.reduce is None and not isinstance(maker.aggregate, Postings) and maker.aggregate is not None
-    return isinstance(maker, Sort) or (isinstance(maker, Cached) and maker.has_numbers)
+    if isinstance(maker, nodes.Group):
+        return maker.reduce is None and not isinstance(maker.aggregate, nodes.Postings) and maker.aggregate is not None
+    return isinstance(maker, nodes.Sort) or (isinstance(maker, nodes.Cached) and maker.has_numbers)
 
 
 def columns_of(node: Node) -> tuple[Column, ...] | None:
@@ -127,40 +93,40 @@ def _rows_read(node: Node) -> Sequence[Node]:
     return node.inputs if _leaves_alone(node) or isinstance(node, _OF_ROWS) else ()
 
 
-@cached_in_nodes(_rows_read)
+@nodes.cached_in_nodes(_rows_read)
 def schema_of(node: Node) -> Schema | None:
     """Returns the same as :func:`fields_of`, by name. Its cost does not grow with the columns that a step keeps."""
     if _leaves_alone(node):
         return schema_of(node.inputs[0])
-    if isinstance(node, RowBatches):
+    if isinstance(node, nodes.RowBatches):
         return Schema(node.code.made)
-    if isinstance(node, Apply):
+    if isinstance(node, nodes.Apply):
         from mrcore.plan.functions.row_makers import RowMaker
 
         made = node.code.columns if isinstance(node.code, RowMaker) else None
         return None if made is None else Schema(made, node.code.inner)  # type: ignore[attr-defined]
-    if isinstance(node, Table):
+    if isinstance(node, nodes.Table):
         fields = (*node.columns, *node.inner)
         return Schema(columns_after(fields, node.steps)) if node.steps else Schema(node.columns, node.inner)
-    if isinstance(node, Union | Join):
+    if isinstance(node, nodes.Union | nodes.Join):
         return _schema_of_several(node)
-    if isinstance(node, GroupBy):
+    if isinstance(node, nodes.GroupBy):
         columns = fields_of(node.input) or node.columns
         return Schema(Grouping(columns, node.by, node.aggregates, node.shown).results) if columns else None
-    known = schema_of(node.input) if isinstance(node, Select | _TIMED | LateForSessions) else None
+    known = schema_of(node.input) if isinstance(node, nodes.Select | _TIMED | nodes.LateForSessions) else None
     if known is None:
         return None
-    if isinstance(node, Select):
+    if isinstance(node, nodes.Select):
         new = columns_made(known, node.columns)
         return known.with_columns(new) if node.keeps else Schema(new)
     if isinstance(node, _TIMED):
-        step = row_spec.Windows(1, 1) if isinstance(node, InSessions) else node.step
+        step = row_spec.Windows(1, 1) if isinstance(node, nodes.InSessions) else node.step
         return Schema(columns_after(known.columns, (step,)), known.inner)
     return Schema([one for one in known.columns if not one.name.startswith(row_spec.HIDDEN)])
 
 
-def _schema_of_several(node: Union | Join) -> Schema | None:
-    if isinstance(node, Join):
+def _schema_of_several(node: nodes.Union | nodes.Join) -> Schema | None:
+    if isinstance(node, nodes.Join):
         from mrcore.plan.joins import joined_columns
 
         left, right = columns_of(node.left), columns_of(node.right)
@@ -173,22 +139,22 @@ def _schema_of_several(node: Union | Join) -> Schema | None:
         columns = found[0] if found and all(one == kinds[0] for one in kinds) else None
     if columns is None or all(column.type != "json" for column in columns):
         return None if columns is None else Schema(columns)
-    inner = inner_of_union(node) if isinstance(node, Union) else _inner_of_join(node)
+    inner = inner_of_union(node) if isinstance(node, nodes.Union) else _inner_of_join(node)
     names = {column.name for column in columns}
     return Schema(columns, [one for one in inner if one.name not in names])
 
 
-@cached_in_nodes()
+@nodes.cached_in_nodes()
 def has_all_columns(node: Node) -> bool:
     """Whether the known columns of rows are all that they have. JSON may have more keys behind the first MiB."""
-    if isinstance(node, Table):
+    if isinstance(node, nodes.Table):
         return not isinstance(node.form, JsonLines) or bool(node.steps)
-    if isinstance(node, GroupBy) or (isinstance(node, Select) and not node.keeps):
+    if isinstance(node, nodes.GroupBy) or (isinstance(node, nodes.Select) and not node.keeps):
         return True
     return (_leaves_alone(node) or isinstance(node, _OF_ROWS)) and all(map(has_all_columns, node.inputs))
 
 
-def inner_of_union(union: Union) -> tuple[Column, ...]:
+def inner_of_union(union: nodes.Union) -> tuple[Column, ...]:
     """Returns the columns inside the values of a union's rows. One whose types differ is of type ``json``."""
     if union.is_known:
         return union.inner
@@ -200,7 +166,7 @@ def inner_of_union(union: Union) -> tuple[Column, ...]:
     return tuple(found.values())
 
 
-def _inner_of_join(node: Join) -> tuple[Column, ...]:
+def _inner_of_join(node: nodes.Join) -> tuple[Column, ...]:
     """Returns the columns inside the values of joined rows. Their paths begin with the new names of right columns."""
     from mrcore.plan.joins import renamed
 
@@ -224,39 +190,40 @@ def _inner(node: Node) -> tuple[Column, ...]:
 def partitioned_by(node: Node) -> str | None:
     """Returns ``key`` or ``element`` if a hash put equal ones into one partition, where they occur once; else None."""
     while isinstance(node, _SAME):
-        if isinstance(node, Order | Best | Limit):
+        if isinstance(node, nodes.Order | nodes.Best | nodes.Limit):
             return None
         node = node.input
     maker = maker_of(node)
-    if isinstance(maker, Distinct):
+    if isinstance(maker, nodes.Distinct):
         return "element"
-    by_hash = isinstance(maker, Group) and maker.partitioner is None
-    return "key" if by_hash and isinstance(maker, Group) and maker.reduce is None else None
+    by_hash = isinstance(maker, nodes.Group) and maker.partitioner is None
+    return "key" if by_hash and isinstance(maker, nodes.Group) and maker.reduce is None else None
 
 
 def is_native(node: Node) -> bool:
     """Whether native code makes these elements, or runs this end. Looks at a few nodes, however long the plan is."""
-    if isinstance(node, Table):
+    if isinstance(node, nodes.Table):
         return True
-    if isinstance(node, Scan):
+    if isinstance(node, nodes.Scan):
         return node.encoding is None or codecs.lookup(node.encoding).name in NATIVE_ENCODINGS
     below = node.inputs[0] if node.inputs else node
-    if isinstance(node, GroupBy) and not isinstance(below, Table):
+    if isinstance(node, nodes.GroupBy) and not isinstance(below, nodes.Table):
         return groups_left_rows(node)
-    if isinstance(node, GroupBy) and (wide := {one.name for one in node.columns if one.type in WIDE_TYPES}):
+    if isinstance(node, nodes.GroupBy) and (wide := {one.name for one in node.columns if one.type in WIDE_TYPES}):
         return wide.isdisjoint(columns_used(node.by, node.aggregates))
     if not isinstance(below, _TAKES.get(type(node), ())):
         return False
-    if isinstance(node, Group) and not isinstance(node.aggregate, Counting | Postings):
+    if isinstance(node, nodes.Group) and not isinstance(node.aggregate, nodes.Counting | nodes.Postings):
         return False
-    if (isinstance(node, Sort) and not has_numbers(below)) or (
-        isinstance(node, Write) and node.format not in (ROW_FORMATS if isinstance(below, GroupBy) else ("tsv",))
+    if (isinstance(node, nodes.Sort) and not has_numbers(below)) or (
+        isinstance(node, nodes.Write)
+        and node.format not in (ROW_FORMATS if isinstance(below, nodes.GroupBy) else ("tsv",))
     ):
         return False
     return is_native(below)
 
 
-def groups_left_rows(node: GroupBy) -> bool:
+def groups_left_rows(node: nodes.GroupBy) -> bool:
     """Whether native code groups rows that functions make: their columns are known, and CSV has their types."""
     used = columns_used(node.by, node.aggregates)
     found = [column for column in node.columns if column.name in used]
@@ -265,8 +232,8 @@ def groups_left_rows(node: GroupBy) -> bool:
 
 def before_steps(node: Node) -> Node | None:
     """Returns what a chain of steps on rows begins with, if native code takes all of them; else None."""
-    while isinstance(node, Select | Where):
-        computed = [node.condition] if isinstance(node, Where) else [one for _, one in node.columns]
+    while isinstance(node, nodes.Select | nodes.Where):
+        computed = [node.condition] if isinstance(node, nodes.Where) else [one for _, one in node.columns]
         if not all(map(expressions.is_native, computed)):
             return None
         node = node.input
@@ -280,15 +247,15 @@ def can_be_left(columns: Iterable[Column]) -> bool:
 
 ROW_FORMATS = (*FORMATS, "tabs")
 _TAKES: dict[type[Node], tuple[type[Node], ...]] = {  # for each node that native code runs, the inputs that it takes
-    Tokens: (Scan,),
-    Group: (Scan, Tokens),
-    GroupBy: (Table,),
-    Distinct: (Scan, Tokens),
-    Sort: (Group,),
-    Write: (Group, GroupBy, Sort),
-    Collect: (Group, GroupBy, Sort, Distinct),
-    Size: (Scan, Tokens, Group, Distinct),
-    Verify: (Write, Collect, Size),
+    nodes.Tokens: (nodes.Scan,),
+    nodes.Group: (nodes.Scan, nodes.Tokens),
+    nodes.GroupBy: (nodes.Table,),
+    nodes.Distinct: (nodes.Scan, nodes.Tokens),
+    nodes.Sort: (nodes.Group,),
+    nodes.Write: (nodes.Group, nodes.GroupBy, nodes.Sort),
+    nodes.Collect: (nodes.Group, nodes.GroupBy, nodes.Sort, nodes.Distinct),
+    nodes.Size: (nodes.Scan, nodes.Tokens, nodes.Group, nodes.Distinct),
+    nodes.Verify: (nodes.Write, nodes.Collect, nodes.Size),
 }
 
 
@@ -300,10 +267,10 @@ def part_types(node: Node) -> tuple[str | None, ...] | None:
     kind, maker = element_type(node), maker_of(node)
     if kind != "pairs":
         return None if kind is None else ("string",)
-    while isinstance(maker, Sort | Repartition):
+    while isinstance(maker, nodes.Sort | nodes.Repartition):
         maker = maker_of(maker.input)
-    if not isinstance(maker, Group):
+    if not isinstance(maker, nodes.Group):
         return None, None
-    if isinstance(maker.aggregate, Counting):
+    if isinstance(maker.aggregate, nodes.Counting):
         return "string" if element_type(maker.input) in ("bytes", "str") else None, "int"
     return None, {"Count": "int", "Mean": "float"}.get(type(maker.aggregate).__name__)

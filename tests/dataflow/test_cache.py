@@ -64,7 +64,7 @@ def test_the_first_job_makes_it_and_later_ones_read_it(tmp, tmp_path, words, exe
     lambda words: words, lambda words: words.count(), lambda words: words.count().top(5),
     lambda words: words.map(len).count(), lambda words: words.count().union(words.map(len).count()),
     lambda words: words.distinct().map(lambda word: (int(word), 1)).partition_by(5),
-], 1, 3), ids=["text", "native", "top", "python", "union", "parts"])  # fmt: skip
+], 1, 3, rest="slow"), ids=["text", "native", "top", "python", "union", "parts"])  # fmt: skip
 def test_files_are_the_same_whichever_job_makes_them(tmp, tmp_path, words, executor, step):
     cached, plain = step(words).cache(), step(words)
     write = cached.write_text if step(words) == words else cached.write_tsv
@@ -120,7 +120,7 @@ def test_a_process_that_the_program_forks_removes_nothing(tmp, words):
     assert cached.size(HERE) == 500
 
 
-@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0), ids=["inline", "workers"])
+@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
 def test_a_loop_ends_when_its_elements_say_so(tmp, executor):
     """Collatz: each round divides or triples; what is 1 stays."""
     def step(number):
@@ -140,7 +140,7 @@ def test_a_loop_ends_when_its_elements_say_so(tmp, executor):
     assert thrice.collect(executor) == [16, 5, 34, 1]
 
 
-@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0), ids=["inline", "workers"])
+@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
 def test_rows_stay_rows(tmp, tmp_path, executor):
     """So native code groups, joins and counts them again, and those who changed the file get the new ones."""
     path = tmp_path / "sales.csv"

@@ -159,7 +159,7 @@ def grams(text, n, *, cross_lines=False):
     return Counter(b" ".join(words[i : i + n]) for words in pieces for i in range(len(words) - n + 1))
 
 
-@pytest.mark.parametrize("executor", some(EXECUTORS, 0, 1, 2), ids=str)
+@pytest.mark.parametrize("executor", some(EXECUTORS, 0, 1, 2, rest="slow"), ids=str)
 def test_ngrams_are_counted_as_words_are(source, text, executor):
     expected = grams(text, 2)
     assert mr.read_text(source).ngrams(2).count().collect(executor) == sorted(expected.items())

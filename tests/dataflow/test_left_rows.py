@@ -40,7 +40,7 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize("case", some(CASES, 0, 2, 5, 7, 9))
+@pytest.mark.parametrize("case", some(CASES, 0, 2, 5, 7, 9, rest="slow"))
 def test_stages_that_read_rows_of_others(tmp_path, monkeypatch, sides, case):
     found, plans = [], []
     for way in ("native", "functions"):
@@ -73,3 +73,10 @@ def test_a_value_that_csv_lacks_between_stages(tmp_path):
     (tmp_path / "rows.jsonl").write_text('{"k":1,"b":true}\n{"k":2,"b":false}\n{"k":3,"b":null}\n')
     rows = mr.read_jsonl(tmp_path / "rows.jsonl").group_by("k").agg(b=mr.first("b"))
     assert rows.sort_by("b").collect(mr.Inline()) == [{"k": 3, "b": None}, {"k": 2, "b": False}, {"k": 1, "b": True}]
+
+
+def test_intermediate_rows_of_nulls_are_not_reported_as_input(tmp_path, capfd):
+    (tmp_path / "a.csv").write_text("k,a,b\n1,,\n2,3,4\n")
+    groups = mr.read_csv(tmp_path / "a.csv").group_by("a").agg(m=mr.max("b")).group_by("m").agg(n=mr.max("a"))
+    assert groups.sort_by("n").collect(mr.Inline()) == [{"m": None, "n": None}, {"m": 4, "n": 3}]
+    assert capfd.readouterr().err == ""

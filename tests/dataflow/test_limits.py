@@ -53,7 +53,7 @@ def shown(element):
     return repr((element[0], list(element[1])) if type(element) is tuple and type(element[1]) is not int else element)
 
 
-@pytest.mark.parametrize("name", some(DATASETS, 0, 3, 8, 10))
+@pytest.mark.parametrize("name", some(DATASETS, 0, 3, 8, 10, rest="slow"))
 def test_it_has_the_first_elements_wherever_it_stands(folder, name):
     dataset = DATASETS[name]()
     wanted = dataset.collect(HERE)
@@ -100,7 +100,7 @@ def test_several_ends_of_one_job(folder):
 
 
 @pytest.mark.parametrize("executor", [HERE, mr.Local(2)], ids=["inline", "workers"])
-@pytest.mark.parametrize(("by", "descending"), some([("v", True), ("t", False), ("k", True)], 0, 2))
+@pytest.mark.parametrize(("by", "descending"), some([("v", True), ("t", False), ("k", True)], 0, 2, rest="slow"))
 def test_the_first_sorted_rows_are_found_without_sorting_the_others(folder, by, descending, executor):
     rows = mr.read_jsonl("rows.jsonl")
     wanted = rows.sort_by(by, descending=descending).collect(HERE)

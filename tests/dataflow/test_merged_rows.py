@@ -63,7 +63,7 @@ def test_sorted_rows(tmp_path, monkeypatch, merged, tables, columns, descending)
     check(tables[0].sort_by(*columns, descending=descending), tmp_path, monkeypatch, merged)
 
 
-@pytest.mark.parametrize("how", some(HOWS, 0, 3))
+@pytest.mark.parametrize("how", some(HOWS, 0, 3, rest="slow"))
 def test_joined_rows(tmp_path, monkeypatch, merged, tables, how):
     sales, shops = tables
     parts = check(sales.join(shops, on="shop", how=how), tmp_path, monkeypatch, merged)

@@ -56,7 +56,7 @@ def test_steps_stand_behind_counts_and_words_behind_functions(source, words):
     assert words.distinct().map(len).distinct().collect(HERE) == [2, 3]
 
 
-@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0), ids=["inline", "workers"])
+@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
 def test_top_is_of_numbers_or_of_counts(words, executor):
     assert words.top(2).collect(executor) == words.count().top(2).collect(executor) == [(b"be", 3), (b"to", 2)]
     assert words.count().filter(lambda pair: pair[1] < 3).top(1).collect(executor) == [(b"to", 2)]

@@ -55,7 +55,7 @@ SOURCES = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("name", some(SOURCES, 0, 3, 7))
+@pytest.mark.parametrize("name", some(SOURCES, 0, 3, 7, rest="slow"))
 def test_rows_of_any_source(name):
     rows = SOURCES[name]()
     wanted = rows.map(doubled_one).collect(HERE)
@@ -64,7 +64,7 @@ def test_rows_of_any_source(name):
     assert len(wanted) > 8
 
 
-@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0), ids=["inline", "workers"])
+@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
 def test_native_code_takes_what_comes_out(executor, monkeypatch, folder):
     taken, take = [], RowTaker.take
     monkeypatch.setattr(RowTaker, "take", lambda taker, columns: taken.append(take(taker, columns)) or taken[-1])

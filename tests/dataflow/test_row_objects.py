@@ -115,7 +115,7 @@ SHUFFLES = {
 }
 
 
-@pytest.mark.parametrize("steps", some([*STEPS, *SHUFFLES], 0, 3, 4, 6, 8))
+@pytest.mark.parametrize("steps", some([*STEPS, *SHUFFLES], 0, 3, 4, 6, 8, rest="slow"))
 def test_a_table_has_the_rows_in_their_order(rows, steps):
     pytest.importorskip("pyarrow")
     from mrcore.formats.arrow_arrays import table_of

@@ -55,7 +55,7 @@ DATASETS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("name", some(DATASETS, 0, 6, 9, 13))
+@pytest.mark.parametrize("name", some(DATASETS, 0, 6, 9, 13, rest="slow"))
 def test_a_sample_is_the_same_wherever_it_is_drawn(name, tmp_path):
     dataset = DATASETS[name]()
     elements, some = dataset.collect(HERE), dataset.sample(0.3, seed=4)

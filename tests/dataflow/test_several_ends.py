@@ -154,7 +154,7 @@ def test_where_the_last_place_fails_nothing_of_the_others_stands(tmp_path, words
     assert done and os.listdir(tmp_path) == ["in"]
 
 
-@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0), ids=["inline", "workers"])
+@pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
 def test_a_job_that_fails_leaves_the_outputs_that_it_was_to_replace(tmp_path, words, executor):
     """A file comes into the way of the first place while the job runs."""
     old = [tmp_path / "old", tmp_path / "old.tsv"]

@@ -65,7 +65,7 @@ def test_a_type_has_a_format_that_other_stages_do_not_apply_again(read, tmp_path
 
 @pytest.mark.parametrize("values", some([
     ["25/12/2025", "03/02/2026"], ["12-25-2025", "2-3-2026"], ["25.12.2025", "2026-02-03"], ["12/25/25", "2/3/26"]
-], 0, 1))  # fmt: skip
+], 0, 1, rest="slow"))  # fmt: skip
 def test_the_values_decide_the_order_once(read, tier, capsys, values):
     assert column(read(values, types={"day": "date"})) == [CHRISTMAS, FEBRUARY]
     assert capsys.readouterr().err.count(f"first ({'DMY' if values[0] > '2' else 'MDY'}), as {values[0]!r} shows") == 1
@@ -106,7 +106,7 @@ def test_orders_that_contradict_each_other_are_asked_for(read):
 @pytest.mark.parametrize("values", some([
     ["25/12/2025", "03/02/2026"], ["25/Dec/2025:00:00:00 +0000", "03/Feb/2026:00:00:00 +0000"],
     ["Thu, 25 Dec 2025", "Tue, 03 Feb 2026"], ["25.12.2025", "03.02.2026 00:00"],
-], 0, 2))  # fmt: skip
+], 0, 2, rest="slow"))  # fmt: skip
 def test_text_that_has_times_is_compared_as_times(read, tier, capsys, values):
     early, late = values
     rows = tier(read([late, early]))

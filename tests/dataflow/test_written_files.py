@@ -148,7 +148,7 @@ def test_compressed_parts_are_listed_resumed_replaced_and_read():
     lambda many: many.group_by("word").agg(ids=mr.collect("id")).sort_by("word"),
     lambda many: many.sort_by("word"),
     lambda many: many.where(mr.col("id") < 0),
-], 0, 2, 5), ids=["copy", "function", "groups", "sorted lists", "sorted", "empty"])  # fmt: skip
+], 0, 2, 5, rest="slow"), ids=["copy", "function", "groups", "sorted lists", "sorted", "empty"])  # fmt: skip
 def test_one_table_has_the_same_bytes_for_any_split(method, make):
     made = make(many_rows(3000))
     result = getattr(made, method)("one", single=True, **HERE)

@@ -6,34 +6,9 @@ import msgspec
 
 from mrcore.engine import row_spec
 from mrcore.engine.row_spec import RowStep
+from mrcore.plan import nodes
 from mrcore.plan.clocks import leave_out_repeats
-from mrcore.plan.nodes import (
-    LINES,
-    Apply,
-    Changes,
-    Clocked,
-    Counting,
-    Distinct,
-    EventTime,
-    Group,
-    GroupBy,
-    InSessions,
-    InWindows,
-    LateForDays,
-    Node,
-    Postings,
-    RowBatches,
-    Scan,
-    Select,
-    Size,
-    Table,
-    Tokens,
-    Union,
-    Verify,
-    Where,
-    rebuild,
-    walk,
-)
+from mrcore.plan.nodes import Node, walk
 from mrcore.plan.properties import maker_of, partitioned_by
 from mrcore.plan.rewrite.limits import push_limit
 from mrcore.plan.rewrite.row_columns import state_columns
@@ -42,15 +17,15 @@ from mrcore.plan.rewrite.samples import place_samples
 
 def forget_times(plan: Node) -> Node:
     """Removes what means nothing without windows or a stream: when rows happened, and how often changes come."""
-    if not any(isinstance(node, EventTime | Changes) for node in walk(plan)):
+    if not any(isinstance(node, nodes.EventTime | nodes.Changes) for node in walk(plan)):
         return plan
     plan = leave_out_repeats(plan)
-    return rebuild(plan, lambda node: node.input if isinstance(node, EventTime | Changes) else node)
+    return nodes.rebuild(plan, lambda node: node.input if isinstance(node, nodes.EventTime | nodes.Changes) else node)
 
 
 def share(plan: Node) -> Node:
     """Makes equal nodes one object, so that lowering the plan computes their elements once."""
-    return rebuild(plan, lambda node: node)
+    return nodes.rebuild(plan, lambda node: node)
 
 
 def prune(plan: Node) -> Node:
@@ -61,42 +36,42 @@ def prune(plan: Node) -> Node:
 
     def change(node: Node) -> Node:
         below = node.inputs[0] if node.inputs else node
-        if isinstance(node, Union) and len(node.branches) == 1:
+        if isinstance(node, nodes.Union) and len(node.branches) == 1:
             return below
-        if isinstance(node, Distinct) and isinstance(below, Distinct) and not below.approx:
+        if isinstance(node, nodes.Distinct) and isinstance(below, nodes.Distinct) and not below.approx:
             return below
-        if isinstance(node, Verify):
+        if isinstance(node, nodes.Verify):
             return below
-        if isinstance(node, Size) and isinstance(below, Group):
-            if below.aggregate == Counting(1):
-                return node.reading((Distinct(below.input),))
-            if isinstance(below.aggregate, Postings) and isinstance(below.input, Tokens):
-                return node.reading((Distinct(Tokens(below.input.input, below.input.keys)),))
+        if isinstance(node, nodes.Size) and isinstance(below, nodes.Group):
+            if below.aggregate == nodes.Counting(1):
+                return node.reading((nodes.Distinct(below.input),))
+            if isinstance(below.aggregate, nodes.Postings) and isinstance(below.input, nodes.Tokens):
+                return node.reading((nodes.Distinct(nodes.Tokens(below.input.input, below.input.keys)),))
         return node
 
-    pruned = rebuild(plan, change)
-    return Verify(pruned) if any(isinstance(node, Verify) for node in walk(plan)) else pruned
+    pruned = nodes.rebuild(plan, change)
+    return nodes.Verify(pruned) if any(isinstance(node, nodes.Verify) for node in walk(plan)) else pruned
 
 
 def skip_lines(plan: Node) -> Node:
     """Finds words in a text itself instead of in its lines: they are the same, and native code can then find them."""
 
     def change(node: Node) -> Node:
-        if isinstance(node, Tokens) and not node.keys.cross_lines:
+        if isinstance(node, nodes.Tokens) and not node.keys.cross_lines:
             lines = node.input
-            if isinstance(lines, Tokens) and lines.keys == LINES and not lines.document:
+            if isinstance(lines, nodes.Tokens) and lines.keys == nodes.LINES and not lines.document:
                 return node.reading(lines.inputs)
         return node
 
-    return rebuild(plan, change)
+    return nodes.rebuild(plan, change)
 
 
 def read_column(plan: Node) -> Node:
     """Finds words in a column of files itself, so that native code can do it, instead of in its values."""
 
     def change(node: Node) -> Node:
-        column = node.input if isinstance(node, Tokens) else None
-        if not isinstance(column, Apply) or type(table := column.input) is not Table:
+        column = node.input if isinstance(node, nodes.Tokens) else None
+        if not isinstance(column, nodes.Apply) or type(table := column.input) is not nodes.Table:
             return node
         from mrcore.plan.functions.row_functions import ColumnOf
 
@@ -106,56 +81,57 @@ def read_column(plan: Node) -> Node:
         found = next((one for one in (*table.columns, *table.inner) if one.name == wanted), None)
         if found is None or found.type != "string":
             return node
-        return node.reading((Scan(table.paths, "utf-8", table.raw, table.form, found, table.cut),))
+        return node.reading((nodes.Scan(table.paths, "utf-8", table.raw, table.form, found, table.cut),))
 
-    return rebuild(plan, change)
+    return nodes.rebuild(plan, change)
 
 
-_ROW_STEPS = Select | Where | Clocked | InWindows | LateForDays
+_ROW_STEPS = nodes.Select | nodes.Where | nodes.Clocked | nodes.InWindows | nodes.LateForDays
 
 
 def absorb_row_steps(plan: Node) -> Node:
     """Gives the steps between the rows of files and their groups, or batches, to the reader: native code takes them."""
 
     def change(node: Node) -> Node:
-        if not isinstance(node, GroupBy | RowBatches):
+        if not isinstance(node, nodes.GroupBy | nodes.RowBatches):
             return node
         below, steps = node.input, list[RowStep]()
-        if isinstance(below, InSessions):
-            if not isinstance(node, GroupBy):
+        if isinstance(below, nodes.InSessions):
+            if not isinstance(node, nodes.GroupBy):
                 return node
             steps, below = [row_spec.Sessions(below.by, below.gap, below.grace)], below.input
         while isinstance(below, _ROW_STEPS):
-            if isinstance(below, Where):
+            if isinstance(below, nodes.Where):
                 steps.append(row_spec.Where(below.condition))
-            elif isinstance(below, Clocked | InWindows | LateForDays):
+            elif isinstance(below, nodes.Clocked | nodes.InWindows | nodes.LateForDays):
                 steps.append(below.step)
             else:
                 steps.append(row_spec.Select(below.columns, below.keeps))
             below = below.input
-        if not steps or not isinstance(below, Table) or below.steps or not all(map(row_spec.is_native_step, steps)):
+        is_native = steps and all(map(row_spec.is_native_step, steps))
+        if not is_native or not isinstance(below, nodes.Table) or below.steps:
             return node
         named = row_spec.with_last_named((*below.columns, *below.inner), steps[::-1])
         return node.reading((msgspec.structs.replace(below, steps=named),))
 
-    return rebuild(plan, change)
+    return nodes.rebuild(plan, change)
 
 
 def keep_partitions(plan: Node) -> Node:
     """Removes a shuffle of elements whose equal keys are together already, each key once."""
 
     def change(node: Node) -> Node:
-        if isinstance(node, Distinct) and partitioned_by(node.input) == "element":
+        if isinstance(node, nodes.Distinct) and partitioned_by(node.input) == "element":
             return node.input
-        if isinstance(node, Group) and partitioned_by(node.input) == "key":
+        if isinstance(node, nodes.Group) and partitioned_by(node.input) == "key":
             maker = maker_of(node.input)
-            counted = isinstance(maker, Group) and isinstance(maker.aggregate, Counting)
-            plain = Group(node.input, node.aggregate) == node
+            counted = isinstance(maker, nodes.Group) and isinstance(maker.aggregate, nodes.Counting)
+            plain = nodes.Group(node.input, node.aggregate) == node
             if counted and plain and _keeps_one(node.aggregate):
                 return node.input
         return node
 
-    return rebuild(plan, change)
+    return nodes.rebuild(plan, change)
 
 
 def _keeps_one(aggregate: object) -> bool:
@@ -167,7 +143,7 @@ def _keeps_one(aggregate: object) -> bool:
 
 def _keeps_all(aggregate: object) -> bool:
     """Whether an aggregate keeps all values, so that it is of no use to apply it early."""
-    if aggregate is None or isinstance(aggregate, Counting | Postings):
+    if aggregate is None or isinstance(aggregate, nodes.Counting | nodes.Postings):
         return False
     from mrcore.engine.aggregates.list_aggregates import Collect
     from mrcore.engine.aggregates.value_aggregates import Quantile
@@ -180,12 +156,12 @@ def lift(plan: Node) -> Node:
     """Lets map tasks fold their own values before the shuffle, where an aggregate or a combiner folds values."""
 
     def change(node: Node) -> Node:
-        if not isinstance(node, Group) or _keeps_all(node.aggregate):
+        if not isinstance(node, nodes.Group) or _keeps_all(node.aggregate):
             return node
         folds = node.aggregate is not None or node.combine is not None
         return msgspec.structs.replace(node, early=True) if folds and not node.early else node
 
-    return rebuild(plan, change)
+    return nodes.rebuild(plan, change)
 
 
 RULES = (
