@@ -1,7 +1,7 @@
 """An attempt: one execution of a task by one worker, under one generation of that worker.
 
-A finished attempt's output counts only once the journal records the commit. If the task has a speculative attempt (its
-*twin*), the scheduler stops whichever did not commit. Its later messages are ignored, but it holds its slot until its
+A finished attempt's output counts only once the journal records the commit. If the task has a speculative attempt,
+the scheduler stops whichever did not commit. Its later messages are ignored, but it holds its slot until its
 worker reports that it has ended.
 """
 

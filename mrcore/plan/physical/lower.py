@@ -16,43 +16,8 @@ from mrcore.engine.row_spec import Grouping, columns_after, columns_used, prune
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, Csv
-from mrcore.plan.nodes import (
-    Apply,
-    Batches,
-    Cache,
-    Cached,
-    Checkpoint,
-    Collect,
-    Counting,
-    Distinct,
-    End,
-    Ends,
-    Group,
-    GroupBy,
-    Hooks,
-    InOrder,
-    InParts,
-    Items,
-    Join,
-    KeyRows,
-    Limit,
-    MergeRows,
-    Node,
-    Postings,
-    Repartition,
-    RowBatches,
-    SampledTable,
-    Scan,
-    Size,
-    Sort,
-    Table,
-    Tokens,
-    Total,
-    Union,
-    Verify,
-    Write,
-    walk,
-)
+from mrcore.plan import nodes
+from mrcore.plan.nodes import Node, walk
 from mrcore.plan.physical.bucket_steps import with_buckets
 from mrcore.plan.physical.grouped_stages import group_where_made
 from mrcore.plan.physical.orders import SHUFFLES, below_clocks, in_order, part_orders
@@ -108,7 +73,7 @@ def graph_of(
     if not name and (len(graph.stages) > 1 or not graph.stages[0].is_native):
         from mrcore.plan.explain import show_steps
 
-        name = show_steps(plan.inputs[0] if isinstance(plan, Ends) else plan)
+        name = show_steps(plan.inputs[0] if isinstance(plan, nodes.Ends) else plan)
     return msgspec.structs.replace(graph, name=name)
 
 
@@ -127,7 +92,8 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
 FLAT_MAPS_MAX = 5000  # in one chain: each takes some hundred bytes of the stack
 HELD_MAX = 32  # broadcast joins in one stage; each also takes a batch of all columns
 NESTED_MAX = 32  # unions with steps between them in one stage, whose size is the square of that
-_NOT_CLOSED = (Scan, Table, Items, Tokens, Cached, Limit)  # several stages can read these as they are
+_NOT_CLOSED = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit)
+"""Several stages can read these as they are."""
 
 
 class OpenStage(NamedTuple):
@@ -146,7 +112,7 @@ class OpenStage(NamedTuple):
         found = self.fold and self.fold.aggregate
         return found if isinstance(found, Grouping) else None
 
-    def add(self, call: Call, hooks: Hooks) -> OpenStage:
+    def add(self, call: Call, hooks: nodes.Hooks) -> OpenStage:
         """Returns the stage with a call appended."""
         return self.with_chains(lambda chain: _with_call(chain, call, hooks))
 
@@ -158,9 +124,9 @@ class OpenStage(NamedTuple):
         return self._replace(sources=tuple(each))
 
 
-def _with_call(chain: Chain, call: Call, hooks: Hooks) -> Chain:
+def _with_call(chain: Chain, call: Call, hooks: nodes.Hooks) -> Chain:
     """Returns the chain with a call appended."""
-    return Chain((*chain.calls, call), chain.hooks if hooks == Hooks() else hooks, chain.operator)
+    return Chain((*chain.calls, call), chain.hooks if hooks == nodes.Hooks() else hooks, chain.operator)
 
 
 class _Lowering:
@@ -170,16 +136,16 @@ class _Lowering:
         self.stages: list[Stage] = []
         self.ends: list[int] = []
         self.verify = False
-        nodes = walk(plan)
-        self._consumers = Counter(one.digest for node in nodes for one in node.inputs)
-        self._ordered = in_order(nodes)
-        self._timed = below_clocks(nodes)
+        found = walk(plan)
+        self._consumers = Counter(one.digest for node in found for one in node.inputs)
+        self._ordered = in_order(found)
+        self._timed = below_clocks(found)
         self._found: dict[bytes, OpenStage] = {}
         self._closed: dict[tuple[bytes, bool, int | None], OpenStage] = {}
-        for node in nodes:
+        for node in found:
             made = self._lower(node, [self._input(one, node) for one in node.inputs])
             # Joins with a common input share its shuffle instead; see share_shuffles().
-            stays_open = isinstance(node, _NOT_CLOSED) or (isinstance(node, KeyRows) and node.key.is_of_join)
+            stays_open = isinstance(node, _NOT_CLOSED) or (isinstance(node, nodes.KeyRows) and node.key.is_of_join)
             is_shared = self._consumers[node.digest] > 1 and not stays_open
             if is_shared and not made.native and node.digest not in self._timed:
                 made = self._close(made, ordered=node.digest in self._ordered)
@@ -195,7 +161,8 @@ class _Lowering:
         found = self._found[node.digest]
         if not found.native or is_native(consumer):
             return found
-        at = node.digest, self._takes_in_order(consumer), consumer.parts if isinstance(consumer, InParts) else None
+        parts = consumer.parts if isinstance(consumer, nodes.InParts) else None
+        at = node.digest, self._takes_in_order(consumer), parts
         if at not in self._closed:
             self._closed[at] = self._finish(found, ordered=at[1])
         return self._closed[at]
@@ -227,57 +194,57 @@ class _Lowering:
         return OpenStage((Source(Output(len(self.stages) - 1)),))
 
     def _lower(self, node: Node, inputs: list[OpenStage]) -> OpenStage:
-        if isinstance(node, Scan):
+        if isinstance(node, nodes.Scan):
             how = {"encoding": node.encoding, "raw": node.raw, "cut": node.cut}
             text = Text(node.paths, form=node.form, column=node.column, **how)  # type: ignore[arg-type]
             return OpenStage((Source(text),))
-        if isinstance(node, Table):
+        if isinstance(node, nodes.Table):
             columns = (*node.columns, *node.inner) if node.steps else node.columns
-            sample = node.sample if isinstance(node, SampledTable) else None
+            sample = node.sample if isinstance(node, nodes.SampledTable) else None
             inner = () if node.steps else node.inner
             rows = Rows(node.paths, node.form, columns, node.raw, node.steps, sample, inner, node.cut)
             return OpenStage((Source(rows),))
-        if isinstance(node, Items):
+        if isinstance(node, nodes.Items):
             return OpenStage((Source(Objects(node.items)),))
-        if isinstance(node, Cached):
+        if isinstance(node, nodes.Cached):
             stored = OpenStage((Source(node.stored),))
             columns = node.stored.columns
             return self._close_as_rows(stored, columns, ordered=True, kept=True) if columns else stored
         ordered = self._takes_in_order(node)
-        if isinstance(node, Union):
+        if isinstance(node, nodes.Union):
             # A branch that ends in a shuffle becomes a stage of its own; the others become sources of this one.
             is_open = [one.exchange is None and (node.digest in self._timed or not _is_nested(one)) for one in inputs]
             pairs = zip(inputs, is_open, strict=True)
             opened = [one if stays else self._finish(one, ordered=ordered) for one, stays in pairs]
             return OpenStage(tuple(source for one in opened for source in one.sources))
         stage = inputs[0]
-        if isinstance(node, Join):
+        if isinstance(node, nodes.Join):
             return self._broadcast_join(node, *inputs)
-        if isinstance(node, Tokens):
+        if isinstance(node, nodes.Tokens):
             (source,) = stage.sources
             return OpenStage((Source(msgspec.structs.replace(source.read, keys=node.keys)),))
-        if isinstance(node, Verify | Ends | InOrder | InParts):
-            self.verify |= isinstance(node, Verify)
+        if isinstance(node, nodes.Verify | nodes.Ends | nodes.InOrder | nodes.InParts):
+            self.verify |= isinstance(node, nodes.Verify)
             return stage
-        if isinstance(node, Limit):
+        if isinstance(node, nodes.Limit):
             return self._close(stage, Elements(node.limit), ordered=True)
-        if isinstance(node, Checkpoint | Cache):
-            cell, ordered = (node.cell, True) if isinstance(node, Cache) else (None, ordered)
+        if isinstance(node, nodes.Checkpoint | nodes.Cache):
+            cell, ordered = (node.cell, True) if isinstance(node, nodes.Cache) else (None, ordered)
             if node.columns and can_be_left(node.columns):
                 return self._materialize(stage, node.columns, ordered=ordered, kept=True, cell=cell)
             return self._close(stage, ordered=ordered, kept=True, cell=cell)
-        if isinstance(node, End):
+        if isinstance(node, nodes.End):
             return self._sink(node, stage, ordered=ordered)
-        if isinstance(node, RowBatches):
+        if isinstance(node, nodes.RowBatches):
             return self._batches(node, stage, ordered=ordered)
-        if isinstance(node, KeyRows):
+        if isinstance(node, nodes.KeyRows):
             return self._keyed(node.key, stage)
-        if isinstance(node, MergeRows):
+        if isinstance(node, nodes.MergeRows):
             return stage.with_chains(lambda chain: msgspec.structs.replace(chain, operator=node.operator))
-        if isinstance(node, Apply | Batches):
+        if isinstance(node, nodes.Apply | nodes.Batches):
             if stage.native:  # it stays native, because the function gets a stage of its own
                 stage = self._finish(stage, ordered=ordered)
-            kind = node.kind if isinstance(node, Apply) else "batches"
+            kind = node.kind if isinstance(node, nodes.Apply) else "batches"
             return stage.add(Call(kind, node.code), node.hooks)
         return self._shuffle(node, stage)
 
@@ -296,10 +263,10 @@ class _Lowering:
         if stage.native:
             stage = self._finish(stage, ordered=False)
         elif not is_scan and key.columns and can_be_left(key.columns):
-            stage = self._close_as_rows(stage.add(Call("map", CsvLine(key.names)), Hooks()), key.columns)
+            stage = self._close_as_rows(stage.add(Call("map", CsvLine(key.names)), nodes.Hooks()), key.columns)
         return stage.with_chains(lambda chain: msgspec.structs.replace(chain, key=key))
 
-    def _broadcast_join(self, node: Join, stage: OpenStage, side: OpenStage) -> OpenStage:
+    def _broadcast_join(self, node: nodes.Join, stage: OpenStage, side: OpenStage) -> OpenStage:
         """Lowers a broadcast hash join: each process holds the rows of ``side`` in memory."""
         from mrcore.plan.functions.operator_functions import native_only
         from mrcore.plan.physical.native_rows import is_taken
@@ -315,11 +282,11 @@ class _Lowering:
         made = []
         for source in stage.sources:
             call = Call("flat_map", native_only, hash_join_of(node).broadcast(len(source.sides), node.columns[1]))
-            chain = _with_call(source.chain, call, Hooks())
+            chain = _with_call(source.chain, call, nodes.Hooks())
             made.append(msgspec.structs.replace(source, chain=chain, sides=(*source.sides, held)))
         return stage._replace(sources=tuple(made))
 
-    def _batches(self, node: RowBatches, stage: OpenStage, *, ordered: bool) -> OpenStage:
+    def _batches(self, node: nodes.RowBatches, stage: OpenStage, *, ordered: bool) -> OpenStage:
         """Lowers a vectorized UDF. It runs where its rows are scanned: from files, or from an earlier stage."""
         given = node.code.given
         are_read = [isinstance(one.read, Rows | LeftRows) and not one.chain.calls for one in stage.sources]
@@ -338,7 +305,8 @@ class _Lowering:
                 columns = tuple([column for column in read.columns if column.name in needed])
                 source = Source(msgspec.structs.replace(read, columns=columns, steps=steps))
             sources.append(source)
-        return stage._replace(sources=tuple(sources)).add(Call("batches", node.code), Hooks())  # type: ignore[arg-type]
+        stage = stage._replace(sources=tuple(sources))
+        return stage.add(Call("batches", node.code), nodes.Hooks())  # type: ignore[arg-type]
 
     def _materialize(
         self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
@@ -354,8 +322,9 @@ class _Lowering:
         read = stage.sources[0].read
         if not kept and isinstance(read, LeftRows) and stage == OpenStage((Source(read),)):  # already materialized
             return OpenStage((Source(msgspec.structs.replace(read, columns=columns)),))
-        stage = stage.add(Call("map", Computed(tuple([(name, Col(name)) for name in names]), keeps=False)), Hooks())
-        stage = stage.add(Call("map", CsvLine(names)), Hooks())
+        columns_only = Computed(tuple([(name, Col(name)) for name in names]), keeps=False)
+        stage = stage.add(Call("map", columns_only), nodes.Hooks())
+        stage = stage.add(Call("map", CsvLine(names)), nodes.Hooks())
         return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell)
 
     def _close_as_rows(
@@ -368,7 +337,7 @@ class _Lowering:
         names = tuple([column.name for column in columns])
         return OpenStage((Source(LeftRows(len(self.stages) - 1, Csv(names=names, is_left=True), columns)),))
 
-    def _rows_of(self, node: GroupBy, stage: OpenStage) -> OpenStage:
+    def _rows_of(self, node: nodes.GroupBy, stage: OpenStage) -> OpenStage:
         """Returns a stage that scans the input of an aggregation, with the steps that can run natively."""
         used = columns_used(node.by, node.aggregates)
         columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used])
@@ -383,31 +352,31 @@ class _Lowering:
         return self._materialize(stage, columns)
 
     def _shuffle(self, node: Any, stage: OpenStage) -> OpenStage:
-        if isinstance(node, GroupBy) and not isinstance(node.input, Table):
+        if isinstance(node, nodes.GroupBy) and not isinstance(node.input, nodes.Table):
             stage = self._rows_of(node, stage)
-        if isinstance(node, Sort):
+        if isinstance(node, nodes.Sort):
             assert stage.native
             return stage._replace(top=node.limit)
         if stage.exchange is not None:
             stage = self._close(stage, ordered=False)
-        if isinstance(node, Distinct):
+        if isinstance(node, nodes.Distinct):
             return stage._replace(exchange=Exchange(), fold=Fold(Different(node.approx), early=True), native=True)
-        if isinstance(node, GroupBy):
+        if isinstance(node, nodes.GroupBy):
             return _grouped(node, stage)
         exchange = Exchange("hash" if node.partitioner is None else "function", node.partitions, node.partitioner)
         after = Chain(hooks=node.hooks)
-        if isinstance(node, Repartition):
+        if isinstance(node, nodes.Repartition):
             return stage._replace(exchange=exchange, fold=Fold(each=True), after=after)
-        assert isinstance(node, Group)
+        assert isinstance(node, nodes.Group)
         fold = Fold(node.aggregate, node.combine, node.reduce, early=node.early)
-        native = isinstance(node.aggregate, Counting | Postings)  # choose_tiers() keeps these only for native code
+        native = isinstance(node.aggregate, nodes.Counting | nodes.Postings)  # else choose_tiers() replaces them
         return stage._replace(exchange=exchange, fold=fold, after=after, native=native)
 
-    def _sink(self, node: End, stage: OpenStage, *, ordered: bool) -> OpenStage:
+    def _sink(self, node: nodes.End, stage: OpenStage, *, ordered: bool) -> OpenStage:
         emit: Emit = Number()
-        if isinstance(node, Size | Total):
-            stage = stage._replace(native=isinstance(node, Size))
-        elif isinstance(node, Collect):
+        if isinstance(node, nodes.Size | nodes.Total):
+            stage = stage._replace(native=isinstance(node, nodes.Size))
+        elif isinstance(node, nodes.Collect):
             emit = Elements(node.limit)
             if node.limit is None and not stage.native and node.columns:
                 from mrcore.plan.physical.native_rows import leaves_merged
@@ -416,7 +385,7 @@ class _Lowering:
                 if leaves_merged(tried, node.columns):  # so that Python only builds the result objects
                     stage = self._materialize(stage, node.columns, ordered=ordered)
         else:
-            assert isinstance(node, Write)
+            assert isinstance(node, nodes.Write)
             emit = Lines(node.format, node.partitions, node.columns, node.folders, text=node.text)
             if node.format in ROW_FORMATS and not is_native(node):
                 from mrcore.plan.functions.row_functions import line_of
@@ -429,8 +398,9 @@ class _Lowering:
                 if node.folders:
                     from mrcore.engine.rows.folder_parts import FolderRow
 
-                    stage = stage.add(Call("map", FolderRow(tuple([column.name for column in node.folders]))), Hooks())
-                stage = stage.add(Call("map", code), Hooks())
+                    in_folders = FolderRow(tuple([column.name for column in node.folders]))
+                    stage = stage.add(Call("map", in_folders), nodes.Hooks())
+                stage = stage.add(Call("map", code), nodes.Hooks())
             elif stage.native and not is_native(node):  # native code can only write keys with their numbers
                 stage = self._finish(stage, ordered=ordered)
         made = self._close(stage, emit, ordered=ordered)
@@ -449,12 +419,12 @@ def _is_nested(stage: OpenStage) -> bool:
     return len({len(source.chain.calls) for source in stage.sources}) > NESTED_MAX
 
 
-def _grouped(node: GroupBy, stage: OpenStage) -> OpenStage:
+def _grouped(node: nodes.GroupBy, stage: OpenStage) -> OpenStage:
     """Returns the stage that aggregates rows from files or an earlier stage, with projection pushdown."""
     (source,) = stage.sources
     read = source.read
     assert isinstance(read, Rows | LeftRows)
-    is_table = isinstance(node.input, Table) and not read.steps
+    is_table = isinstance(node.input, nodes.Table) and not read.steps
     known = (fields_of(node.input) or ()) if is_table else read.columns
     steps, needed = prune(*with_buckets(known, read.steps, node))
     columns = tuple([column for column in known if column.name in needed])
