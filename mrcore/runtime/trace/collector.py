@@ -1,18 +1,17 @@
-"""An OTLP/HTTP client for the collector that OpenTelemetry's environment variables name.
+"""The collector that OpenTelemetry's variables name, and one request to it by HTTP.
 
-``http.client`` takes longer to import than a small job takes to run, so only the export thread imports it. No error
-shows a header, a path or a password, because any of them may be a secret.
+The request is written by hand, because ``http.client`` takes longer to load than a small job takes to run. No
+error shows a header, a path or a password, because any of them may be a secret.
 """
 
 from __future__ import annotations
 
-import io
 import os
 import socket
 import time
 
 from mrcore.errors import UsageError, reason, shown
-from mrcore.runtime.trace.answer import BODY_BYTES_MAX, Answer, read_answer
+from mrcore.runtime.trace.answer import Answer, read_answer
 from mrcore.runtime.trace.context import ENDPOINTS, parse_pairs
 from mrcore.version import __version__
 
@@ -21,12 +20,11 @@ if TYPE_CHECKING:
     import ssl
 
 TIMEOUT_S, TIMEOUT_S_MAX = 10.0, 600.0
-HEAD_BYTES_MAX = 16 << 10
 _OWN_HEADERS = ("connection", "content-encoding", "content-length", "content-type", "host", "transfer-encoding")
 
 
 class Collector:
-    """Posts requests to one collector. The constructor reads the variables; :meth:`post` may block for ``timeout_s``.
+    """See the module. The constructor reads the variables; :meth:`post` may block for ``timeout_s``.
 
     Attributes:
         place: host and port, for messages.
@@ -39,7 +37,7 @@ class Collector:
 
     def __init__(self) -> None:
         variable = next(name for name in ENDPOINTS if os.environ.get(name, "").strip())
-        self._is_secure, user, authority, self._path = _parse_url(variable)
+        self._is_secure, user, authority, path = _parse_url(variable)
         self._host, self._port = _parse_authority(authority, 443 if self._is_secure else 80, variable)
         self.place = authority
         protocol = _setting("PROTOCOL").lower() or "http/json"
@@ -52,38 +50,35 @@ class Collector:
         self.timeout_s = min(ms / 1000 or TIMEOUT_S_MAX, TIMEOUT_S_MAX)  # 0 stands for no limit
         self._files = [_setting(name) or None for name in ("CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY")]
         self._tls: ssl.SSLContext | None = None
-        self._headers = {"host": authority, "connection": "close", **_headers(user)}
-        if self._compresses:
-            self._headers["content-encoding"] = "gzip"
+        lines = [f"POST {path} HTTP/1.1", f"Host: {authority}", "Connection: close", *_headers(user)]
+        self._head = "\r\n".join(lines + ["Content-Encoding: gzip"] * self._compresses)
 
     def post(self, content_type: str, body: bytes) -> Answer:
-        """Sends a request on a new connection, and returns the response.
+        """Sends a request on a connection of its own; returns the answer.
 
         Raises:
-            OSError: the connection fails, the request times out, or the response is not HTTP.
+            OSError: there is no connection, the time is over, or the answer is no HTTP.
         """
-        import http.client
-        import zlib
+        if self._compresses:
+            import zlib
 
-        body = zlib.compress(body, 1, wbits=31) if self._compresses else body
-        headers = {name: os.fsencode(value) for name, value in {**self._headers, "content-type": content_type}.items()}
-        client, deadline = http.client.HTTPConnection(self._host, self._port), time.monotonic() + self.timeout_s
-        # The name is given as bytes, because Python would load the IDNA codec for a str.
+            body = zlib.compress(body, 1, wbits=31)
+        head = f"{self._head}\r\nContent-Type: {content_type}\r\nContent-Length: {len(body)}\r\n\r\n"
+        deadline = time.monotonic() + self.timeout_s
+        # The name is given as bytes, because Python would load the codec of IDNA for a text.
         with socket.create_connection((self._host.encode(), self._port), self.timeout_s) as plain:  # type: ignore[arg-type]
-            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # head and body are sent separately
             plain.settimeout(_left_s(deadline))
             with self._secured(plain) if self._is_secure else plain as link:
-                client.sock = bounded = _BoundedSocket(link, deadline)
-                try:
-                    client.request("POST", self._path, body, headers)
-                    response = client.getresponse()
-                    while response.status < 200:  # of the interim responses, http.client skips only 100
-                        response.headers = None  # type: ignore[assignment]
-                        response.begin()
-                except http.client.HTTPException as error:
-                    raise OSError("its response is not HTTP") from error
-                bounded.bytes_left = 8 * BODY_BYTES_MAX  # with room for the framing of chunks
-                return read_answer(response)
+                rest = memoryview(os.fsencode(head) + body)
+                while rest:
+                    link.settimeout(_left_s(deadline))
+                    rest = rest[link.send(rest) :]
+
+                def receive(size: int) -> bytes:
+                    link.settimeout(_left_s(deadline))
+                    return link.recv(size)
+
+                return read_answer(receive)
 
     def _secured(self, plain: socket.socket) -> socket.socket:
         import ssl
@@ -101,34 +96,6 @@ class Collector:
             return self._tls.wrap_socket(plain, server_hostname=self._host)
         except UnicodeError as error:
             raise OSError("invalid host name for TLS") from error
-
-
-class _BoundedSocket(io.RawIOBase):
-    """Adds what ``http.client`` lacks: one deadline for the whole request, and a limit on the bytes received."""
-
-    def __init__(self, link: socket.socket, deadline: float) -> None:
-        self._link, self._deadline, self.bytes_left = link, deadline, HEAD_BYTES_MAX
-
-    def sendall(self, data: bytes) -> None:
-        rest = memoryview(data)
-        while rest:
-            self._link.settimeout(_left_s(self._deadline))
-            rest = rest[self._link.send(rest) :]
-
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
-        self._link.settimeout(_left_s(self._deadline))
-        size = self._link.recv_into(buffer, min(len(buffer), self.bytes_left)) if self.bytes_left else 0
-        self.bytes_left -= size
-        return size
-
-    def close(self) -> None:
-        """Does nothing: ``http.client`` calls this before the body is read."""
 
 
 def _setting(name: str) -> str:
@@ -164,7 +131,7 @@ def _no_url(variable: str) -> UsageError:
     return UsageError(f"not an HTTP URL: {variable}: write http://HOST:4318 or https://HOST:4318")
 
 
-def _headers(user: str) -> dict[str, str]:
+def _headers(user: str) -> list[str]:
     found = {"user-agent": f"mrcore/{__version__}"}
     if user:
         from base64 import b64encode
@@ -175,7 +142,7 @@ def _headers(user: str) -> dict[str, str]:
         if not (name.isascii() and f"{name}{value}".isprintable()) or " " in name or ":" in name:
             raise UsageError("invalid HTTP header: OTEL_EXPORTER_OTLP_HEADERS: write comma-separated name=value pairs")
         found[name.lower()] = value
-    return {name: value for name, value in found.items() if name not in _OWN_HEADERS}
+    return [f"{name}: {value}" for name, value in found.items() if name not in _OWN_HEADERS]
 
 
 def _left_s(deadline: float) -> float:

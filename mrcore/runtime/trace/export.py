@@ -99,8 +99,6 @@ class TraceExport(threading.Thread):
     def run(self) -> None:
         """Sends batches until the job is over, and all is sent or given up."""
         try:
-            import http.client  # noqa: F401  # while the job runs, so that its exit does not wait for the import
-
             self._send_all(_requests_for(self._collector, self.tree.origin))
             if self._complaint:
                 self._complain(self._complaint)

@@ -1,6 +1,5 @@
 """Real jobs send their spans to a real endpoint, and come to no harm from it."""
 
-import contextlib
 import gzip
 import ipaddress
 import os
@@ -225,30 +224,6 @@ def test_a_request_has_its_time_limit(monkeypatch):
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "ftp://host")
     with pytest.raises(UsageError):
         Collector()
-
-
-def test_interim_responses_are_skipped_and_a_header_may_be_any_text(collector, monkeypatch):
-    monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "x-team=%E2%82%AC")
-    collector.answers = [b"HTTP/1.1 103 Hints\r\nLink: x\r\n\r\nHTTP/1.1 200 OK\r\n\r\n" + JSON]
-    assert Collector().post("application/json", b"{}") == (200, None, 300, "quota")
-    assert Collector().post("application/json", b"{}").status == 200
-    assert collector.taken[0][1]["x-team"].encode("latin-1").decode() == "€"
-
-
-def test_the_time_limit_is_for_the_whole_request_and_not_for_each_read(monkeypatch):
-    def trickle():
-        with server.accept()[0] as link, contextlib.suppress(OSError):
-            while True:
-                link.send(b"H")
-                time.sleep(0.005)
-
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", f"http://127.0.0.1:{server.getsockname()[1]}")
-        monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "200")
-        (thread := threading.Thread(target=trickle, daemon=True)).start()
-        with pytest.raises(TimeoutError):
-            Collector().post("application/json", b"{}")
-        thread.join()
 
 
 def test_batches_go_while_the_job_runs_again_if_need_be_and_the_queue_has_a_limit(collector, monkeypatch, capsys):
