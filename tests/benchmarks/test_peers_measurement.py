@@ -61,6 +61,7 @@ def test_counts_are_the_same_in_any_order_and_in_any_number_of_files(sum_lines: 
     assert run(sum_lines, "counts", empty) == ["0", "0" * 16, "0"]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("line", [b"no count", b"a\t", b"a\t1x", b"12", b"", b"a 5"])
 def test_a_line_that_is_not_a_count_is_refused(sum_lines: Path, tmp_path: Path, line: bytes) -> None:
     (tmp_path / "answer").write_bytes(b"a\t1\n" + line + b"\n")
@@ -114,6 +115,7 @@ def test_groups_of_rows_are_compared_with_exact_sums(
         assert run(programs / "check_groups", rows, answer) == [str(len(groups)), "200000", "0.0e+00"]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("column", "change", "said"),
     [

@@ -115,6 +115,7 @@ def test_events_with_values_of_every_type_and_size(jobs, capsys):
             every_command_goes_on(jobs, capsys, variant)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", ["job.json", "status.json", "events.jsonl"])
 def test_bytes_that_are_damaged(jobs, capsys, name):
     path = jobs / name

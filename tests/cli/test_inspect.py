@@ -161,6 +161,7 @@ def test_an_output_without_its_marker_is_said(shell, output):
 PART = {"file": "part-00000", "records": 1, "bytes": 1, "xxh3": xxhash.xxh3_64_hexdigest(b"a")}
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("manifest", "said"), [
     (b"", "corrupt manifest"), (b"\xff", "corrupt manifest"), (b"[]", "corrupt manifest"), (b"[" * 9999, "corrupt"),
     (b"{}", "no 'format'"), (json.dumps({"format": "other"}).encode(), "its format is 'other'"),

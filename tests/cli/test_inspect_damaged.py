@@ -170,6 +170,7 @@ def test_journals_of_damaged_bytes(tmp_path, capsys, scheduled):
         ask(path)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", ["sum", "posting", "values"])
 def test_run_files_of_damaged_bytes(tmp_path, capsys, kind):
     path = tmp_path / "run"

@@ -20,6 +20,7 @@ def files(shell):
 ON = ("--left-on", "k", "--right-on", "id")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("how", "rows"), some([
     ("inner", "1,a,1.5 3,c,2.0"), ("left", "1,a,1.5 2,b, 3,c,2.0"), ("right", "1,a,1.5 3,c,2.0 9,,2.0"),
     ("outer", "1,a,1.5 2,b, 3,c,2.0 9,,2.0"), ("semi", "1,a 3,c"), ("anti", "2,b"),
@@ -31,6 +32,7 @@ def test_each_way(shell, how, rows):
     assert (done.out.decode().splitlines(), done.err) == ([head, *rows.split(" ")], b"")
 
 
+@pytest.mark.slow
 def test_formats_types_and_places(shell):
     shell.write("c.csv", b"k,city\n01,x\n03,y\n")
     assert shell.run("convert", "--to", "parquet", "-o", "parquet", "l.csv").status == 0

@@ -58,6 +58,7 @@ def test_a_closed_standard_output_is_an_error_before_anything_is_done(shell, com
     assert [path.name for path in shell.folder.iterdir()] == ["x"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", [0, 2])
 def test_standard_descriptors_that_the_job_does_not_need_may_be_closed(shell, workers):
     shell.write("x", b"a b a")
@@ -71,6 +72,7 @@ def test_an_error_that_cannot_be_said_still_has_its_status(shell, where):
     assert (done.status, done.out, done.err) == (3, b"", b"")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("where", "option"), thinned(["2>&-", "2>/dev/full", "2> >(true)"], ["--progress on", "-v"], rest="slow")
 )

@@ -24,6 +24,7 @@ def run(shell):
     return lambda words: shell.run(*words.split(), "-j", "0", "in.csv")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("words", "text"), [
     ("wordcount -o out.gz", COUNTS),
     ("top 1 -o out.gz", b"a,1\t1\n"),
@@ -58,6 +59,7 @@ def test_compressed_parts_pass_inspection_and_the_list_of_skipped_rows_follows_i
     assert shell.run("convert", "out").out == gzip.decompress(run("convert --output-compression gzip").out) == CSV
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("words", "advice", "followed", "place", "text"), [
     ("convert -o out.zip", "with --output-compression none",
      "convert -o out.zip --output-compression none", "out.zip", CSV),

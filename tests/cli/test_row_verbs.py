@@ -31,6 +31,7 @@ def test_schema(shell, events):
     assert found["columns"][0] == {"name": "id", "type": "string"}
 
 
+@pytest.mark.slow
 def test_convert(shell, events):
     shell.write("x.csv", b'a,b\n1,"x, y"\n,z\n')
     made = b'{"a":1,"b":"x, y"}\n{"a":null,"b":"z"}\n'

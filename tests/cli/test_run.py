@@ -62,6 +62,7 @@ def folder(shell):
     return shell
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("name", "workers"), thinned(["Count", "made", "chained", "counted"], ["0", "1"], rest="slow"))
 def test_a_class_or_a_function_that_makes_a_job_or_a_dataset(folder, name, workers):
     folder.write("in", b"one two a\none three four\n")

@@ -84,6 +84,7 @@ def test_rows_go_where_the_command_says_and_arguments_to_the_function(folder):
     assert [json.loads(line)["n"] for line in path.read_text().splitlines()] == [3, 2]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("number", "status", "outcome"), some([
     (signal.SIGINT, 130, "stopped"), (signal.SIGTERM, 143, "stopped"), (signal.SIGKILL, -signal.SIGKILL, "crashed"),
 ], 0, 2, rest="slow"))  # fmt: skip
@@ -154,6 +155,7 @@ def test_inspect_shows_epochs_and_replay_makes_their_rows_again(folder, stream):
     assert folder.run("stream", "replay", "state", "1").failed(3, "lost: ", "in.csv, byte 0: ")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("words", "status", "text"), [
     ("run job.py:ending in.csv -o out --state new", 2, "ending has only bounded input: read it with follow=True"),
     ("run job.py:clicks in.csv --state new", 2, "the stream has no output: name a directory with -o"),

@@ -58,6 +58,7 @@ def printed(shell):
     return run
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("words", VERBS)
 def test_a_terminal_gets_text_and_a_pipe_the_bytes(shell, printed, words):
     piped = shell.run(*words.split(), "in.csv").out

@@ -38,6 +38,7 @@ def test_the_top(shell, source, text, top):
     assert done.out == b"".join(b"%s\t%d\n" % (word, -count) for count, word in best)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("content", [
     b"", b" ", b"\n\n", b"\0", b"\0\0 \0", b"a", b"a\r\nb\r\n", b"a\nb", b"\xff\xfe \x80", b"\xc3", b"a\x1cb\x85c\xa0d",
     b"caf\xc3\xa9 caf\xc3\xa9", b"\xef\xbb\xbfbom bom", b"x" * 100_000 + b" x",
@@ -49,6 +50,7 @@ def test_any_bytes_are_text(shell, content, count_lines):
     assert shell.run("wordcount", stdin_bytes=content).out == done.out
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", some([
     b"a b", b"new\nline", b"\xff\xfe", b"-dash", b"\xc3\xa9", b"[x]", b"'$(x)",
 ], 2, 3, rest="slow"), ids=ascii)  # fmt: skip
@@ -68,6 +70,7 @@ class TestInput:
         assert shell.run("wordcount", stdin_bytes=text).out == counted
         assert shell.run("wordcount", "-", "-j", "2", stdin_bytes=text).out == counted
 
+    @pytest.mark.sampled(2)
     @pytest.mark.parametrize("workers", ["0", "2"])
     def test_a_redirected_file_from_where_it_was_read_to(self, shell, source, text, count_lines, workers):
         skip = "dd bs=1000 count=1 of=/dev/null 2>/dev/null"
@@ -86,6 +89,7 @@ class TestInput:
         shell.write("x", b"a b a")
         assert shell.sh("exec 0<x; rm x; mrcore wordcount -j 2").out == b"a\t2\nb\t1\n"
 
+    @pytest.mark.sampled(2)
     @pytest.mark.parametrize("workers", ["0", "2"])
     def test_fifos_process_substitution_and_inherited_descriptors(self, shell, workers):
         shell.write("x", b"a b a")
@@ -113,6 +117,7 @@ class TestInput:
         os.rename(shell.folder / "out", shell.folder / "d" / "out")
         assert shell.run("wordcount", "d").out == b"1\t3\nd/a.txt\t2\nd/c.log\t2\nd/e/b.txt\t2\n"
 
+    @pytest.mark.slow
     def test_ten_thousand_small_files(self, shell):
         (shell.folder / "many").mkdir()
         for index in range(10_000):
@@ -225,6 +230,7 @@ class TestOutput:
         assert shell.run("wordcount", "--dry-run", "missing").failed(3)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("split", "workers"), thinned(["1", "7B", "1K", "4095", "file"], ["0", "2"], rest="slow"))
 def test_a_token_across_any_number_of_splits_is_one_token(shell, split, workers):
     content = b"aa " + b"y" * (30 if split in ("1", "7B") else 20_000) + b" bb\n aa"

@@ -29,6 +29,7 @@ def client_of(service):
     return mr.Client(service.url, token_file=service.state / "token")
 
 
+@pytest.mark.slow
 def test_a_handle_is_that_of_a_job_here(service, tmp_path):
     (tmp_path / "beside").mkdir()
     for name, text in {"job.py": LENGTHS, "beside/__init__.py": "", "beside/inner.py": "size = len\n"}.items():

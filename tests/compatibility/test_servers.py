@@ -23,6 +23,7 @@ def lines_in(folder):
     return sorted(line for path in folder.glob("part-*") for line in path.read_text().splitlines())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", releases_with("service"))
 def test_the_service_has_its_jobs_tokens_keys_and_bundles_and_runs_what_waited(release, tmp_path):
     known = json.loads((unpack(release, "service", tmp_path) / "known.json").read_text())

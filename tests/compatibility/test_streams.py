@@ -17,6 +17,7 @@ def expected():
     return json.loads(Path("expected.json").read_text())
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("release", "name"), cases_in("streams"))
 def test_a_killed_stream_goes_on_from_its_snapshot_and_its_epochs(release, name, tmp_path):
     case = CASES[name]
@@ -43,6 +44,7 @@ def test_the_state_of_a_release_is_still_refused_to_another_program(release, tmp
         start(CASES["tumbling-days"], 2)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("release", "name"), cases_in("views"))
 def test_a_view_answers_and_its_stream_goes_on_and_a_batch_job_replaces_its_past(release, name, tmp_path):
     form, _, place = name.partition("-in-")

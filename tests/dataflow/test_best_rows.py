@@ -26,6 +26,7 @@ def rows(tmp_path, monkeypatch):
     return made
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("by", "order", "limit"), [
     (("g",), (("v", True),), 3), (("t", "g"), (("v", False), ("n", True)), 1),
     (("v",), (("t", True), ("n", False)), 700),

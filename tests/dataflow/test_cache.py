@@ -59,6 +59,7 @@ def test_the_first_job_makes_it_and_later_ones_read_it(tmp, tmp_path, words, exe
     assert kept(tmp) == []
 
 
+@pytest.mark.sampled(4)
 @BOTH
 @pytest.mark.parametrize("step", some([
     lambda words: words, lambda words: words.count(), lambda words: words.count().top(5),

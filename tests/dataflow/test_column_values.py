@@ -29,6 +29,7 @@ def source(tmp_path_factory):
     return path, rows
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", MAKERS)
 def test_they_are_those_of_the_rows(source, kind):
     path, rows = source

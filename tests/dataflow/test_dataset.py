@@ -81,6 +81,7 @@ def test_no_paths_are_no_words():
     assert mr.read_text([]).words().count().collect() == []
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("executor", EXECUTORS, ids=str)
 def test_write_tsv_makes_part_files_that_can_be_read_back(source, text, tmp_path, executor):
     counts = mr.read_text(source).words().count()
@@ -159,6 +160,7 @@ def grams(text, n, *, cross_lines=False):
     return Counter(b" ".join(words[i : i + n]) for words in pieces for i in range(len(words) - n + 1))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("executor", some(EXECUTORS, 0, 1, 2, rest="slow"), ids=str)
 def test_ngrams_are_counted_as_words_are(source, text, executor):
     expected = grams(text, 2)
@@ -169,6 +171,7 @@ def test_ngrams_are_counted_as_words_are(source, text, executor):
     assert crossing == sorted((k, v) for k, v in grams(text, 3, cross_lines=True).items() if v > 1)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("executor", EXECUTORS, ids=str)
 def test_distinct_keys_and_their_number(source, text, executor):
     words = mr.read_text(source).words().distinct()
@@ -187,6 +190,7 @@ def test_an_estimate_has_no_keys(source):
         mr.read_text(source).words().distinct(approx=True).collect()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("executor", EXECUTORS, ids=str)
 def test_lines_are_counted_too(source, text, executor):
     assert mr.read_text(source).lines().count().collect(executor) == sorted(Counter(text.split(b"\n")).items())
@@ -211,6 +215,7 @@ NAMES = [
 ]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("executor", EXECUTORS, ids=str)
 def test_an_index_gives_back_the_paths_whatever_their_bytes(tmp_path, executor):
     folder = os.path.join(os.fsencode(tmp_path), b"odd")
@@ -245,6 +250,7 @@ def test_an_index_is_written_as_counts_are(source, tmp_path):
     assert lines == [b"%s\t%s" % (word, os.fsencode(source)) for word, _ in index.collect()]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("tokenizer", ["unicode", "regex:[a-f]+", "ascii"])
 def test_every_tokenizer_serves_every_step(source, tokenizer):
     words = mr.read_text(source).words(tokenizer=tokenizer, lower=True)

@@ -49,6 +49,7 @@ def wanted(files, windows, disorder, grace):
     return sorted(rows, key=lambda row: (row["window_end"], row["window_start"], row["user"])), len(found.late)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
 @pytest.mark.parametrize(("disorder", "grace"), [(5, 0), (5, 9), (100, 0)])
 def test_windows_of_files(events, tmp_path, windows, disorder, grace):

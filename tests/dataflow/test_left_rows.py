@@ -40,6 +40,7 @@ CASES = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("case", some(CASES, 0, 2, 5, 7, 9, rest="slow"))
 def test_stages_that_read_rows_of_others(tmp_path, monkeypatch, sides, case):
     found, plans = [], []

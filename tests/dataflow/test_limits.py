@@ -53,6 +53,7 @@ def shown(element):
     return repr((element[0], list(element[1])) if type(element) is tuple and type(element[1]) is not int else element)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", some(DATASETS, 0, 3, 8, 10, rest="slow"))
 def test_it_has_the_first_elements_wherever_it_stands(folder, name):
     dataset = DATASETS[name]()
@@ -99,6 +100,7 @@ def test_several_ends_of_one_job(folder):
 # ---- behind sort_by --------------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("executor", [HERE, mr.Local(2)], ids=["inline", "workers"])
 @pytest.mark.parametrize(("by", "descending"), some([("v", True), ("t", False), ("k", True)], 0, 2, rest="slow"))
 def test_the_first_sorted_rows_are_found_without_sorting_the_others(folder, by, descending, executor):

@@ -56,6 +56,7 @@ def check(rows, folder, monkeypatch, merged, writers=("write_csv", "write_jsonl"
     return made[0]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("columns", "descending"), [
     (("amount",), True), (("shop", "note", "id"), (False, True, False)), (("note",), False),
 ])  # fmt: skip
@@ -63,6 +64,7 @@ def test_sorted_rows(tmp_path, monkeypatch, merged, tables, columns, descending)
     check(tables[0].sort_by(*columns, descending=descending), tmp_path, monkeypatch, merged)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("how", some(HOWS, 0, 3, rest="slow"))
 def test_joined_rows(tmp_path, monkeypatch, merged, tables, how):
     sales, shops = tables

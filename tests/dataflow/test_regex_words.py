@@ -27,6 +27,7 @@ def words(tmp_path):
     return lambda pattern, lower=False: mr.read_text(path).words(tokenizer=f"regex:{pattern}", lower=lower)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("pattern", "lower"), thinned(PATTERNS, [False, True], rest="slow"))
 def test_counts_distinct_index_and_functions_see_what_findall_finds(words, pattern, lower):
     lines = found(pattern, lower)

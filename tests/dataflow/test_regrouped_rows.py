@@ -34,6 +34,7 @@ CASES = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("case", CASES)
 def test_groups_of_rows_that_functions_made(tmp_path, monkeypatch, sides, case):
     found, grouped = [], []

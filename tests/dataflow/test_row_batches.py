@@ -55,6 +55,7 @@ SOURCES = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", some(SOURCES, 0, 3, 7, rest="slow"))
 def test_rows_of_any_source(name):
     rows = SOURCES[name]()

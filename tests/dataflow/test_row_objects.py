@@ -44,6 +44,7 @@ def by_functions(monkeypatch):
         monkeypatch.setattr(module, "feeding_of", lambda source: None)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("steps", STEPS)
 def test_functions_get_what_native_code_leaves(rows, steps, monkeypatch):
     def refuse(*_):
@@ -115,6 +116,7 @@ SHUFFLES = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("steps", some([*STEPS, *SHUFFLES], 0, 3, 4, 6, 8, rest="slow"))
 def test_a_table_has_the_rows_in_their_order(rows, steps):
     pytest.importorskip("pyarrow")
@@ -144,6 +146,7 @@ def test_only_the_number_of_rows_is_wanted(rows):
     assert "python: its elements" not in few.size(run=False).explain(HERE).partition("stage 1")[0]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("steps", [
     lambda rows: rows, lambda rows: rows.where(col("k") < 7),
     pytest.param(lambda rows: rows.with_columns(w=col("k") * 2**61), marks=pytest.mark.slow),
@@ -182,6 +185,7 @@ def sides(tmp_path_factory):
     return mr.read_csv(folder / "left.csv"), mr.read_csv(folder / "right.csv")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
 def test_a_condition_behind_a_join_may_stand_before_it(sides, how):
     joined, early = sides[0].join(sides[1], on="k", how=how), 0

@@ -55,6 +55,7 @@ DATASETS = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", some(DATASETS, 0, 6, 9, 13, rest="slow"))
 def test_a_sample_is_the_same_wherever_it_is_drawn(name, tmp_path):
     dataset = DATASETS[name]()
@@ -72,6 +73,7 @@ def test_a_sample_is_the_same_wherever_it_is_drawn(name, tmp_path):
     assert (dataset.sample(0).size(HERE), dataset.sample(1).size(HERE)) == (0, len(elements))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", ["csv", "jsonl", "packed", "parquet", "expressions"])
 def test_native_code_chooses_the_rows_that_functions_choose(name):
     rows = DATASETS[name]()

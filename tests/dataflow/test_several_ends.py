@@ -66,6 +66,7 @@ MIXES = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled(4)
 @BOTH
 @pytest.mark.parametrize("mix", MIXES)
 def test_each_gives_what_it_gives_alone(tmp_path, words, executor, mix):

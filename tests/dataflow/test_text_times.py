@@ -103,6 +103,7 @@ def test_orders_that_contradict_each_other_are_asked_for(read):
         read(["03/02/2026", "25/12/2025", "12/26/2025"]).with_time("day")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("values", some([
     ["25/12/2025", "03/02/2026"], ["25/Dec/2025:00:00:00 +0000", "03/Feb/2026:00:00:00 +0000"],
     ["Thu, 25 Dec 2025", "Tue, 03 Feb 2026"], ["25.12.2025", "03.02.2026 00:00"],

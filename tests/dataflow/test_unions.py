@@ -44,6 +44,7 @@ def noting(path, function):
 # ---- unions -----------------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(2)
 @BOTH
 def test_a_union_has_the_elements_of_its_branches_one_after_the_other(words, executor, tmp_path):
     items = mr.from_items([b"be", b"it", b"so"])

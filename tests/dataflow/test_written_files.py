@@ -140,6 +140,7 @@ def test_compressed_parts_are_listed_resumed_replaced_and_read():
     assert not os.path.exists("out/k=a") and json.loads(content("out/_manifest.json"))["version"] == 4
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("method", ["write_parquet", "write_ipc"])
 @pytest.mark.parametrize("make", some([
     lambda many: many,

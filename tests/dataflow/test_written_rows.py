@@ -50,6 +50,7 @@ def written(rows, writer, folder):
     return [path.read_bytes() for path in sorted(folder.glob("part-*"))]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("steps", "form"), thinned(STEPS, ["csv", "jsonl", "parquet"], rest="slow"))
 def test_native_code_writes_what_functions_write(tmp_path, monkeypatch, batches, form, steps):
     source = tmp_path / "source"

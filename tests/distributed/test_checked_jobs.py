@@ -21,6 +21,7 @@ from tests.distributed.liars import fare, predicted
 from tests.distributed.small_cluster import SmallCluster, wait_for
 
 
+@pytest.mark.slow
 def test_a_liar_is_named_the_output_is_right_and_the_checks_cost_what_the_page_says(tmp_path):
     found = fare(tmp_path, 60, 5, 1)
     assert (found.is_right, found.evicted) == (True, [found.liar])

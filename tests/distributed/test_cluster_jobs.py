@@ -66,6 +66,7 @@ class Releasing(Watcher):
                 self.stream = None
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("is_known", [True, False])
 def test_reduce_tasks_fetch_while_a_map_task_still_runs(cluster, tmp_path, is_known):
     work = Work(tmp_path / "job")
@@ -223,6 +224,7 @@ def see_folder_seldom(monkeypatch, often):
     monkeypatch.setattr(KnownSheets, "get", get_seldom)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("often", [0, 1, 2])
 def test_parts_come_to_the_output_by_whichever_way_there_is(cluster, tmp_path, monkeypatch, often):
     see_folder_seldom(monkeypatch, often)

@@ -46,6 +46,7 @@ def ends_of(name, path):
             yield mr.read_jsonl(path).group_by("town").agg(total=mr.sum("id"))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("name", "is_near"), thinned(["words.txt", "words.txt.gz", "rows.csv", "rows.jsonl"], [True, False])
 )
@@ -62,6 +63,7 @@ def test_input_on_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, nam
         assert [part.read_bytes() for part in parts[0]] == [part.read_bytes() for part in parts[1]]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("verb", ["head", "schema"])
 def test_verbs_without_a_cluster_look_at_input_there_if_the_environment_names_one(cluster, disk, shell, verb):
     token = os.fsdecode(cluster.folder + b"/token")
@@ -72,6 +74,7 @@ def test_verbs_without_a_cluster_look_at_input_there_if_the_environment_names_on
     assert done.out.replace(there.encode(), here.encode()) == shell.run(verb, here).out
 
 
+@pytest.mark.slow
 def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
     monkeypatch.setattr(remote_files, "_finders", [])
     host = socket.gethostname()

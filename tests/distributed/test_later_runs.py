@@ -40,6 +40,7 @@ def test_reduce_tasks_that_were_begun_with_a_wrong_guess_do_not_count(cluster, t
     assert watcher.count == before, "the second run has found what is right"
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("removed", [False, True])
 def test_a_later_run_goes_on_with_what_is_done(cluster, tmp_path, removed):
     work, step, seen = Work(tmp_path / "job"), None, []
@@ -96,6 +97,7 @@ def test_tasks_that_were_done_before_an_interrupt_are_not_done_again(cluster, tm
     assert lines_of(parts) == work.answer() and watcher.count == 1 + PARTITIONS
 
 
+@pytest.mark.slow
 def test_a_run_that_was_interrupted_in_the_second_half_is_gone_on_with(cluster, tmp_path):
     def unhurried(record, ctx):
         time.sleep(0.3)

@@ -50,6 +50,7 @@ def on(cluster, tmp_path):
     return mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("where", ["inline", "local", "cluster"])
 def test_a_job_has_its_variables_and_files_and_leaves_none(request, tmp_path, rates, monkeypatch, where):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "history"))
@@ -121,6 +122,7 @@ def test_a_job_warns_once_of_a_library_that_its_functions_load_in_another_versio
     assert "but 0.1 where" in line
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("way", ["shared", "sent", "remote"])
 def test_workers_read_a_growing_log_as_it_was_planned(cluster, tmp_path, monkeypatch, way):
     log, executor = tmp_path / "app.log", on(cluster, tmp_path)

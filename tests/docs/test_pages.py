@@ -344,6 +344,7 @@ INPUTS = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_the_commands_at_the_head_of_each_example(tmp_path):
     reader = Reader(tmp_path)
     for name, text in INPUTS.items():

@@ -105,6 +105,7 @@ def test_each_task_runs_at_most_twice_for_quotes(shell, monkeypatch, workers):
     assert result.counters["map_tasks"] == 21
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("way", some(map(list, WAYS), 0, 1))
 def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
     shell.write("x.csv", b"k,v\n" + b"1,2\n" * 300_000 + b"1,x\n" + b"1,2\n" * 10)

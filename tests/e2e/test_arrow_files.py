@@ -39,6 +39,7 @@ def write(path, table: pa.Table, how: str, rows: int = 64) -> None:
         writer.write_table(table, max_chunksize=rows)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("how", "is_mapped"), thinned(HOWS, [False, True]))
 def test_rows_and_groups_are_those_of_pyarrow(shell, monkeypatch, how, is_mapped):
     monkeypatch.chdir(shell.folder)
@@ -73,6 +74,7 @@ def test_the_command_knows_them_by_name_and_by_content(shell, monkeypatch):
     assert ipc.open_file(shell.run("convert", "--to", "arrow", "x.feather").out).read_all() == table
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("executor", [mr.Inline(), mr.Local(workers=2)])
 def test_rows_are_written(shell, monkeypatch, executor):
     monkeypatch.chdir(shell.folder)

@@ -42,6 +42,7 @@ def write(path, rows: list[dict]) -> None:
             pq.write_table(table, path)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", ["csv", "jsonl", "parquet", "arrow"])
 def test_files_without_rows_and_files_with_other_columns(shell, monkeypatch, kind):
     monkeypatch.chdir(shell.folder)

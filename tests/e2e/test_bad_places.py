@@ -35,6 +35,7 @@ def large(shell, new_words):
 
 @pytest.mark.parametrize("workers", ["0", "1"])
 class TestFullDisk:
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize("split", ["300K", "64M"])
     def test_temporary_files(self, shell, large, small_disk, workers, split):
         twice = ("--max-attempts", "2")
@@ -42,6 +43,7 @@ class TestFullDisk:
         assert done.failed(5, "no space left", "--tmp or -o")
         assert os.listdir(small_disk) == []
 
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize("args", [("-R", "3"), ("--single",), ("--split", "200K")], ids=str)
     def test_output(self, shell, large, small_disk, workers, args):
         out = f"{small_disk}/out" if "--single" in args else f"{small_disk}/a/b"
@@ -50,6 +52,7 @@ class TestFullDisk:
         assert os.listdir(small_disk) == []
         assert os.listdir(shell.tmp) == []
 
+    @pytest.mark.sampled(2)
     def test_standard_output_to_a_file(self, shell, large, small_disk, workers):
         for mode in ("wb", "ab"):  # as the shell's > and >>
             with open(small_disk / "out", mode) as file:
@@ -57,6 +60,7 @@ class TestFullDisk:
             assert done.failed(5, "no space left: standard output")
             os.unlink(small_disk / "out")
 
+    @pytest.mark.sampled(2)
     def test_an_older_result_survives(self, shell, large, small_disk, workers):
         shell.write("x", b"a")
         assert shell.run("wordcount", "x", "-o", f"{small_disk}/out").status == 0
@@ -91,6 +95,7 @@ class TestPermissions:
                 done = shell.run("wordcount", "-j", workers, prefix=unprivileged, stdin=file)
                 assert done.out == b"a\t2\nb\t1\n"
 
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize("args", [("-o", "ro"), ("-o", "ro/a"), ("-o", "ro/a/b"), ("--single", "-o", "ro/a"),
                                       ("--tmp", "ro")], ids=str)  # fmt: skip
     def test_output(self, shell, unprivileged, args):
@@ -114,6 +119,7 @@ def test_a_file_that_shrinks_before_its_task_begins(shell, text):
     assert sorted(os.listdir(shell.folder)) == ["fifo", "x"]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("size", "workers"), thinned([0, 4096, 1 << 20], ["0", "2"]))
 def test_a_file_that_shrinks_while_it_is_mapped_is_an_error_and_no_bus_error(shell, workers, size):
     with open(shell.folder / "x", "wb") as file:

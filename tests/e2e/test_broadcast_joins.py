@@ -23,6 +23,7 @@ def tables(tmp_path, monkeypatch):
     return mr.read_csv("sales.csv"), mr.read_csv("countries.csv"), mr.read_jsonl("products.jsonl")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", ["inner", "left", "semi", "anti"])
 def test_groups_are_the_same(tables, how, monkeypatch):
     sales, countries, products = tables
@@ -65,6 +66,7 @@ def test_rows_whose_order_shows_are_joined_by_a_shuffle(tables):
     assert groups.collect(small) == groups.collect(mr.Inline())
 
 
+@pytest.mark.slow
 def test_an_int_that_leaves_its_range_is_an_error(tables):
     sales, countries, _ = tables
     large = sales.join(countries, left_on="country", right_on="code").with_columns(x=(mr.col("product") + 1) * 2**62)
@@ -73,6 +75,7 @@ def test_an_int_that_leaves_its_range_is_an_error(tables):
             write()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", ["extracted", "cached", "limited", "best", "extracted behind", "batches"])
 def test_functions_make_rows_before_and_behind(tables, kind, monkeypatch):
     sales, countries, _ = tables

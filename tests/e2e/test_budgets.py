@@ -52,6 +52,7 @@ def unprivileged():
 
 
 class TestMemory:
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("verb", "how"), thinned(VERBS, [("0", "1"), ("2", "1"), ("2", "20")]))
     def test_too_little_is_refused_with_the_least_and_the_least_does(self, shell, large, verb, how):
         workers, reducers = how
@@ -89,6 +90,7 @@ class TestMemory:
         done = shell.run("wordcount", "--dry-run", "--memory", "5MiB", large, "fifo")
         assert re.search(rb"^workers    1$", done.out, re.MULTILINE)
 
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("size", "memory"), thinned(
         [900_000, 1_700_000, 3_000_000, 9_000_000], ["6MiB", "15MiB", "17MiB", "40MiB"]
     ))  # fmt: skip
@@ -130,6 +132,7 @@ def answer(path):
 
 
 class TestTmp:
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("verb", "place"), thinned(VERBS, [
         ("nowhere", "cannot write: nowhere: no such file"), ("large", "cannot write: large: not a directory"),
         ("/dev/full", "not a directory"), ("/proc", "cannot write: /proc"),
@@ -147,6 +150,7 @@ class TestTmp:
         shell.env["TMPDIR"] = "ro"
         assert shell.run("index", large, prefix=unprivileged).status == 0, "so little needs no folder of TMPDIR's"
 
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("verb", "workers"), thinned(["ngrams", "index", "distinct", "top"], ["0", "1"]))
     def test_one_that_is_full(self, shell, large, small_disk, verb, workers):
         once = ("--max-attempts", "1")
@@ -155,6 +159,7 @@ class TestTmp:
         assert os.listdir(small_disk) == []
         assert shell.gone()
 
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("verb", "workers", "how"), thinned(
         ["wordcount", "ngrams", "index", "distinct", "top"], ["0", "1"],
         [("0",), ("2MB", "-o", "out"), ("2MB",), ("0", "-o", "out")],
@@ -223,6 +228,7 @@ class TestEstimates:
         assert about["tmp"]["peak"] > 1_000_000
         assert about["counters"]["spills"] == 0
 
+    @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("verb", "kind"), thinned(ESTIMATED, ["many words", "few", "one"]))
     def test_of_words_that_do_and_of_next_to_nothing(self, shell, watch, text, verb, kind):
         shell.write("x", {"many words": text * 10, "few": b"a b\nc d\n" * 2000, "one": b"a"}[kind])

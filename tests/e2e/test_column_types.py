@@ -43,6 +43,7 @@ def sources():
     }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_each_format_keeps_values_and_types(sales):
     for name, read in sources().items():
         assert (name, read.collect(mr.Inline())) == (name, sales)

@@ -78,6 +78,7 @@ def test_part_files_and_manifest_are_the_same_bytes_for_any_workers_splits_memor
     assert set(seen[0]) >= ({"out"} if job[0] == "distinct" else {"_SUCCESS", "_manifest.json", "part-00000"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", some(["wordcount", "ngrams", "index"], 2))
 def test_one_sorted_file_and_standard_output_are_the_same_bytes(shell, source, verb):
     seen = set()

@@ -39,6 +39,7 @@ def rows(tmp_path, monkeypatch):
     return made
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", STEPS)
 def test_each_tier_computes_the_same(rows, name):
     def grouped(read):

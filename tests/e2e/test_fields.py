@@ -34,6 +34,7 @@ def files(shell, values):
     shell.write("x.gz", gzip.compress("".join(lines).encode()))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("source", "way"), thinned([("x.csv", "t"), ("x.jsonl", "u.t"), ("x.gz", "u.t")], WAYS))
 def test_words_of_a_field(shell, files, values, source, way):
     name, field = source

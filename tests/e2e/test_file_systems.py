@@ -106,6 +106,7 @@ def test_a_killed_job_on_fuse_is_resumed_but_a_running_one_is_not(shell, direct)
     assert (direct / "out/part-00000").read_bytes() == b"a\t2\n"
 
 
+@pytest.mark.sampled(2)
 def test_a_reader_of_the_replaced_output_blocks_no_job(fuse):
     (fuse / "text").write_text("a\n")
     count(fuse / "text").write_tsv(fuse / "out")

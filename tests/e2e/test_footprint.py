@@ -17,6 +17,7 @@ def loaded_modules(done):
     return re.findall(r"^import time: .*\| +(\S+)$", done.err.decode(), re.MULTILINE)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", ["0", "2"])
 def test_a_native_job_loads_nothing_heavy_in_any_of_its_processes(shell, text, workers):
     shell.write("x", text)

@@ -18,6 +18,7 @@ def hold(size):
     return len(bytearray(size))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("job_memory", [None, "1GiB"])
 def test_a_task_gets_the_memory_that_it_says_and_no_more(job_memory):
     executor = mr.Local(workers=1, memory=job_memory, resources={"memory": "64MiB"})
@@ -170,6 +171,7 @@ def test_functions_print_whatever_the_place_of_logs_is(shell, state, small_disk)
     assert done.out.count(b"\n") == 50
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("command", ["wordcount -j 2", "run JOB -j 1", "run JOB -j 0"])
 def test_a_folder_that_is_gone_is_no_reason_to_fail(shell, command):
     shell.write("job.py", b"import mrcore as mr\nclass Job(mr.MapReduce):\n    combine = mr.Sum()\n"

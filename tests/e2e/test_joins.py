@@ -51,6 +51,7 @@ def joined(left, right, how, left_on, right_on):
     return found
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
 def test_each_way_to_join(sides, how):
     left, right, a, b = sides
@@ -91,7 +92,7 @@ def test_keys_of_ints_and_floats_are_grouped_as_floats(tmp_path, how):
 @pytest.mark.parametrize(("join", "said"), [
     (lambda a, b: a.join(b), "needs a key"), (lambda a, b: a.join(b, "t"), "no column 't'"),
     (lambda a, b: a.join(b, "k", "full"), "join type 'full': use one of inner"),
-    (lambda a, b: a.join(b, left_on="t", right_on="v"), "state one type"),
+    (lambda a, b: a.join(b, left_on="t", right_on="v"), "declare one type"),
     (lambda a, b: a.join(b, "k", suffix=""), "duplicate column name in a join: 'v'"),
     (lambda a, b: a.map(dict).join(b, "k"), "whose columns are known"),
 ])  # fmt: skip
@@ -113,6 +114,7 @@ def test_rows_are_sorted_by_columns(sides):
         a.sort_by()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
 @pytest.mark.parametrize("side", ["left", "right"])
 def test_a_side_with_few_rows_goes_first(sides, how, side):

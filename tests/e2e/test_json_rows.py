@@ -80,6 +80,7 @@ def test_any_elements_are_written_as_json(shell, monkeypatch):
         mr.from_items([{1}]).write_jsonl("p.jsonl", single=True, executor=mr.Inline())
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("way", WAYS[:2])
 def test_a_faulty_line_ends_the_job_or_is_left_out(shell, way):
     shell.write("x.jsonl", b'{"k":1,"v":2}\n' * 100_000 + b'{"k":1,"v":"x"}\n' + b'{"k":1,"v":2}\n' * 10)

@@ -12,6 +12,7 @@ SIZES = [12 * MIB, pytest.param(1024 * MIB, marks=only_if_asked)]
 WAYS = ["mrcore wordcount x", "mrcore wordcount -j 2 --split 3M x", "cat x | mrcore wordcount"]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("how", [*WAYS, "mrcore wordcount -j 2 --single -o one x; cat one"])
 def test_one_word(shell, size, how):
@@ -21,6 +22,7 @@ def test_one_word(shell, size, how):
     assert (done.status, done.out, done.err) == (0, b"\0" * 6 + b"\t1\n", b"")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("how", WAYS)
 def test_one_line(shell, size, how):

@@ -37,6 +37,7 @@ CASES = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("case", "form"), thinned(CASES, ["csv", "parquet"]))
 def test_groups_are_the_same(tables, monkeypatch, case, form):
     sales, customers = tables

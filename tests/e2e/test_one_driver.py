@@ -71,6 +71,7 @@ def entries(tmp_path_factory):
     return json.loads(done.stderr.splitlines()[-1])
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("call", CALLS)
 def test_it_enters_the_driver_once(entries, call):
     assert entries[call] == 1

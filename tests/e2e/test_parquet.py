@@ -41,6 +41,7 @@ SCHEMA = pa.schema([
 ])  # fmt: skip
 
 
+@pytest.mark.slow
 def test_groups_are_those_of_the_same_rows_in_csv(shell, folder):
     rows = rows_of(900)
     table = pa.Table.from_pylist(rows, SCHEMA)
@@ -185,6 +186,7 @@ def test_rows_become_a_table(folder):
     assert mr.read_csv("x.csv").where(mr.col("v") > 9).to_arrow().num_rows == 0
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("executor", [mr.Inline(), mr.Local(workers=2)])
 def test_rows_are_written_with_their_types(folder, executor):
     rows = [
@@ -270,6 +272,7 @@ def test_a_folder_may_have_thousands_of_files(tmp_path):
     assert said.stdout == "[{'k': 'a'}]\n"
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("before", "executor", "loads"), [
     ("", "mr.Local(2)", False), ("", "", False), (NO_PROCESS, "mr.Inline()", True),
 ], ids=["workers", "a small job", "no process can be started"])  # fmt: skip

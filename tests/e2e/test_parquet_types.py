@@ -323,6 +323,7 @@ def test_json_of_one_shape_has_a_type(values, kind):
     assert (column.type, column.to_pylist()) == (kind, values)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", ["in.jsonl", "in.jsonl.gz"])
 @pytest.mark.parametrize(("usual", "last"), [
     ({"a": 1}, {"a": 1, "b": 2}), ({"a": 1, "b": 2}, {"a": 1}), ({"a": 1}, {"a": "1"}), ({"a": 1}, {"a": True}),

@@ -73,6 +73,7 @@ RAISING = {  # what the function does: words of the error, and of its traceback
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("bad", "workers"), thinned(RAISING, ["0", "2"]))
 def test_a_mapper_that_raises_on_one_record(shell, bad, workers):
     write_job(shell, bad)
@@ -98,6 +99,7 @@ YIELDING = {  # what is yielded: words of the error
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("made", "workers"), thinned(YIELDING, ["0", "2"]))
 def test_a_mapper_that_yields_what_is_no_pair_or_no_key(shell, made, workers):
     write_job(shell, f"yield {made}")
@@ -114,6 +116,7 @@ def test_one_record_of_a_million(shell):
     assert "invalid literal" in blamed(done, 1, "ValueError", "in, byte 1400000, map task 0")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("key", "workers"), thinned(
     ["float('nan')", "(1, float('nan'))", "'\\udc80'", "deep(101)"], ["0", "2"]
 ))  # fmt: skip
@@ -140,6 +143,7 @@ LOST = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("bad", LOST)
 def test_a_mapper_that_ends_its_process(shell, bad):
     write_job(shell, bad)
@@ -365,6 +369,7 @@ def test_a_mapper_that_goes_to_another_directory_finds_its_next_input(shell, wor
     assert sorted(os.listdir(shell.folder)) == ["in", "in2", "job.py", "out"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_a_value_that_memory_cannot_hold_is_a_matter_of_the_budget(shell, workers):
     write_job(shell, "yield 1, b'x' * 100_000_000")

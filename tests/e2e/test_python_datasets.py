@@ -39,6 +39,7 @@ def grouped(pairs):
 # ---- chains ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(2)
 def test_a_chain_of_three_shuffles(shell, text, executor):
     shell.write("in", text[:40_000])
     counts = Counter(text[:40_000].split())
@@ -107,6 +108,7 @@ def mr_lines(path):
 # ---- ends ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(2)
 def test_take_runs_no_more_than_it_needs(shell, executor):
     shell.write("in", b"".join(b"%d\n" % n for n in range(300_000)))
     dataset = mr.read_text("in").map(int).filter(lambda n: n % 2)
@@ -118,6 +120,7 @@ def test_take_runs_no_more_than_it_needs(shell, executor):
     assert mr.from_items([1]).take(5, executor) == [1]
 
 
+@pytest.mark.sampled(2)
 def test_lines_of_text_and_what_reads_them_back(executor):
     items = ["a", "tab\t", "back\\", "", "\\:1"]
     result = mr.from_items(items).write_text("out", single=True, executor=executor)
@@ -134,6 +137,7 @@ def test_lines_of_text_and_what_reads_them_back(executor):
             mr.from_items([*items, other]).write_text("refused", executor=executor)
 
 
+@pytest.mark.sampled(2)
 def test_items_of_the_program_in_their_order(executor):
     for many in (0, 1, 15, 16, 17, 1000):
         items = [(n, str(n), [n]) for n in range(many)]
@@ -152,6 +156,7 @@ def count_lengths(data, offsets):
     yield -1, len(offsets)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("split", [None, 2000])
 def test_batches_of_lines_and_words(shell, text, executor, split):
     shell.write("in", text[:20_000])
@@ -168,6 +173,7 @@ def test_batches_of_lines_and_words(shell, text, executor, split):
 # ---- odd input -------------------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("content", "executor"), thinned(
     [b"", b"\n", b"\n\n", b"a", b"a\n", b"a\n\n", b"\0\n\0", b"\r\n", b"\xff\xfe\n\xc3"], EXECUTORS
 ))  # fmt: skip

@@ -59,6 +59,7 @@ WAYS = [  # executor, split
 ]  # fmt: skip
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", NAMES)
 def test_results_are_those_of_plain_python_and_the_same_bytes_in_all_ways(jobs, texts, name):
     job = getattr(jobs, name)
@@ -90,6 +91,7 @@ def test_whichever_way_pairs_take_the_bytes_are_the_same(jobs, shell, text, monk
     assert (spills[0] > 0) == (name in ("Grouped", "Combined", "Sorted"))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", some(NAMES, 0, 6))
 def test_the_command_gives_the_same_bytes_as_a_program(shell, jobs, texts, name):
     file = f"{HERE / 'python_jobs.py'}:{name}"
@@ -153,6 +155,7 @@ def typed(value):
     return type(value), repr(value) if type(value).__module__ == "builtins" and type(value) is not int else value
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("kind", "executor"), thinned(KEYS, [mr.Inline(), mr.Local(2)]))
 def test_keys_of_every_type_ascend_as_python_sorts_them(jobs, monkeypatch, executor, kind):
     if isinstance(executor, mr.Inline):
@@ -167,6 +170,7 @@ def test_keys_of_every_type_ascend_as_python_sorts_them(jobs, monkeypatch, execu
     assert [(typed(key), value) for key, value in one.read()] == [(typed(key), value) for key, value in wanted]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("first", "executor"), thinned(range(0, len(VALUES), 6), [mr.Inline(), mr.Local(2)]))
 def test_values_of_every_type_come_back_as_they_were(jobs, executor, first):
     """Whichever stands first decides how its column is written."""

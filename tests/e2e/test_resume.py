@@ -38,6 +38,7 @@ def resumed_well(job, expected, was_committed, redone=()):
                 assert marks[task] == 1, (phase, task, marks)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", some(range(0, FILES, 3), 1))
 def test_killed_after_some_map_tasks(job, count):
     expected = job.undisturbed()

@@ -78,6 +78,7 @@ def stopped(shell, process, number, files):
     assert sorted(os.listdir(shell.folder)) == sorted(files)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("job", "sent"), thinned(JOBS, itertools.product([True, False], SIGNALS)))
 def test_a_signal_while_tasks_read(shell, fifos, job, sent):
     """To the process alone, or to its group."""

@@ -63,6 +63,7 @@ def test_the_list_says_what_errors_would_say(shell):
     assert not (shell.folder / "out0" / "_skipped.jsonl").exists()
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("way", WAYS)
 def test_lines_of_json_in_several_files(shell, way):
     lines = ['{"k":1,"v":2}', "", '{"k":1,"v":"x"}', "[1]", '{"k":1}{"k":2}', '{"k":1,"v":4}'] * 200

@@ -92,7 +92,7 @@ def descriptors_of_a_program(_):
     """What a program that inherits all that may be inherited has open, beside the three and its own folder's."""
     done = subprocess.run(["ls", "-l", "/proc/self/fd"], close_fds=False, capture_output=True, check=True)
     out = done.stdout.decode()
-    links = [line.split()[-3:] for line in out.splitlines() if "->" in line]
+    links = [line.removesuffix(" (deleted)").split()[-3:] for line in out.splitlines() if "->" in line]
     return [link for number, _, link in links if int(number) > 2 and not link.endswith("/fd")]
 
 
@@ -216,6 +216,7 @@ def ended(shell, seconds=5):
     return False
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("daemon", "workers"), [
     ("setsid", "1"), ("no environment", "1"), ("forked twice", "1"), ("forked twice", "0"), ("setsid", "0"),
 ])  # fmt: skip

@@ -36,6 +36,7 @@ COUNTS = ["a       1", "b       4", "c       3"]
 LOG = ["mrcore: log: a line of the log"] * 3
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("command", "rows"), [
     (("wordcount", "x"), COUNTS), (("top", "2", "x"), ["b       4", "c       3"]), (("distinct", "x"), ["3"]),
     (("ngrams", "x"), ["a b     1", "b c     3"]), (("index", "x"), ["a       x", "b       x", "c       x"]),

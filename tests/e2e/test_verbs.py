@@ -35,12 +35,14 @@ def printed(shell, corpus, *args):
     return done.out
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("tokenizer", "lower", "way"), thinned(TOKENIZERS, [False, True], WAYS.values()))
 def test_wordcount(shell, corpus, way, keys, lines_of, tokenizer, lower):
     wanted = keys(tokenizer, lower)
     assert printed(shell, corpus, "wordcount", *wanted.arguments(), *way) == lines_of(corpus.count(wanted))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("chosen", "how"), thinned([
     (("--top", "7"), {"top": 7}), (("--min-count", "3"), {"min_count": 3}),
     (("--top", "9", "--min-count", "2"), {"top": 9, "min_count": 2}), (("--top", "5000"), {"top": 5000}),
@@ -60,6 +62,7 @@ def test_top(shell, corpus, way, keys, lines_of, top):
     assert printed(shell, corpus, "top", *wanted.arguments(), *way, str(top)) == expected
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("tokenizer", "n", "cross_lines"), thinned(
     ["whitespace", "ascii", "unicode", "regex:[a-z]+|[0-9]"], [(1, 1), (1, 3), (3, 8), (64, 64)], [False, True]
 ))  # fmt: skip
@@ -70,6 +73,7 @@ def test_ngrams(shell, corpus, keys, lines_of, tokenizer, n, cross_lines):
     assert printed(shell, corpus, "ngrams", *wanted.arguments(), *way) == expected
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("tokenizer", "lower", "way"), thinned([*TOKENIZERS, "lines"], [False, True], WAYS.values()))
 def test_distinct(shell, corpus, way, keys, tokenizer, lower):
     wanted = keys(tokenizer, lower, of_lines=tokenizer == "lines")
@@ -80,6 +84,7 @@ def test_distinct(shell, corpus, way, keys, tokenizer, lower):
         assert abs(about - count) <= 3 * 0.0081 * count
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("tokenizer", "counts", "way"), thinned(TOKENIZERS, [False, True], WAYS.values()))
 def test_index(shell, corpus, way, keys, tokenizer, counts):
     wanted = keys(tokenizer, tokenizer in ("ascii", "unicode"))
@@ -87,6 +92,7 @@ def test_index(shell, corpus, way, keys, tokenizer, counts):
     assert printed(shell, corpus, "index", *options, *way) == corpus.index_lines(wanted, counts)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("verb", "reducers", "way"), thinned(["wordcount", "ngrams", "index"], [1, 7], WAYS.values()))
 def test_part_files_hold_every_line_once(shell, corpus, way, keys, lines_of, verb, reducers):
     wanted = keys("ascii", n=(2, 2) if verb == "ngrams" else None)
@@ -100,6 +106,7 @@ def test_part_files_hold_every_line_once(shell, corpus, way, keys, lines_of, ver
     assert others == {"_SUCCESS", "_manifest.json", "_identity"}
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("verb", "way"), thinned(["wordcount", "ngrams", "index", "distinct"], WAYS.values()))
 def test_one_file_and_standard_output_are_the_same(shell, corpus, way, verb):
     single = () if verb == "distinct" else ("--single",)
@@ -107,6 +114,7 @@ def test_one_file_and_standard_output_are_the_same(shell, corpus, way, verb):
     assert (shell.folder / "one").read_bytes() == printed(shell, corpus, verb, *way)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("verb", "how"), thinned(
     ["wordcount", "ngrams", "index", "distinct", "top"],
     itertools.product(WAYS.values(), [["empty"], ["empty", "/dev/null"], ["-"]]),

@@ -30,6 +30,7 @@ def test_matching_lines_stay_in_the_order_of_their_file(examples, corpus, patter
     assert result.counters["matching_lines"] == len(pairs) > 50
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("pattern", some(PATTERNS, 3, 4, 5))
 def test_every_pattern_finds_what_re_finds(examples, corpus, pattern):
     module = examples.load("grep")

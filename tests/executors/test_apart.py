@@ -78,6 +78,7 @@ def digests(folder):
     return {path.name: path.read_bytes() for path in sorted(folder.iterdir()) if path.name != "_identity"}
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", [*PAIRS, *ROWS])
 def test_a_task_needs_only_what_its_spec_names(inputs, name, monkeypatch):
     def write(target):

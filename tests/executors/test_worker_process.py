@@ -88,6 +88,7 @@ def test_the_end_of_one_is_noticed_and_explained(process, number, said):
     assert process.how_it_ended() == said
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("ready", [False, True])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_signals_to_the_whole_group_are_the_coordinators_to_handle(process, tmp_path, number, ready):

@@ -53,6 +53,7 @@ def test_each_format_is_read_by_its_first_bytes_or_its_name(tmp_path, kind):
     assert words(tmp_path / f"nothing.{kind}") == []
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", MAKERS)
 def test_damage_is_an_error_with_the_file(tmp_path, kind):
     """At the end of a file of bzip2 or gzip, a few bytes more may be cut than the text needs."""
@@ -91,6 +92,7 @@ def test_text_that_begins_a_little_so_is_text_whatever_its_name_says(tmp_path, t
     assert packing_of(b"f.gz", text) == ""
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", ["functions", "regex", "index", "run", "workers", "ordered"])
 def test_whatever_reads_text_reads_it(tmp_path, how):
     for name, size in (("f", 1), ("large.gz", 70_000)):

@@ -92,6 +92,7 @@ def marked(text, encoding="utf-16-le"):
     return ("\ufeff" + text).encode(encoding)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("pack", [bytes, gzip.compress])
 @pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
 def test_text_with_a_byte_order_mark_is_read_as_utf_8(encoding, pack):
@@ -114,6 +115,7 @@ def test_any_split_of_utf_16_gives_the_same(pack):
     assert words_in_pieces("a.txt") == [(word, 2000 * count) for word, count in WORDS]
 
 
+@pytest.mark.slow
 def test_utf_16_through_a_pipe(shell):
     assert shell.run("top", "1", stdin_bytes=marked(TEXT)).out == "é\t2\n".encode()
     for text in ("k,v\r\n上,1\r\n", '{"k": "上", "v": 1}\n'):
@@ -322,6 +324,7 @@ def long_xz(text):
     return bytes(data)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("pack", "verb", "out"), [
     (long_zstd, ["top", "1"], b"1\t2\n"), (long_xz, ["aggregate", "--agg", "sum:v"], b"sum_v\n2\n"),
 ])  # fmt: skip

@@ -68,6 +68,7 @@ def output_of(shell, script):
     return done.out.decode()
 
 
+@pytest.mark.slow
 def test_the_command_detects_groups_and_writes_a_new_format(toy):
     text = output_of(toy, "mrcore aggregate sales --by city --agg 'total=sum:amount' -j 2 --split 3KiB")
     assert [row | {"total": float(row["total"])} for row in csv.DictReader(io.StringIO(text))] == totals(ROWS)
@@ -103,6 +104,7 @@ print(json.dumps([list(parts.read()), grouped.collect(workers), repr(late), repr
 """
 
 
+@pytest.mark.slow
 def test_python_reads_follows_and_writes_a_new_format(toy):
     written, grouped, reading, writing = json.loads(output_of(toy, f'"$PYTHON" -c {shlex.quote(PROGRAM)}'))
     parts = list(toy.folder.glob("parts/part-*"))

@@ -73,6 +73,7 @@ def numbers(kind: str) -> st.SearchStrategy[float]:
 # ---- values --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @each_kind
 @given(data=st.data())
 def test_any_values_have_the_result_of_the_reference(kind: str, data: st.DataObject) -> None:

@@ -50,6 +50,7 @@ def buffers_of(kind: str, values: list[Any], offset: int) -> tuple[tuple[int, in
     return (offset, addresses[0] if has_nulls else 0, addresses[1], addresses[2] if len(found) > 2 else 0), found
 
 
+@pytest.mark.slow
 @given(
     st.sampled_from(sorted(VALUES)).flatmap(
         lambda kind: st.tuples(st.just(kind), st.lists(st.none() | VALUES[kind], max_size=30))

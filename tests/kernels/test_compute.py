@@ -81,6 +81,7 @@ def same(a: Any, b: Any) -> bool:
     return type(a) is type(b) and a == b
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", EDGES)
 @given(st.data())
 def test_both_compute_the_same(kind, data):

@@ -99,6 +99,7 @@ def test_large_conditions_prune(condition, is_wanted):
     assert may_be_true(typed(condition.made, {"x": "int"}), {"x": Range(11, 19)}) is is_wanted
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(3))
 def test_random_programs_that_share_results_and_registers(seed):
     dice, values = random.Random(seed), [*range(-5, 9), None]

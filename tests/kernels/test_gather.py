@@ -140,6 +140,7 @@ def many_rows(count: int, keys: int, seed: int = 1) -> list[Row]:
     ]  # fmt: skip
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("past", "keys"), thinned([False, True], [1, 3000]))
 def test_small_memory_gives_the_same_results(keys, past):
     """One group that is larger than all tables, or groups that are many."""

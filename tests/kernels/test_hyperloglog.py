@@ -96,6 +96,7 @@ def test_every_byte_value_at_every_position_of_a_token(level: str, tokenizer: st
         check(data, 14, tokenizer, lower)
 
 
+@pytest.mark.sampled(3)
 @each_lower
 @each_tokenizer
 @each("off", [-65, -64, -17, -2, -1, 0, 1, 63, 64])
@@ -129,6 +130,7 @@ texts = st.binary(max_size=200) | st.lists(st.sampled_from(
      b"s" * 241, b" " * 60, b"R" * 4090]), max_size=60).map(b"".join)
 
 
+@pytest.mark.sampled(3)
 @each_lower
 @each_tokenizer
 @given(data=texts, precision=st.integers(4, 12))

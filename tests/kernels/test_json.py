@@ -50,6 +50,7 @@ VALUES = st.recursive(
 OBJECTS = st.dictionaries(KEYS, VALUES)
 
 
+@pytest.mark.sampled(3)
 @given(
     st.lists(OBJECTS, max_size=6), st.booleans(), st.sampled_from([(",", ":"), (", ", ": "), (" ,\t", "  :\r")]),
     st.sampled_from([0, 1, 70]),
@@ -193,6 +194,7 @@ def test_a_line_with_more_marks_than_the_memory_holds_is_refused():
         read_all(JsonReader(columns, [(b"b",)], memory=1), columns, b'{"a":[%b1]}' % (b"1," * 4 * SCAN), 0)
 
 
+@pytest.mark.sampled(3)
 @given(st.lists(OBJECTS, max_size=4), st.sampled_from([None, 0, 2]), st.booleans(), st.integers(1, 40))
 def test_documents_become_lines_at_the_same_offsets(rows, indent, is_array, size):
     text = json.dumps(rows, indent=indent) if is_array else "\r\n".join(json.dumps(row, indent=indent) for row in rows)
@@ -202,6 +204,7 @@ def test_documents_become_lines_at_the_same_offsets(rows, indent, is_array, size
     assert [json.loads(line) for line in lines.rstrip().split(b"\n") if lines.strip()] == rows
 
 
+@pytest.mark.sampled(3)
 @given(st.lists(OBJECTS, max_size=4), st.sampled_from([(",", ":"), (" , ", " : ")]))
 def test_the_shape_of_a_line_has_its_keys_and_types(rows, separators):
     def types(value):

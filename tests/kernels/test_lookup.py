@@ -36,6 +36,7 @@ def joined(left: list[Row], right: list[Row], on: tuple[int, ...], how: str, tak
     return found
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
 @given(left=TABLES, right=TABLES, on=st.sampled_from([(0,), (1,), (2,), (3, 2), (1, 0), (4,)]))
 def test_joined_rows(how: str, left: list[Row], right: list[Row], on: tuple[int, ...]) -> None:

@@ -163,6 +163,7 @@ def test_any_text_has_the_ngrams_of_the_reference(level: str, data: bytes, rule:
 # ---- windows -----------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(3)
 @each_tokenizer
 @each_break
 @each(("n_min", "n_max"), [(1, 1), (2, 2), (1, 3), (4, 6)])

@@ -252,6 +252,7 @@ def test_postings_of_many_documents_and_a_document_in_pieces(
 # ---- spilling ----------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(3)
 @each_way
 @each("has_ranges", [False, True])
 def test_a_small_buffer_is_full_many_times_and_its_runs_are_the_whole(

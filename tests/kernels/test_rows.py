@@ -82,6 +82,7 @@ def test_the_best_rows_of_each_group(table: list[Row], by: list[int], limit: int
         assert repr(read(RowGroups(blocks, TYPES, best=limit))) == repr(wanted)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("by", [0, 2])
 def test_bounds_keep_most_rows_of_large_groups_out_of_the_shuffle(by: int) -> None:
     """Names of groups have up to 14 bytes and differ in the last one; many values differ only behind their prefix."""
@@ -103,6 +104,7 @@ def test_texts_of_any_size_sort_with_a_zero_at_any_place() -> None:
     assert read(RowGroups(blocks, TYPES)) == sorted(table, key=lambda row: (str(row[2]).encode(), -row[0]))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS[1:])
 @given(left=TABLES, right=TABLES, on=st.sampled_from([(0,), (2,), (3, 2), (1, 0), (4,)]))
 def test_joined_rows(how: str, left: list[Row], right: list[Row], on: tuple[int, ...]) -> None:

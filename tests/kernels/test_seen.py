@@ -70,6 +70,7 @@ def story(draw, count, again, within):
             yield sent[-draw.randrange(1, min(len(sent), 3 * within) + 1)]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("memory", [200_000, 1 << 24])
 def test_ids_that_do_not_fit_the_memory_are_known_all_the_same(memory):
     rows, within = list(story(random.Random(7), 30 * BATCH, 0.3, 5 * BATCH)), 5 * BATCH

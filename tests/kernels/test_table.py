@@ -113,6 +113,7 @@ def test_one_token_at_the_end_of_its_buffer(level: str, tables: dict, tokenizer:
                 check(tables[tokenizer, lower], before + b"Q" * length + after, tokenizer, lower)
 
 
+@pytest.mark.sampled(3)
 @each_lower
 @each_tokenizer
 def test_every_byte_value_at_every_position_of_a_token(level: str, tables: dict, tokenizer: str, lower: bool) -> None:
@@ -167,6 +168,7 @@ texts = st.binary(max_size=200) | st.lists(st.sampled_from(
      b"u" * 15, b"T" * 16, b"s" * 100, b" " * 60, b"r" * 4090]), max_size=60).map(b"".join)
 
 
+@pytest.mark.sampled(3)
 @each_lower
 @each_tokenizer
 @given(data=texts)

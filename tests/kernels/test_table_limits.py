@@ -89,6 +89,7 @@ def test_text_that_is_not_bytes_is_refused() -> None:
 # ---- small texts, and samples ------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_table_for_small_texts_is_small_again_after_a_large_one() -> None:
     table = CountTable(small=True)
     small = table.memory_bytes

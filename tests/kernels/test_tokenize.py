@@ -52,6 +52,7 @@ def test_sizes_around_lane_and_block(level: str, tokenizer: str, size: int) -> N
     check(b"x" * (size - 1) + b" " if size else b"", tokenizer)
 
 
+@pytest.mark.sampled(3)
 @each("size", BORDER_SIZES)
 def test_lines_at_sizes_around_lane_and_block(level: str, size: int) -> None:
     check(b"\n" * size, "lines")  # the most borders that there can be: every byte is an empty line
@@ -95,6 +96,7 @@ def test_every_byte_value(level: str, tokenizer: str) -> None:
     check(b"\n".join(bytes([value]) for value in range(256)) * 20, tokenizer)
 
 
+@pytest.mark.sampled(3)
 @each_tokenizer
 def test_token_and_separator_runs_across_lanes_and_blocks(level: str, tokenizer: str) -> None:
     for border in (LANE, BLOCK, 2 * BLOCK):

@@ -26,6 +26,7 @@ def written(totals, kind="sum", **how):
     return b"".join(map(bytes, Merge(totals.write(1000), "records", kind=kind, **how)))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("lines", [True, False])
 @given(epochs=st.lists(changes, max_size=4))
 def test_new_totals_come_in_the_order_of_changes(lines, epochs):

@@ -118,6 +118,7 @@ def shift_at(time):
     return DAY // 3 if time < 9 * DAY else -DAY // 3 if time < 500 * DAY else DAY * 2 // 3
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("kind", [(1, 0), (2, DAY // 5)])
 def test_rows_in_calendar_days(kind, monkeypatch):
     monkeypatch.setattr(calendar_days, "BLOCKS_MAX", 3)

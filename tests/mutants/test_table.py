@@ -1,6 +1,7 @@
 """The table of mutants fits the code and the tests: `make mutants` is not the first to see what changed under it."""
 
 import ast
+import re
 
 import pytest
 from each import each
@@ -21,7 +22,7 @@ def test_its_test_is_there(mutant):
     for name in names:
         (found,) = (node for node in body if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name == name)
         body = found.body
-        assert not {"pytest.mark.slow", "pytest.mark.soak"} & set(map(ast.unparse, found.decorator_list))
+        assert not re.search(r"mark\.(slow|sampled|soak)", " ".join(map(ast.unparse, found.decorator_list)))
     assert names
 
 

@@ -112,6 +112,7 @@ def calls_to_plan(make, size):
 MAKERS = {name: CASES[name][0] for name in ("new columns", "where", "when", "shared", "keys and aggregates")}
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("make", [*MAKERS.values(), joined], ids=[*MAKERS, "joins"])
 def test_ten_times_the_size_takes_ten_times_the_calls(make):
     calls_to_plan(make, 2)  # imports

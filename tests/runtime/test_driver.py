@@ -55,6 +55,7 @@ def test_counters_and_parts_say_what_was_done(source, whole, tmp, tmp_path):
     assert [os.path.basename(path) for path in result.outputs] == ["part-00000", "part-00001", "part-00002"]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("workers", [0, 2])
 @pytest.mark.parametrize("partitions", [1, 4, 64])
 def test_an_ordered_result_is_sorted_as_a_whole_for_any_number_of_ranges(
@@ -128,6 +129,7 @@ def test_an_interrupt_leaves_nothing_of_a_result_in_memory(source, tmp, tmp_path
     assert interrupted(counts((str(source),)), Options(2, 50_000, tmp), MemorySink(), when) == []
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("when", MOMENTS[1:])
 def test_an_interrupt_leaves_what_a_resumed_run_goes_on_with(source, whole, tmp, tmp_path, count_lines, when):
     out = os.fsencode(tmp_path / "out")

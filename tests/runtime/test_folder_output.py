@@ -87,6 +87,7 @@ def test_a_job_that_is_killed_while_it_publishes_is_resumed(count):
     assert sorted(result.read(), key=lambda row: row["v"])[7] == {"v": 7, "k": 2}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("count", [2, 6])
 def test_a_job_that_is_killed_while_it_replaces_can_be_replaced(count):
     write("less.csv")

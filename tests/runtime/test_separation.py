@@ -102,6 +102,7 @@ def test_a_descriptor_that_leads_into_the_input(given):
         os.close(fd)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("command", some([
     ">> c/f mrcore wordcount c", ">> c/f mrcore distinct -j 0 hard", "mrcore wordcount < c/f >> c/f",
     "(read x; mrcore wordcount) < c/f >> hard", "mrcore wordcount -o - c/f 1<> c/f", ">> c/f mrcore index -j 2 c",

@@ -80,6 +80,7 @@ def merge_runs(tmp_path, runs, job=counts):
     return found, found["map_bytes"] / runs
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("runs", PASSES)
 def test_passes_and_their_bytes_follow_from_runs_and_fan_in(tmp_path, four_at_a_time, runs):
     found, size = merge_runs(tmp_path, runs)

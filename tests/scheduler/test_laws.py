@@ -172,6 +172,7 @@ class Chaos:
         raise AssertionError(f"jobs do not end: {list(self.scheduler._core.jobs)}")
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("seeds", [range(40), range(40, 80)], ids=str)
 def test_events_in_any_order(seeds):
     fired = {}

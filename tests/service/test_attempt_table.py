@@ -49,6 +49,7 @@ def crowded(tmp_path, monkeypatch):
     return table_of(record), Replay(record.events()).attempts
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("wanted", "fits", "key"),
     [

@@ -22,6 +22,7 @@ def db(tmp_path_factory):
         yield made
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("wanted", "fits"),
     [

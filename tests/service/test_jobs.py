@@ -27,6 +27,7 @@ def test_a_verb_writes_what_the_command_writes_and_both_list_it(service):
     assert listed[identity] == "succeeded"
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("job", "printed"),
     [
@@ -131,6 +132,7 @@ def test_without_the_combiner_all_values_are_shuffled_and_the_answer_is_the_same
     assert few < many and combined == shuffled == b"a\t1000\n"
 
 
+@pytest.mark.slow
 def test_cancel_removes_the_work_and_resume_begins_anew(service):
     identity = service.hold("cancelled", ["a", "hold"], output="cancelled.out")
     assert service.ask("POST", f"jobs/{identity}/resume").is_problem(409, "not_resumable")

@@ -23,6 +23,7 @@ def job(inputs, out):
 """
 
 
+@pytest.mark.slow
 def test_no_submitter_replaces_or_takes_over_what_another_has_made(start):
     service = start()
     ann, bob = service.new_token("ann", "submitter"), service.new_token("bob", "submitter")

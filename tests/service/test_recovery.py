@@ -44,6 +44,7 @@ def test_a_job_waits_for_memory_and_none_passes_it(start):
     assert service.ended(large)["ended"] <= service.ended(small)["started"]
 
 
+@pytest.mark.slow
 def test_a_kill_ends_no_job_and_the_next_service_finds_them_all(start):
     service = start("--running", "1")
     running, waiting = service.hold("running"), service.submit()

@@ -66,6 +66,7 @@ def test_a_submitter_cannot_call_what_a_file_of_the_service_has_imported(start, 
     assert "move is not a job" in seen(service, stream["id"], state="failed")["error"]
 
 
+@pytest.mark.slow
 def test_a_stream_outlives_the_service_goes_on_after_a_stop_and_a_kill_and_is_drained(start, monkeypatch):
     service = start("--streams", "1")
     monkeypatch.setenv("XDG_STATE_HOME", service.env["XDG_STATE_HOME"])

@@ -14,6 +14,7 @@ SOAK_SEEDS = 10_000
 ONCE_BROKEN = [int(line.split()[0]) for line in Path(__file__).with_name("seeds.txt").read_text().splitlines()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", some(range(0, SEEDS, STEP), 0))
 def test_no_story_breaks_a_law(first):
     coverage = Coverage()

@@ -17,6 +17,7 @@ def program(folder, **how):
     return mr.read_csv(folder, types={"at": int, "user": str}, **how)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", [1, 2])
 def test_rows_before_a_cut_and_behind_it(tmp_path, workers):
     files, seen = tmp_path / "in", {}

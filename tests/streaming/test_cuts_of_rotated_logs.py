@@ -25,6 +25,7 @@ def users(dataset):
     return {row["user"]: row["n"] for row in dataset.collect()}
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("step", "name"), [("native", "app.log"), ("python", "app.log"), ("native", "")])
 def test_a_row_is_late_behind_those_of_the_rotated_file(tmp_path, step, name):
     (tmp_path / "in").mkdir()

@@ -36,6 +36,7 @@ PROGRAMS = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("name", "workers"), [*[(name, 1) for name in PROGRAMS], ("windows", 2)])
 def test_rows_of_2099_make_no_others_late(tmp_path, name, workers):
     append(tmp_path / "a.csv", *ROWS)
@@ -83,6 +84,7 @@ def test_a_log_with_only_future_rows_holds_no_window(tmp_path, monkeypatch):
     stream.stop()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", ["windows", "functions"])
 @pytest.mark.parametrize("ends", [crash, lambda stream: stream.stop()], ids=["crash", "stop"])
 def test_the_decision_stands_when_the_clock_has_reached_the_rows(tmp_path, monkeypatch, name, ends):

@@ -1,6 +1,7 @@
 """The markers that keep the usual run short, and the report of a soak run.
 
 - ``slow``: a scenario that takes seconds. ``--slow`` adds these tests, and ``-m slow`` runs them alone, as CI does.
+- ``sampled(n)``: of the cases of a parametrized test, every n-th runs by default, and the others are ``slow``.
 - ``soak``: repetitions with more seeds, sizes or combinations. Only ``-m soak`` runs them, as ``make soak`` does.
 - ``outside``: needs a browser or the extra of that name. Only ``-m outside`` runs them.
 
@@ -9,6 +10,7 @@ A soak test reports its counts with ``record_property("soak", "10,000 seeds: ...
 
 from __future__ import annotations
 
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -30,8 +32,17 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(Page(Path(config.getoption("--soak-counts"))))
 
 
+@pytest.hookimpl(tryfirst=True)  # before pytest applies -m
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Not by ``-m`` in addopts: any other ``-m`` of the command line would take its place and let them in."""
+    cases: Counter[str] = Counter()
+    for item in items:
+        markers = {marker.name: marker for marker in item.iter_markers()}
+        if "sampled" in markers and "slow" not in markers and "soak" not in markers:
+            test = item.nodeid.partition("[")[0]
+            if cases[test] % markers["sampled"].args[0]:
+                item.add_marker("slow")
+            cases[test] += 1
     expression = config.getoption("markexpr")
     has_slow = config.getoption("--slow") or "soak" in expression or "outside" in expression
     for marker in ("soak", "outside", *(() if has_slow else ("slow",))):

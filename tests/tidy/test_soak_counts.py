@@ -25,7 +25,7 @@ def test_long(record_property):
 
 @pytest.fixture
 def here(pytester: pytest.Pytester) -> pytest.Pytester:
-    pytester.makeini("[pytest]\nmarkers = soak\n slow\naddopts = -p soak_counts -p no:cacheprovider\n")
+    pytester.makeini("[pytest]\nmarkers = soak\n slow\n sampled\naddopts = -p soak_counts -p no:cacheprovider\n")
     pytester.makepyfile(test_it=TESTS)
     return pytester
 
@@ -38,6 +38,13 @@ def test_long_ones_run_when_asked_for(here, words, run):
     done = here.inline_run(*words)
     assert done.ret == 0
     assert [call.item.name[5:] for call in done.getcalls("pytest_runtest_setup")] == run.split()
+
+
+@pytest.mark.parametrize(("words", "run"), [([], [0, 3]), (["-m", "slow"], [1, 2, 4]), (["--slow"], [0, 1, 2, 3, 4])])
+def test_the_other_cases_of_a_sampled_test_are_slow(here, words, run):
+    marks = "@pytest.mark.sampled(3)\n@pytest.mark.parametrize('n', range(5))"
+    here.makepyfile(test_it=f"import pytest\n{marks}\ndef test_n(n): pass")
+    assert [call.item.callspec.params["n"] for call in here.inline_run(*words).getcalls("pytest_runtest_setup")] == run
 
 
 def test_counts_are_written_when_all_passed(here: pytest.Pytester) -> None:

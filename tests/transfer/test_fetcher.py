@@ -47,6 +47,7 @@ def known(path):
     return {"size": len(data), "check": xxh3_64_digest(data)}
 
 
+@pytest.mark.sampled(2)
 def test_many_slices_and_whole_files_come_as_they_are(port, tmp_path):
     names = [f"p0.0.{number}.1" for number in range(150)]
     for name in names:

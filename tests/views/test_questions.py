@@ -63,6 +63,7 @@ def test_pages_of_an_answer_have_each_row_once(cities):
     assert (named(first.rows), named(second.rows), second.next) == (["Berlin", "Bonn"], ["Kiel"], None)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", ["counts", "groups", "rows"])
 def test_a_top_is_exact_whether_or_not_the_ranking_of_the_batch_part_is_enough(tmp_path, monkeypatch, kind):
     monkeypatch.setattr(moment, "RANKED", 6)

@@ -50,6 +50,7 @@ def in_order(elements):
     return sorted(map(repr, elements))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_batch_stream_and_both(tmp_path, name):
     path, both, alone = tmp_path / "sales.csv", tmp_path / "both", tmp_path / "stream"

@@ -29,6 +29,7 @@ from mrcore.errors import ProtocolError, UsageError
 WRONG = [kind for kind in vars(wrong_nodes).values() if isinstance(kind, type) and kind.__module__ == "wrong_nodes"]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("first", range(0, 300, 100))
 def test_the_ring_stays_whole_at_every_step(first):
     changes = [play(seed).changes for seed in range(first, first + 100)]
@@ -42,6 +43,7 @@ def test_the_ring_stays_whole_for_long(record_property):
     record_property("soak", f"10,000 seeds, {steps:,} steps")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", WRONG)
 def test_a_ring_breaks_of(kind):
     with pytest.raises(BrokenRingError):

@@ -41,6 +41,7 @@ def ask(world, what, place, *states):
     return world.ends.pop()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("seed", range(10))
 def test_nothing_is_lost_while_members_come_and_go_one_by_one(seed):
     world, kept = RingWorld(seed, 7, ChordConfig(), make_node), dict.fromkeys(PLACES, words())

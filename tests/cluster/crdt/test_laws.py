@@ -79,6 +79,7 @@ def check_lattice(one, two, three):
     assert joined(left, left).encode() == joined(left, one).encode() == left.encode()
 
 
+@pytest.mark.sampled(4)
 @kinds
 @settings(deadline=None, max_examples=60)
 @given(plan=plans)
@@ -119,6 +120,7 @@ def breaks_a_law(kind, *, is_named_anew=True):
     return False
 
 
+@pytest.mark.sampled(4)
 @kinds
 def test_these_histories_break_no_law(kind):
     assert not breaks_a_law(kind)

@@ -80,6 +80,7 @@ def breaks_a_law(kind):
     return False
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", PRUNED)
 def test_what_a_pruned_node_says_late_is_refused_and_the_others_end_alike(kind):
     for seed in range(60):

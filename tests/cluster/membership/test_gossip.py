@@ -22,6 +22,7 @@ def everyone_is_alive(cluster):
     return all(beliefs(cluster, name) == {ALIVE} for name in cluster.running)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("cluster", "drift_ppm"),
     [

@@ -64,6 +64,7 @@ def history_of(kind, seed, world=Registers):
     return play(seed, {} if kind == "nobody" else {seed % 4: KINDS[kind]}, kind=world).history()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", ALL)
 @pytest.mark.parametrize("seeds", [3, pytest.param(200, marks=[pytest.mark.soak, pytest.mark.timeout(1200)])])
 def test_histories_are_linearizable(kind, seeds):

@@ -125,6 +125,7 @@ QUICK = [
 ]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("story", QUICK, ids=str)
 def test_each_line_is_read_once(tmp_path, story):
     play(tmp_path, *story)
@@ -168,6 +169,7 @@ SCHEMES = [
 EACH_WAY = list(itertools.product(FOLLOWED, SCHEMES))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("count", [0, 3])
 @pytest.mark.parametrize(("followed", "directives"), some(EACH_WAY, 0, 7, 10, 17, 20), ids=str)
 def test_a_log_is_rotated_after_a_crash_before_the_first_epoch(tmp_path, followed, directives, count):

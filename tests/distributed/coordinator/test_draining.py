@@ -93,6 +93,7 @@ def scene(shell, tmp_path):
         yield lambda log="file", patience_s=3600: Scene(stack, shell, tmp_path, log, patience_s)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("log", ["file", *(pytest.param(log, marks=pytest.mark.slow) for log in ("raft", "pbft"))])
 def test_its_task_ends_and_its_output_is_read_and_others_get_the_rest(scene, log):
     here = scene(log)

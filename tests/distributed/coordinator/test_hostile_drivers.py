@@ -163,6 +163,7 @@ def is_well(cluster):
     return cluster.server.is_alive
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("message", [
     wire.SubmitStep("j1-p0", b"\xc1"),
     wire.SubmitStep("j1-p0", submission([("../../" + "a" * 64, 5)])),

@@ -76,6 +76,7 @@ def count(tmp_path, addresses, token_file):
     return executor
 
 
+@pytest.mark.slow
 def test_jobs_and_the_transfers_of_workers_are_counted(cluster, tmp_path, capsys):
     wait_for(lambda: cluster.server.slots_for("") == 2)
     executor = count(tmp_path, cluster.addresses, str(tmp_path / "token"))

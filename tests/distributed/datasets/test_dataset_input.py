@@ -58,6 +58,7 @@ def test_a_job_reads_a_dataset_as_it_reads_the_files(cluster, tmp_path, folder, 
             assert [part.read_bytes() for part in parts[0]] == [part.read_bytes() for part in parts[1]]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("verb", ["head", "schema"])
 def test_verbs_look_at_a_dataset(cluster, folder, say, capfd, verb):
     say("put", "files", folder)

@@ -66,6 +66,7 @@ def test_parts_stay_on_the_workers_that_made_them(cluster, there, words, uploads
     assert {os.stat(path).st_nlink for path in parts} <= {1, 2}  # the job has a name for them until it is forgotten
 
 
+@pytest.mark.slow
 def test_tables_stay_on_the_workers_too(cluster, there, uploads, tmp_path):
     (tmp_path / "rows.csv").write_text("town,id\n" + "".join(f"town {one % 7},{one}\n" for one in range(20_000)))
     totals = mr.read_csv(tmp_path / "rows.csv").group_by("town").agg(total=mr.sum("id"))

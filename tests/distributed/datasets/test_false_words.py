@@ -24,6 +24,7 @@ def commit(output="", name="logs", dataset=ID):
     return datasets.CommitDataset(name, dataset, 1, (datasets.PartFacts("a", 5, CHECK, "", output),))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("output", ["", "no output", "j1-p0.0.7", "j1-p0.99.99", "../x.0.0"])
 def test_parts_that_nobody_has_are_missing(driver, say, monkeypatch, output):
     monkeypatch.setattr(dataset_desk, "ANSWER_S", 0.1)
@@ -44,6 +45,7 @@ def test_a_worker_that_has_a_part_that_cannot_be_is_told_to_drop_it(cluster, dri
     assert orders == [datasets.DropParts(ID, (7,))]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("message", [
     datasets.ClaimDataset("../logs", ID), datasets.ClaimDataset("logs", "x"),
     datasets.CommitDataset("logs", ID, 0, ()), datasets.CommitDataset("logs", ID, 17, ()),

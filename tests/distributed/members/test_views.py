@@ -37,6 +37,7 @@ def test_a_member_that_says_nonsense_ends_nobody(cluster):
     assert cluster.server.is_alive
 
 
+@pytest.mark.sampled(2)
 def test_members_ring_and_holders(cluster, tmp_path, capfd):
     def run(*words):
         assert main(["cluster", *words]) == 0

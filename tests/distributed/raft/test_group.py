@@ -73,6 +73,7 @@ class Stopping(Watcher):
             self.thread.start()
 
 
+@pytest.mark.slow
 def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
     run_job(group, tmp_path / "first")
     before, secret = group.leader, group.server._home.secret

@@ -116,6 +116,7 @@ AGGREGATES = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
 @each("name", AGGREGATES)
 def test_any_grouping_gives_what_plain_python_does(name):
     aggregate, wanted = AGGREGATES[name]

@@ -53,6 +53,7 @@ def results_everywhere(path, name, argument=""):
     return [[row["x"] for row in rows] for rows in (native.collect(HERE), python.collect(HERE), written)]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", AGGREGATES)
 def test_each_entry_works_everywhere(name, path):
     argument, wanted = CASES[name]

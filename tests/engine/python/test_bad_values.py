@@ -48,6 +48,7 @@ def test_it_names_the_record(tmp_path, name):
         mr.run(job([made], aggregate), path, executor=mr.Inline())
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("kind", "values"), [
     (type(None), [1, 2, 4]), (mr.Sum, [7]), (mr.Mean, [7 / 3]), (mr.Min, [1]), (mr.Max, [4]),
 ])  # fmt: skip

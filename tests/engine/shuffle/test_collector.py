@@ -67,6 +67,7 @@ def sums(pairs):
     return found
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("count", "keys"), [(0, 1), (1, 1), (1000, 10), (300_000, 100), (400_000, 200_000)])
 def test_sums_through_the_table(path, count, keys):
     pairs = numbers(count, keys)
@@ -98,6 +99,7 @@ def test_a_store_serves_task_after_task(path, tmp_path):
     assert second.groups() == {"a": [5]}
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("aggregate", [Sum(), Mean()], ids=["sum", "mean"])
 @pytest.mark.parametrize(("count", "keys", "least", "most"), [  # states and values that reach the buffer
     (0, 1, 0, 0), (1, 1, 1, 1), (100_000, 100, 100, 100),  # the table holds them all

@@ -250,6 +250,7 @@ def test_intermediate_runs_have_blocks_of_the_usual_size(tmp_path, name, monkeyp
     assert 0 < max(seen) <= BLOCK_SIZE
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("sizes", "named"), [
     ([900_000], 0), ([5, 700_000], 1), ([700_000, 5], 0), ([400_000, 600_000], 1), ([5, 5, 5, 600_000, 600_001], 4),
 ], ids=str)  # fmt: skip

@@ -122,11 +122,13 @@ def test_the_counts_are_the_same_whatever_the_memory(path, text, memory):
     check(*count(path, TEXTS[text], scheme(memory)), TEXTS[text])
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("text", "partitions"), thinned(TEXTS, [2, 7, 256]))
 def test_partitions_by_hash_with_the_least_memory(path, text, partitions):
     check(*count(path, TEXTS[text], scheme(least_memory(partitions), partitions)), TEXTS[text])
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("text", "splitters"), thinned(TEXTS, [(), SPLITTERS]))
 def test_partitions_by_splitters_with_the_least_memory(path, text, splitters):
     check(*count(path, TEXTS[text], scheme(least_memory(1), splitters=splitters)), TEXTS[text])
@@ -292,6 +294,7 @@ GIANTS = [2048, 2049, 65_534, 65_535, 65_536, 300_000, 700_000]
 AROUND = {"alone": (b"", b""), "among few": (b"a b ", b" c"), "among many": (distinct(30_000) + b" ", b" a b")}
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("size", "where"), thinned(GIANTS, AROUND))
 def test_a_giant_token_is_counted(path, size, where):
     before, after = AROUND[where]
@@ -330,6 +333,7 @@ def test_a_token_that_is_too_long_is_known_before_its_end_is(path):
         assert (error.value.at, error.value.size) == (2, 2 * MIB - 2)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("tokenizer", "size"), thinned(["whitespace", "lines"], [3000, 500_000]))
 def test_giant_tokens_past_the_table(path, size, tokenizer, monkeypatch):
     """They are the table's to count, and those that fit in neither have a run of their own."""

@@ -123,6 +123,7 @@ def test_runs_are_sorted_and_documents_ascend_in_each(folder, text):
             last[key] = postings[-1][0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("memory", some([4 * MIB, 64 * MIB], 0, rest="slow"))
 def test_memory_shows_in_spills_only(folder, memory):
     words = [b"%060x" % (i * 2654435761 % (1 << 40)) for i in range(60_000)]

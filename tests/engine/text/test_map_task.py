@@ -89,6 +89,7 @@ def parted(text, splitters):
     return parts, counts.total()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("splitters", [None, SPLITTERS])
 @pytest.mark.parametrize("memory", some([least_memory(5), 5 * MIB, 64 * MIB, 2048 * MIB], 0, 2, rest="slow"))
 def test_the_pairs_are_the_same_whatever_the_memory(folder, text, memory, splitters):

@@ -105,6 +105,7 @@ def spilled(folder, count):
     return (path,), lines
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("memory", "passes"), [(LEAST, 2), (5 * MIB, 1), (2048 * MIB, 1)])
 def test_the_lines_are_the_same_whatever_the_memory(tmp_path, memory, passes):
     runs, expected = spilled(tmp_path, 40)

@@ -86,6 +86,7 @@ def calls(folder):
 # ---- deaths ----------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSEGV])
 def test_the_death_of_a_process_costs_one_attempt(work, number):
     folder = marks(work)
@@ -223,6 +224,7 @@ def test_what_a_crash_took_is_made_again_and_only_that(work, harm):
     assert calls(folder) == {task: 2 if task == before[2].task else 1 for task in range(4)}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("after", some([0, 2, 4, 5], 1, 3, rest="slow"))
 def test_two_halves_go_on_to_the_same_bytes(work, after):
     interrupted(work, work.count_step(4), after)

@@ -42,12 +42,14 @@ def test_a_rule_never_changes_what_comes_out(rule):
     law()
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("native", [True, False])
 @given(plan=plans(), files=texts)
 def test_python_functions_do_what_native_code_does(native, plan, files):
     assert interpret(choose_tiers(plan, native=native), files) == interpret(plan, files)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("native", "tasks"), thinned([True, False], [1, 3], rest="slow"))
 @given(plan=plans(), files=texts)
 def test_stages_do_what_the_plan_says(native, tasks, plan, files):

@@ -278,6 +278,7 @@ def certificate_for(address):
     return secret + made.sign(key, hashes.SHA256()).public_bytes(pem)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("end", ["entry", "main"])
 def test_a_process_stays_for_its_last_spans(collector, text, end):
     """The command leaves without Python's own end. Both get all the time that a busy machine needs."""

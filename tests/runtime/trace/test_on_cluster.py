@@ -25,6 +25,7 @@ def cluster(tmp_path):
     cluster.close()
 
 
+@pytest.mark.slow
 def test_workers_know_their_spans_and_tell_what_they_fetched(cluster, collector, text, tmp_path):
     wait_for(lambda: cluster.server.slots_for("") == 2)
     executor = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")

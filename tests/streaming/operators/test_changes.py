@@ -59,6 +59,7 @@ GROUPS = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", GROUPS)
 def test_the_last_rows_of_groups_are_those_of_files(tmp_path, monkeypatch, name):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)

@@ -59,6 +59,7 @@ def check_same(groups, folder, seeds=3):
     return native.code.program.native
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("function", "windows", "grace"), thinned(FUNCTIONS, WINDOWS, ["0s", "9ms"]))
 def test_each_kind_of_function_feeds_each_kind_of_window(tmp_path, function, windows, grace):
     rows = timed(FUNCTIONS[function](source())).where(mr.col("ts") % 7 != 3)
@@ -67,6 +68,7 @@ def test_each_kind_of_function_feeds_each_kind_of_window(tmp_path, function, win
     assert ("user" in program.grouping.by) == (function in ("filter", "named")), "known types need no hidden columns"
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", VALUES)
 def test_values_of_undeclared_types_give_what_python_makes_of_them(tmp_path, kind):
     rows = source().map(lambda row: {**row, "v": row["v"] and VALUES[kind][(row["v"] + row["ts"]) % 6]})

@@ -24,6 +24,7 @@ WINDOWS = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", WINDOWS)
 def test_each_row_is_in_a_window_or_late(tmp_path, monkeypatch, name):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)

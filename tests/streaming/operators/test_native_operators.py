@@ -80,6 +80,7 @@ def table_of(closings):
     return found
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("windows", WINDOWS)
 def test_early_rows_are_replaced_by_those_that_come_without_them(tmp_path, windows):
     sinks = [

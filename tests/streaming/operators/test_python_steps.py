@@ -80,6 +80,7 @@ def run(folder, sink):
     assert result.is_drained
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", PAIRS)
 def test_the_last_pairs_are_those_of_a_batch_job(tmp_path, name):
     last, epochs = {}, []
@@ -110,6 +111,7 @@ def test_the_last_groups_are_those_of_a_batch_job(tmp_path, name):
     assert sorted(last.values(), key=str) == sorted(wanted, key=str) != []
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", WINDOWS)
 def test_functions_stand_before_windows(tmp_path, name):
     def counts(**how):
@@ -208,6 +210,7 @@ def fail_late(first, second):
     raise ValueError("no such thing")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("make", "place"), [
     (lambda text, rows: text.map(fail).words().count().changes(), r"a\.log, byte 0"),
     (lambda text, rows: text.filter(fail), r"a\.log, byte 0"),
@@ -238,6 +241,7 @@ def test_a_view_answers_for_pairs_of_any_type(tmp_path):
     assert sorted(stream.view.scan()) == wanted
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("make", "remedy"), [
     (lambda text, rows: text.words().count(), lambda dataset, stream: dataset.changes()),
     (lambda text, rows: text.words().distinct(), lambda dataset, stream: dataset.changes()),

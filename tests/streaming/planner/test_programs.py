@@ -79,6 +79,7 @@ def run(sink, state, **how):
     return mr.submit([sink], state=state, epoch="1ms", **how).drain()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("name", "read"), thinned(PROGRAMS, [csv, jsonl]))
 def test_a_stream_that_is_drained_has_the_rows_of_files(tmp_path, monkeypatch, name, read):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
@@ -92,6 +93,7 @@ def test_a_stream_that_is_drained_has_the_rows_of_files(tmp_path, monkeypatch, n
     assert rows_of(tmp_path / "out") == rows_of(tmp_path / "batch") != []
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", ["counts", "overlapping", "lists"])
 def test_windows_that_do_not_fit_are_spilled(tmp_path, monkeypatch, name):
     spills = []
@@ -118,6 +120,7 @@ def last_values(folder, keys):
     return sorted(found.values(), key=str)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("windows", [T, mr.Sliding("4s", every="1s"), mr.Sessions("60ms")], ids=repr)
 def test_rows_that_change_end_as_those_of_files(tmp_path, monkeypatch, windows):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
@@ -134,6 +137,7 @@ def test_rows_that_change_end_as_those_of_files(tmp_path, monkeypatch, windows):
     assert last_values(tmp_path / "out", ["user"]) == sorted(map(json.loads, rows_of(tmp_path / "batch")), key=str)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("grace", ["0s", "1s"])
 @pytest.mark.parametrize("form", ["parquet", "ipc"])
 def test_files_of_columns(tmp_path, form, grace):

@@ -42,6 +42,7 @@ def folder(tmp_path, monkeypatch):
 BOTH_ENDS = pytest.mark.parametrize("end", [lambda stream: stream.stop(), crash], ids=["stop", "crash"])
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("text", [None, "", '{"other":1}\n', '{"id":null,"more":"x"}\n'])
 def test_the_schema_outlives_the_log_that_it_was_inferred_from(folder, text):
     run(folder, "logs/a.log", 2)
@@ -91,6 +92,7 @@ def test_a_new_stream_does_not_get_the_schema_of_another(folder):
     assert lines_of(folder / "texts") == ["x"]
 
 
+@pytest.mark.sampled(4)
 @BOTH_ENDS
 @pytest.mark.parametrize("name", ["a.log", "*.log", ""])
 def test_paths_are_compared_without_their_links(folder, end, name):

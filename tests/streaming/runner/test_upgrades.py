@@ -35,6 +35,7 @@ def without(user, lock=None):
     return lambda row: (lock, row["user"] != user)[1]
 
 
+@pytest.mark.sampled(4)
 @BOTH_ENDS
 @pytest.mark.parametrize(("old", "new", "bob"), [
     (lambda rows: rows, lambda rows: rows.where(mr.col("user") != "bob"), 2),

@@ -92,6 +92,7 @@ def test_workers_that_die_of_the_same_row(tmp_path, monkeypatch):
         stream.drain()
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("ends", [files_of, sessions_in_files])
 def test_an_epoch_of_several_workers_is_made_again_by_one(tmp_path, ends):
     make_inputs(tmp_path, 500)

@@ -15,6 +15,7 @@ GROUPS = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", GROUPS)
 def test_state_after_many_windows_is_that_after_a_few(tmp_path, name):
     """Files, their bytes and the journal, when the stream has stopped."""

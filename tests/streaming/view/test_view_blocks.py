@@ -77,6 +77,7 @@ class BothWays:
         self.table.take_changes()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("seed", range(12))
 def test_a_table_answers_as_if_rows_had_come_alone(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(view_on_disk, "STORED_BYTES", 0)

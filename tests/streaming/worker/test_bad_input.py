@@ -161,6 +161,7 @@ def test_a_state_of_another_version_is_refused(tmp_path, rows, monkeypatch):
         run(rows, tmp_path).drain()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("size", "users", "seconds", "place"), [
     (300, 9000, 90, "program.json"), (10_000, 9000, 1, "state/runs"), (3000, 9, 90, "state/journal"),
     (30_000, 9000, 1, "out/_staged"),

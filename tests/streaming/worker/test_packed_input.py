@@ -39,6 +39,7 @@ def stream(folder, workers=0):
     return mr.submit([sink], state=folder.parent / "state", epoch="1ms", executor=mr.Local(workers=workers))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", sorted({*MAKERS} - {"lzma"}))
 def test_a_folder_of_compressed_files(folder, monkeypatch, kind):
     """There is memory for one decompressor alone, so files are begun again when it is their turn."""

@@ -95,6 +95,7 @@ KINDS = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_rows_before_a_bad_one_come_out_and_skip_bad_goes_on(tmp_path, kind):
     read, bad, reason = KINDS[kind]
@@ -234,6 +235,7 @@ def test_a_stray_quote_does_not_hold_up_a_log(tmp_path, monkeypatch):
     assert (ids_in(tmp_path), [one["text"] for one in letters(tmp_path)]) == ([1, 3, 4], ['2,"oops', '5,e"'])
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("read", "name"), [(of_json, "a.log"), (of_text, "a.log"), (of_json, "a.log.gz")])
 def test_a_line_that_does_not_fit_the_memory(tmp_path, read, name):
     text = lines([1]) + b"x" * (9 << 20) + b"\n" + lines([2]) + b"y" * (5 << 20)

@@ -55,6 +55,7 @@ def stream(folder, form, program=counts, **how):
     return mr.submit([sink], state=folder.parent / "state", epoch="0s", **how)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("form", "program"), thinned(
     FORMS, [counts, lambda rows: counts(rows.filter(lambda row: row["v"] % 3))]
 ))  # fmt: skip

@@ -70,6 +70,7 @@ def test_every_job_ends(stories):  # EndsInTime has compared the outcomes with t
         assert story.is_over, story.trace.text()
 
 
+@pytest.mark.slow
 def test_outputs_of_jobs_that_succeeded_are_those_of_the_oracle(stories):
     succeeded = 0
     for story, _ in stories:
