@@ -75,7 +75,7 @@ def _list_of(arguments: argparse.Namespace) -> str:
     if arguments.skipped is not None:
         return f"see {shown(arguments.skipped)}"
     if arguments.output is None or getattr(arguments, "single", True):
-        return "--skipped FILE lists them"
+        return "rerun with --skipped FILE for a list"
     return f"see {shown(os.path.join(arguments.output, '_skipped.jsonl'))}"
 
 

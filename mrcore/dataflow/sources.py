@@ -220,7 +220,9 @@ def read_files(
     paths: Path | Iterable[Path], *, format: str | None = None, schema: Schema | None = None,  # noqa: A002  as --format
     follow: bool = False, all_files: bool = False, hive_partitioning: bool | None = None,
 ) -> Dataset[dict[str, Any]]:
-    """Returns a dataset of the rows of files in any format. Other arguments are those of :func:`read_csv`.
+    """Returns a dataset of the rows of files in any format.
+
+    ``schema``, ``follow``, ``all_files`` and ``hive_partitioning`` are as in :func:`read_csv`, which has more options.
 
     Args:
         format: a value of ``--format``, such as ``"parquet"``. None: detected by magic bytes and file names.

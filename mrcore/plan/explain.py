@@ -355,7 +355,7 @@ def _show_source(source: Source, fold: Fold | None) -> str:
         words.append(f"predicate pushdown: {' and '.join(map(show, where))}")
     steps = (*getattr(read, "steps", ()), *[call.join for call in source.chain.calls])
     joins = [step for step in steps if isinstance(step, Lookup)]
-    words += [f"broadcast {show_join(join)} with stage {source.sides[join.side].stage}" for join in joins]
+    words += [f"broadcast hash {show_join(join)} with stage {source.sides[join.side].stage}" for join in joins]
     words += _show_calls(source.chain)
     if fold is not None and fold.early:
         words.append(f"{_show_fold(fold).partition(' >=')[0]} in each task")

@@ -40,7 +40,7 @@ def test_groups_are_the_same(tables, how, monkeypatch):
     assert found
     assert grouped().collect(mr.Local(workers=2)) == found
     monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", 0)
-    assert "with rows of" not in grouped().explain()
+    assert "▸ broadcast" not in grouped().explain()
     assert grouped().collect(mr.Inline()) == found
 
 
@@ -59,8 +59,8 @@ def test_part_files_have_the_same_rows(tables, monkeypatch):
 def test_rows_whose_order_shows_are_joined_by_a_shuffle(tables):
     sales, countries, _ = tables
     joined = sales.join(countries, left_on="country", right_on="code")
-    assert "with rows of" not in joined.explain()
-    assert "with rows of" not in joined.group_by("name").agg(first=mr.first("amount")).explain()
+    assert "▸ broadcast" not in joined.explain()
+    assert "▸ broadcast" not in joined.group_by("name").agg(first=mr.first("amount")).explain()
     small = mr.Local(workers=2, memory="40MiB")
     groups = joined.group_by("name").agg(n=mr.count())
     assert groups.collect(small) == groups.collect(mr.Inline())

@@ -52,7 +52,7 @@ def wait_until_open(opened: queue.SimpleQueue[JobOpened | MrcoreError], watcher:
             break
         if str(found) != told:
             told = str(found)
-            watcher.say(Noted("log", f"the job waits: {told}"))
+            watcher.say(Noted("log", f"waiting for the coordinator: {told}"))
     raise last
 
 

@@ -31,7 +31,7 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
         f"{show_size(sizing.memory_least)}"
     )
     limit = "no limit" if sizing.tmp_limit is None else f"limit {show_size(sizing.tmp_limit)}"
-    most = "intermediate files of unknown size, depending on user functions"
+    most = "intermediate files of unknown size"
     if sizing.tmp_estimate is not None:
         unknown = " plus those for streams" if sizing.has_streams else ""
         most = f"at most {show_size(sizing.tmp_estimate)} of intermediate files{unknown}"
@@ -45,7 +45,7 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
     streams = len(sizing.inputs) - files
     if sizing.splits:
         more = f", {streams} streams" if streams else ""
-        lines.append(f"input      {files:,} files, {sizing.input_bytes:,} bytes{more}")
+        lines.append(f"input      {files:,} file{'s' * (files != 1)}, {sizing.input_bytes:,} bytes{more}")
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
     lines += [f"input      {len(found.items):,} in-memory items" for found in items]
     for (index, number), splits in sizing.splits.items():
@@ -53,7 +53,7 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
         assert isinstance(read, Files)
         size = f"at most {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         made = _show_made(graph.stages[index])
-        lines.append(f"map        {len(splits.tasks):,} tasks, {size}: {_show_files(read)}{made}")
+        lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {_show_files(read)}{made}")
     return lines
 
 
@@ -85,7 +85,7 @@ def _show_native(stage: Stage, index: int, sizing: Sizing) -> list[str]:
     if isinstance(stage.emit, Runs):
         return shuffle
     is_shuffled = isinstance(stage.sources[0].read, Shuffled)
-    return [*([] if is_shuffled else shuffle), f"reduce     {partitions:,} tasks: {_show_reduce(stage)}"]
+    return [*([] if is_shuffled else shuffle), f"reduce     {_tasks(partitions)}: {_show_reduce(stage)}"]
 
 
 def _show_keys(keys: KeyExtraction) -> str:
@@ -96,6 +96,10 @@ def _show_keys(keys: KeyExtraction) -> str:
         return f"words {about}"
     sizes = f"{keys.n_min}" if keys.n_min == keys.n_max else f"{keys.n_min}-{keys.n_max}"
     return f"{sizes}-grams {about}{', across lines' if keys.cross_lines else ''}"
+
+
+def _tasks(count: int) -> str:
+    return f"{count:,} task{'s' * (count != 1)}"
 
 
 def _show_reduce(stage: Stage) -> str:

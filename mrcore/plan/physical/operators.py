@@ -187,12 +187,12 @@ class HashJoin(RowOperator, frozen=True):
         return Lookup(side, right, self.on, self.how, self.taken)
 
     def __str__(self) -> str:
-        return show_join(self)
+        return f"sort-merge {show_join(self)}"
 
 
 def show_join(join: HashJoin | Lookup) -> str:
-    """Returns a shuffled or broadcast hash join as text: ``hash join (inner on id=user)``."""
-    return f"hash join ({join.how} on {', '.join([a if a == b else f'{a}={b}' for a, b in join.on])})"
+    """Returns a join as text: ``join (inner on id=user)``."""
+    return f"join ({join.how} on {', '.join([a if a == b else f'{a}={b}' for a, b in join.on])})"
 
 
 def plan_operator(node: Join | Order | Best) -> Node:

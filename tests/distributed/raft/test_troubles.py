@@ -54,7 +54,7 @@ def test_new_coordinators_that_do_not_say_that_they_join_form_no_group_of_their_
         group.addresses = (*group.addresses, *free_addresses(2))
         for number in (2, 3):
             group.start_seat(number)
-        wait_for(lambda: any("1 not yet" in note for note in group.notes))
+        wait_for(lambda: any(note.endswith("waiting for 1") for note in group.notes))
         group.start_seat(1)
         wait_for(lambda: any("start this one with --join" in note for note in group.notes))
         assert "kept" in group.server._ledger.waiting

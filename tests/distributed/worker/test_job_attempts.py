@@ -111,7 +111,7 @@ def test_a_process_that_somebody_has_stopped_is_killed(here, monkeypatch):
     attempt = here.start(spec, places)
     end = here.end()
     assert (end.attempt, end.failure) == (attempt, FailureClass.LOST_WORKER)
-    assert "did not answer" in end.text
+    assert "did not respond" in end.text
 
 
 @pytest.mark.slow

@@ -38,5 +38,5 @@ def test_both_implementations_come_from_the_join(rows):
 def test_explain_names_the_operators(rows):
     assert "▸ sort by v desc, limit 3 ▸" in rows.sort_by("v", descending=True).limit(3).explain()
     assert "▸ top 2 by v desc per k ▸" in rows.group_by("k").top(2, "v").explain()
-    assert "▸ hash join (anti on k) ▸" in rows.join(rows, "k", how="anti").explain()
+    assert "▸ sort-merge join (anti on k) ▸" in rows.join(rows, "k", how="anti").explain()
     assert "▸ broadcast hash join (inner on k) with stage 0 ▸" in rows.join(rows, "k").group_by("v").agg().explain()
