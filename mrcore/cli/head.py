@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from mrcore.cli.options import add_compression, add_verb, check_streams
+from mrcore.cli.options import add_compression, add_verb, check_streams, number_or_text
 from mrcore.cli.output import write_pieces
 from mrcore.cli.output_options import add_raw_control_chars
 from mrcore.cli.parser import Commands
@@ -27,6 +27,7 @@ def add_parser(verbs: Commands) -> None:
     parser = add_verb(verbs, "head [options] [PATH ...]", "print the first rows", _EXAMPLES, about=about)
     parser.set_defaults(run=run, output=None)
     parser.common.add_argument("-n", "--rows", type=int, default=10, metavar="N", help="number of rows (default: 10)")
+    parser.common.add_argument("--skip-bad", type=number_or_text, default=0, metavar="N", help="skip N malformed rows")
     add_raw_control_chars(parser.group("output"))
     add_compression(add_rows(parser))
 
@@ -34,7 +35,7 @@ def add_parser(verbs: Commands) -> None:
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb and returns the exit status."""
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.dataflow.executors import Inline
+    from mrcore.dataflow.executors import Inline, Local
     from mrcore.formats.csv_header import encode_row
 
     if arguments.rows < 0:
@@ -43,7 +44,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     table = rows_of(arguments)
     names = [column.name for column in table.columns]
     lines = [encode_row(names)]
-    rows: list[dict[str, Any]] = Dataset(table).take(arguments.rows, Inline()) if arguments.rows else []
+    executor = Local(workers=0, skip_bad=arguments.skip_bad) if arguments.skip_bad else Inline()
+    rows: list[dict[str, Any]] = Dataset(table).take(arguments.rows, executor) if arguments.rows else []
     lines += [encode_row([row.get(name) for name in names]) for row in rows]
     text = b"".join(lines).decode(errors="backslashreplace")  # bytes need not be text
     write_pieces([text.encode()], is_raw=arguments.raw_control_chars)

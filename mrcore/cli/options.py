@@ -121,7 +121,7 @@ def add_common(parser: Parser, *, parts: bool = True, small: int = config.SMALL_
     faults = parser.group("fault tolerance")
     faults.add_argument("--max-attempts", type=int, default=4, metavar="N", help="attempts per task (default: 4)")
     faults.add_argument(
-        "--skip-bad", type=_number_or_text, default=0, metavar="N",
+        "--skip-bad", type=number_or_text, default=0, metavar="N",
         help="skip up to N malformed or failing records; a count or a percentage",
     )
     faults.add_argument("--skipped", metavar="FILE", help="list of skipped records (default: _skipped.jsonl in -o DIR)")
@@ -185,7 +185,7 @@ def options_of(arguments: argparse.Namespace) -> Options:
     )
 
 
-def _number_or_text(text: str) -> int | str:
+def number_or_text(text: str) -> int | str:
     from mrcore.skip_limit import number_or_text
 
     return number_or_text(text)

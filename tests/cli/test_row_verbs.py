@@ -47,3 +47,9 @@ def test_aggregate_without_a_key(shell):
     for text, row in ((b"k,v\na,1\nb,2\n", b"2,3\n"), (b"k,v\n", b"0,\n")):
         done = shell.run("aggregate", "--agg", "count,sum:v", stdin_bytes=text)
         assert (done.status, done.out, done.err) == (0, b"count,sum_v\n" + row, b"")
+
+
+def test_head_takes_the_option_that_its_error_suggests(shell):
+    shell.write("ragged.csv", b"a,b\n1,2\n3,4,5,6\n7,8\n9,9\n")
+    assert shell.run("head", "ragged.csv").failed(3, "--skip-bad")
+    assert shell.run("head", "--skip-bad", "1", "ragged.csv").out == b"a,b\n1,2\n7,8\n9,9\n"
