@@ -154,7 +154,7 @@ class _MovedModuleFinder:
 
     @staticmethod
     def find_spec(name: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        if not name.startswith("mrcore.") or name.count(".") != 2:
+        if not name.startswith("mrcore.") or name == "mrcore.moved":
             return None
         import importlib
 

@@ -18,6 +18,7 @@ SPLIT_PACKAGES = {
     ),
     "mrcore.plan": ("mrcore.plan.functions", "mrcore.plan.physical", "mrcore.streaming.planner"),
     "mrcore.streaming": ("mrcore.streaming.operators", "mrcore.streaming.state", "mrcore.streaming.worker"),
+    "mrcore.streaming.sources": ("mrcore.connectors.files", "mrcore.connectors.listen"),
 }
 """Packages of 0.9.0, and the packages to which their modules have moved under the same names."""
 RENAMED_MODULES: dict[str, str] = {

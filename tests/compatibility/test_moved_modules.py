@@ -16,6 +16,13 @@ def test_a_pickle_that_names_an_old_module_has_the_class_of_today():
     assert row_windows.__spec__.name == "mrcore.streaming.operators.row_windows"
 
 
+@pytest.mark.parametrize("name", ["files.cut.Cut", "files.identity.Position", "listen.listener.Listener"])
+def test_pickled_cuts_and_sources_have_the_classes_of_today(name):
+    package, module, cls = name.split(".")
+    today = getattr(importlib.import_module(f"mrcore.connectors.{package}.{module}"), cls)
+    assert pickle.loads(f"cmrcore.streaming.sources.{module}\n{cls}\n.".encode()) is today
+
+
 def test_a_merged_module_is_the_one_that_it_went_into():
     for old, new in RENAMED_MODULES.items():
         assert importlib.import_module(old) is importlib.import_module(new)
