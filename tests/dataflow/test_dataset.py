@@ -113,7 +113,7 @@ def test_what_is_there_is_kept_unless_it_may_be_overwritten(source, tmp_path, si
 
 def test_explain_shows_the_plan_and_runs_nothing(source):
     shown = mr.read_text([source, "/dev/null"]).words(tokenizer="ascii", lower=True).count(min_count=3).explain()
-    for words in ("1 file,", f"{source.stat().st_size:,} bytes", "1 streams", "words (ascii, lower)", "count >= 3"):
+    for words in ("1 file,", f"{source.stat().st_size:,} bytes", "1 stream", "words (ascii, lower)", "count >= 3"):
         assert words in shown
     assert "top 5" in mr.read_text(source).words().count().top(5).explain(mr.Local(workers=2))
     shown = mr.read_text(source).words().index().explain(mr.Inline("1GiB", tmp_limit="2GiB"))

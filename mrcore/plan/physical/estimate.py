@@ -44,7 +44,7 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
     files = sum(not source.is_stream for source in sizing.inputs)
     streams = len(sizing.inputs) - files
     if sizing.splits:
-        more = f", {streams} streams" if streams else ""
+        more = f", {streams} stream{'s' * (streams != 1)}" if streams else ""
         lines.append(f"input      {files:,} file{'s' * (files != 1)}, {sizing.input_bytes:,} bytes{more}")
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
     lines += [f"input      {len(found.items):,} in-memory items" for found in items]
