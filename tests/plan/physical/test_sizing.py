@@ -275,7 +275,7 @@ def test_it_says_what_will_be_done(source):
     graph = graph_for(counts((source, "/dev/null"), KeyExtraction("ascii", True, 1, 3, True), 2), parts=5)
     lines = show_sizing(graph, size_graph(graph, Options(2, 0, memory=GIB))).splitlines()
     assert lines == [
-        "input      5 files, 25,000 bytes, 1 streams",
+        "input      5 files, 25,000 bytes, 1 stream",
         "map        6 tasks, one per file: 1-3-grams (ascii, lower), across lines, counted",
         "shuffle    5 partitions by key hash: sorted runs on disk",
         "reduce     5 tasks: merge, add, count >= 2",
