@@ -8,7 +8,7 @@ For the verb ``worker`` and for drivers, on the thread of a poll(2) loop:
 3. Exactly one of two calls follows, from the loop or from ``tick``. ``connected`` gets the connection, as
    ``admit`` of :class:`mrcore.net.listener.Listener` does. ``failed`` gets the error when no address is
    left.
-4. When to try again is the caller's to decide. An AuthenticationError stays until somebody changes a token or a pin.
+4. When to try again is the caller's to decide. A rejection (``is_rejection``) stays until a token or a pin changes.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ import select
 import socket
 import time
 
-from mrcore.errors import AuthenticationError, MrcoreError, reason
+from mrcore.errors import MrcoreError, reason
 from mrcore.net.greeting import Greeting
 from mrcore.net.port_tls import SEGMENT_BYTES, dialler_context
 from mrcore.net.tcp import LEASE_S, TcpConnection, set_options
 from mrcore.net.tls import TlsFilter
 from mrcore.wire.greetings import NONCE_BYTES
-from mrcore.wire.handshake import TIMEOUT_NS, Handshake
+from mrcore.wire.handshake import TIMEOUT_NS, Handshake, is_rejection
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -187,4 +187,4 @@ class Dialler:
 
     def _telling_error(self) -> MrcoreError:
         """Returns the error that says most: of somebody who answered, if there was one."""
-        return max(self._errors, key=lambda one: (isinstance(one, AuthenticationError), type(one) is not MrcoreError))
+        return max(self._errors, key=lambda one: (is_rejection(one), type(one) is not MrcoreError))

@@ -17,6 +17,7 @@ from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
 from mrcore.net.process_clock import process_clock
 from mrcore.net.redialler import Redialler
 from mrcore.wire.frames import FRAME_MAX
+from mrcore.wire.handshake import is_rejection
 from mrcore.wire.stamped_frames import StampedFrames
 
 TYPE_CHECKING = False
@@ -191,6 +192,6 @@ class ReplicaConnection(ReconnectingConnection):
         self._redialler.again(REFUSED_S if time.monotonic() - self._connected_at < REFUSED_S else pause_s)
 
     def _on_connect_failed(self, error: MrcoreError) -> None:
-        self._redialler.again(REFUSED_S if isinstance(error, AuthenticationError) else 0.0)
-        if isinstance(error, AuthenticationError):
+        self._redialler.again(REFUSED_S if is_rejection(error) else 0.0)
+        if is_rejection(error):
             self._handler.on_auth_failed(self, error)

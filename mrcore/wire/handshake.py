@@ -41,7 +41,7 @@ The state machine is total: any bytes in any state lead to a :class:`Step`, neve
 from __future__ import annotations
 
 import hmac
-from typing import NamedTuple
+from typing import NamedTuple, TypeGuard
 
 from mrcore.errors import AuthenticationError, ProtocolError, UsageError
 from mrcore.wire.frames import FrameDecoder, encode_frame
@@ -98,6 +98,15 @@ class Peer(NamedTuple):
     identity: str
     version: Version  # the newest that both sides speak
     is_newer: bool  # whether it speaks a newer version, and may send messages that we have to skip
+
+
+class HandshakeInterruptedError(AuthenticationError):
+    """A connection ended or timed out during its handshake, as when the peer is killed. A retry may succeed."""
+
+
+def is_rejection(error: object) -> TypeGuard[AuthenticationError]:
+    """Whether authentication failed in a way that a retry would repeat, such as with a wrong token or pin."""
+    return isinstance(error, AuthenticationError) and not isinstance(error, HandshakeInterruptedError)
 
 
 class Step(NamedTuple):
@@ -290,9 +299,9 @@ def error_of(
         case Event.PROOF_FAILED:
             return AuthenticationError(f"{name} has a different token: start both sides with the same one")
         case Event.ENDED:
-            return AuthenticationError(f"{name} closed the connection before it authenticated: see its log")
+            return HandshakeInterruptedError(f"{name} closed the connection before it authenticated: see its log")
         case Event.EXPIRED:
-            return AuthenticationError(f"{name} did not authenticate in time: check address and network")
+            return HandshakeInterruptedError(f"{name} did not authenticate in time: check address and network")
         case Event.EXHAUSTED:
             return AuthenticationError(f"{name} sent more than {STEPS_MAX} fragments without authenticating")
         case _:

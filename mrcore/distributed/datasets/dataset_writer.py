@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.distributed.datasets.part_sender import send_part
 from mrcore.distributed.driver.question import ask
-from mrcore.errors import AuthenticationError, MrcoreError, OutputExistsError, UsageError
+from mrcore.errors import MrcoreError, OutputExistsError, UsageError
 from mrcore.net.thread_pool import ThreadPool
 from mrcore.wire.cluster_fields import Name
 from mrcore.wire.dataset_messages import (
@@ -193,14 +193,7 @@ class DatasetWriter:
             msgspec.msgpack.decode(msgspec.msgpack.encode(message), type=CommitDataset)
         except msgspec.ValidationError as error:
             raise UsageError(f"invalid parts for a dataset: {error}: name other files, or fewer") from error
-        give_up = time.monotonic() + ANSWER_S
-        while True:
-            try:
-                return ask(self._cluster, message, DatasetProgress, ANSWER_S)
-            except AuthenticationError:  # it was killed in the middle of a handshake: our token was right before
-                if time.monotonic() >= give_up:
-                    raise
-                time.sleep(PAUSE_S)
+        return ask(self._cluster, message, DatasetProgress, ANSWER_S)
 
 
 def check_name(name: str) -> None:

@@ -20,7 +20,7 @@ from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
 from mrcore.distributed.driver.checked_jobs import hear_checks
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.engine.spec import OTHER_VERSION
-from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
+from mrcore.errors import MrcoreError, ProtocolError
 from mrcore.executors.base import error_of
 from mrcore.executors.job_events import Noted, WorkerBegan
 from mrcore.executors.local.attempt_reports import AttemptReports
@@ -33,6 +33,7 @@ from mrcore.wire import cluster_messages as said
 from mrcore.wire import driver_messages as wire
 from mrcore.wire.blob_messages import PIECE_BYTES, AskPiece, BlobPiece
 from mrcore.wire.cluster_messages import FROM_WORKER
+from mrcore.wire.handshake import is_rejection
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -204,7 +205,7 @@ class DriverJob:
         """Tells the executor, which decides how long it waits."""
         self._opened.put(error)
         self._note_wait("", str(error))
-        if isinstance(error, AuthenticationError):
+        if is_rejection(error):
             self.stuck(error)
 
     def stuck(self, error: MrcoreError) -> None:

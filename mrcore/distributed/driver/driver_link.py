@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from mrcore.distributed.driver.submissions import encode_submission
-from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
+from mrcore.errors import MrcoreError, ProtocolError
 from mrcore.net.reconnecting import ReconnectingConnection
 from mrcore.net.redialler import Redialler
 from mrcore.wire.driver_messages import (
@@ -18,6 +18,7 @@ from mrcore.wire.driver_messages import (
     ToDriver,
 )
 from mrcore.wire.greetings import Role
+from mrcore.wire.handshake import is_rejection
 from mrcore.wire.led_by import NOBODY_LEADS, LedBy
 from mrcore.wire.payloads import UnknownMessage
 
@@ -42,7 +43,7 @@ class LinkOwner(Protocol):
         ...
 
     def link_failed(self, error: MrcoreError) -> None:
-        """Called when the coordinator is unreachable. The link retries, except after an AuthenticationError."""
+        """Called when the coordinator is unreachable. The link retries, except after a rejected token or pin."""
         ...
 
 
@@ -99,7 +100,7 @@ class DriverLink(ReconnectingConnection):
 
     def _on_connect_failed(self, error: MrcoreError) -> None:
         self._owner.link_failed(error)
-        if not isinstance(error, AuthenticationError):
+        if not is_rejection(error):
             self._redialler.again()
 
 

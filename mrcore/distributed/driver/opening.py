@@ -7,11 +7,12 @@ import time
 
 from mrcore.distributed.driver.driver_job import DriverJob
 from mrcore.distributed.driver.question import ask
-from mrcore.errors import AuthenticationError, MrcoreError, UsageError
+from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors.base import NOBODY
 from mrcore.executors.job_events import Noted
 from mrcore.executors.local.pool import worker_pool
 from mrcore.wire.driver_messages import JobOpened, Keeping
+from mrcore.wire.handshake import is_rejection
 from mrcore.wire.view_messages import AskView
 
 TYPE_CHECKING = False
@@ -48,7 +49,7 @@ def wait_until_open(opened: queue.SimpleQueue[JobOpened | MrcoreError], watcher:
         if isinstance(found, JobOpened):
             return found
         last = found
-        if isinstance(found, AuthenticationError | UsageError):  # it would be the same again
+        if is_rejection(found) or isinstance(found, UsageError):  # it would be the same again
             break
         if str(found) != told:
             told = str(found)

@@ -8,9 +8,10 @@ import time
 from typing import TypeVar
 
 from mrcore.distributed.builds import own_build
-from mrcore.errors import AuthenticationError, MrcoreError
+from mrcore.errors import MrcoreError
 from mrcore.executors.local.pool import worker_pool
 from mrcore.wire import driver_messages as wire
+from mrcore.wire.handshake import is_rejection
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ def ask(
                 break
             if isinstance(found, kind):
                 return found
-            if isinstance(found, AuthenticationError):
+            if is_rejection(found):
                 raise found
             if isinstance(found, MrcoreError):
                 last = found

@@ -77,7 +77,7 @@ class LinkOwner(Protocol):
         ...
 
     def link_changed(self, text: str, error: MrcoreError | None) -> None:
-        """Receives a log line about the connection. After an AuthenticationError, retries cannot succeed."""
+        """Receives a log line about the connection."""
         ...
 
 

@@ -1,6 +1,8 @@
 """Drivers that the coordinator does not let in."""
 
 import os
+import socket
+import struct
 
 import pytest
 
@@ -8,11 +10,16 @@ from mrcore.distributed.driver import opening
 from mrcore.distributed.driver.driver_job import Cluster
 from mrcore.distributed.driver.driver_link import link_to_leader
 from mrcore.distributed.driver.executor import ClusterExecutor
+from mrcore.distributed.driver.question import ask
 from mrcore.errors import AuthenticationError, UsageError
 from mrcore.executors.local.executor import JobFiles
+from mrcore.net import dialler
 from mrcore.net.addresses import Address
+from mrcore.net.listener import Listener
 from mrcore.net.tokens import JOIN, TokenSource, make_file
 from mrcore.plan.options import RetryPolicy
+from mrcore.wire.driver_messages import JobOpened
+from mrcore.wire.view_messages import AskView
 from tests.distributed.small_cluster import SmallCluster
 
 
@@ -39,5 +46,45 @@ def test_a_driver_with_a_wrong_token_does_not_try_again(tmp_path, monkeypatch, k
     try:
         with pytest.raises(error), cluster.executor(tmp_path / "job"):
             pass
+    finally:
+        cluster.close()
+
+
+def interrupt_next_handshake(monkeypatch, how):
+    """Has the coordinator treat its next connection as a killed or suspended process does. Returns that connection."""
+    links, greet = [], Listener._greet
+
+    def interrupt(listener, link, who):
+        if links:
+            monkeypatch.setattr(dialler, "TIMEOUT_NS", 10**10)
+            greet(listener, link, who)
+            return
+        links.append(link)
+        if how == "reset":
+            link.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            link.close()
+        elif how == "closed":
+            link.shutdown(socket.SHUT_WR)
+
+    monkeypatch.setattr(Listener, "_greet", interrupt)
+    if how == "silent":
+        monkeypatch.setattr(dialler, "TIMEOUT_NS", 2 * 10**8)
+    return links
+
+
+@pytest.mark.parametrize("how", ["reset", "closed", "silent"])
+def test_an_interrupted_handshake_is_retried(tmp_path, monkeypatch, how):
+    cluster = SmallCluster(tmp_path, workers=0)
+    (tmp_path / "job").mkdir()
+    try:
+        with monkeypatch.context() as patch:
+            links = interrupt_next_handshake(patch, how)
+            assert ask(Cluster(link_to_leader(cluster.addresses, cluster.tokens), None), AskView(), JobOpened, 20)
+            cluster.peers += links
+        with monkeypatch.context() as patch:
+            links = interrupt_next_handshake(patch, how)
+            with cluster.executor(tmp_path / "job"):
+                cluster.peers += links
+        assert len(cluster.peers) == 2
     finally:
         cluster.close()
