@@ -172,7 +172,8 @@ async def _received(link: socket.socket, wait_s: float) -> bytes | None:
     loop, fd, has_come = asyncio.get_running_loop(), link.fileno(), asyncio.Event()
     loop.add_reader(fd, has_come.set)
     try:
-        await asyncio.wait_for(has_come.wait(), wait_s)
+        async with asyncio.timeout(wait_s):
+            await has_come.wait()
     except TimeoutError:
         return None
     finally:

@@ -71,7 +71,8 @@ class Nodes:
             await asyncio.sleep(_LOOK_S)
             self._forget_ended()
             try:
-                await asyncio.wait_for(self._start_missing(), GONE_S)
+                async with asyncio.timeout(GONE_S):
+                    await self._start_missing()
                 answered = time.monotonic()
             except Exception as error:
                 if time.monotonic() - answered > GONE_S:
@@ -83,7 +84,8 @@ class Nodes:
             task.cancel()
         await asyncio.gather(*self._relays.values(), return_exceptions=True)
         with contextlib.suppress(Exception):  # it may be gone
-            await asyncio.wait_for(self._pool.close(), _CLOSE_S)
+            async with asyncio.timeout(_CLOSE_S):
+                await self._pool.close()
 
     async def _start_missing(self) -> None:
         for name, node in (await self._pool.nodes()).items():

@@ -93,7 +93,8 @@ class Relay:
             raise errors.exceptions[0] from None
         finally:
             with contextlib.suppress(Exception):  # the node may be gone
-                await asyncio.wait_for(self._pool.call(self._name, "stop"), STOP_S)
+                async with asyncio.timeout(STOP_S):
+                    await self._pool.call(self._name, "stop")
             if dialler is not None:
                 dialler.close()
             self._tunnel.close()
@@ -117,7 +118,8 @@ class Relay:
         """Returns where the worker can be dialled, and makes a way if there is none."""
         host = self._node.host
         try:
-            _, writer = await asyncio.wait_for(asyncio.open_connection(host, greeting.port), REACH_S)
+            async with asyncio.timeout(REACH_S):
+                _, writer = await asyncio.open_connection(host, greeting.port)
             writer.close()
             return Address(host, greeting.port)
         except OSError:  # a TimeoutError is one, too
