@@ -183,13 +183,13 @@ def test_what_the_system_had_no_room_to_tell_is_found_all_the_same(folder: Path)
 
 
 @pytest.mark.slow
-def test_a_year_of_files_takes_a_few_kilobytes(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(known_files, "SLACK_NS", 4_000_000)  # here a day takes some milliseconds
+def test_a_year_of_files_takes_a_few_kilobytes(folder: Path) -> None:
     put(folder, *(f"{number:x}" for number in range(500)))
     stream = LineStream(folder)
     sizes = []
     for day in range(10):
         put(folder, *(f"day {day}/{number}" for number in range(50)))
+        time.sleep(1.5 * known_files.SLACK_NS / 1e9)  # a younger file is remembered individually
         stream.run(3)
         sizes.append(len(stream.cut()))
         if day % 3 == 2:
