@@ -95,15 +95,20 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
 
     def close(self) -> None:
         """Shuts this coordinator down gracefully. The rest of the group continues."""
-        stopped = threading.Event()
         self.loop.soon(self._stop)
-        self.loop.soon(stopped.set)
-        stopped.wait(CLOSE_S)
+        self._await_loop()
         self._close_log()
         for loop in (self.loop, self._files):
             loop.close()
         self._copies.close()
         self._release_folder()
+
+    def _await_loop(self) -> None:
+        """Waits until the event loop has run the calls that are queued, unless it has stopped."""
+        done = threading.Event()
+        self.loop.soon(done.set)
+        if self.loop.is_alive:
+            done.wait(CLOSE_S)
 
     def _stop(self) -> None:
         self._is_over = True

@@ -186,8 +186,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             else:
                 self.loop.soon(lambda: self._open(server, home, term))
 
-        self._busy = threading.Thread(target=run, name="mrcore-begin", daemon=True)
-        self._busy.start()
+        self._busy = _started(run, "mrcore-begin")
 
     def _retry_start(self, term: int) -> None:
         """Retries after a delay if this is still the leader: the system may have been out of resources."""
@@ -212,8 +211,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             server.close()
             self.loop.soon(self._rebuild)
 
-        self._busy = threading.Thread(target=run, name="mrcore-end", daemon=True)
-        self._busy.start()
+        self._busy = _started(run, "mrcore-end")
 
     def _rebuild(self) -> None:
         """Rebuilds the replica from the log, because the server's state may include uncommitted entries."""
@@ -338,8 +336,17 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             known.connection.abort()
 
     def _close_log(self) -> None:
-        if (busy := self._busy) is not None:
-            busy.join(CLOSE_S)
+        for _ in range(2):  # a second thread closes a server that was starting
+            if (busy := self._busy) is not None:
+                busy.join(CLOSE_S)
+            self._await_loop()
         if (server := self.server) is not None:
             server.close()
         self.runner.close()
+
+
+def _started(run: Callable[[], None], name: str) -> threading.Thread:
+    """Returns a thread that has started, so that any other thread may join it."""
+    thread = threading.Thread(target=run, name=name, daemon=True)
+    thread.start()
+    return thread

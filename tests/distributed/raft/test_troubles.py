@@ -169,3 +169,26 @@ def test_files_of_jobs_that_have_ended_make_room(tmp_path, monkeypatch):
             with group.executor(work.folder) as executor:
                 parts = [one.output for half, one in executor.run(work.count_step(2)) if half == 1]
             assert lines_of(parts) == work.answer()
+
+
+def test_a_leader_that_is_closed_while_its_server_starts_closes_that_server_first(tmp_path, monkeypatch):
+    has_started, is_stopping, closed = threading.Event(), threading.Event(), []
+
+    class SlowServer(ClusterServer):
+        def __init__(self, *arguments):
+            super().__init__(*arguments)
+            has_started.set()
+            is_stopping.wait()
+            time.sleep(0.05)  # so that the caller of close() is waiting for this thread
+
+        def close(self):
+            time.sleep(0.1)
+            super().close()
+            closed.append(threading.current_thread().name)
+
+    monkeypatch.setattr(raft_coordinator, "ClusterServer", SlowServer)
+    group = SmallGroup(tmp_path, workers=0, size=1)
+    has_started.wait()
+    is_stopping.set()
+    group.close()
+    assert closed == ["mrcore-end"]
