@@ -105,6 +105,7 @@ class AuthenticationError(MrcoreError):
     """A peer failed authentication."""
 
     exit_code = 7
+    _is_transient = False  # the handshake was interrupted, so a retry may succeed
 
 
 def shown(path: bytes | str) -> str:

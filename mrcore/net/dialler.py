@@ -166,7 +166,8 @@ class Dialler:
         except MrcoreError as error:
             self._greeting.connection.abort()
             self._greeting = None
-            self._go_on(type(error)(f"{self._left[0]}: {error}"))
+            error.args = (f"{self._left[0]}: {error}",)
+            self._go_on(error)
             return
         if known is not None:
             self._greeting = None

@@ -11,7 +11,7 @@ from typing import NamedTuple, Protocol
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.net.tcp import End, TcpConnection
 from mrcore.wire.greetings import UNBOUND
-from mrcore.wire.handshake import HandshakeInterruptedError
+from mrcore.wire.handshake import interrupted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -141,7 +141,7 @@ class Greeting:
     def _why_ended(self) -> AuthenticationError | ProtocolError:
         end, error = self.connection.end, self.connection.error
         if end in (End.RESET, End.SILENT):
-            error = HandshakeInterruptedError(f"the connection ended before the peer authenticated: {end.value}")
+            error = interrupted(f"the connection ended before the peer authenticated: {end.value}")
         error = error or self._any_exchange().handle_end().error
         assert error is not None
         return error

@@ -100,13 +100,16 @@ class Peer(NamedTuple):
     is_newer: bool  # whether it speaks a newer version, and may send messages that we have to skip
 
 
-class HandshakeInterruptedError(AuthenticationError):
-    """A connection ended or timed out during its handshake, as when the peer is killed. A retry may succeed."""
+def interrupted(text: str) -> AuthenticationError:
+    """Returns the error for a connection that ended or timed out during its handshake, as when the peer is killed."""
+    error = AuthenticationError(text)
+    error._is_transient = True
+    return error
 
 
 def is_rejection(error: object) -> TypeGuard[AuthenticationError]:
     """Whether authentication failed in a way that a retry would repeat, such as with a wrong token or pin."""
-    return isinstance(error, AuthenticationError) and not isinstance(error, HandshakeInterruptedError)
+    return isinstance(error, AuthenticationError) and not error._is_transient
 
 
 class Step(NamedTuple):
@@ -299,9 +302,9 @@ def error_of(
         case Event.PROOF_FAILED:
             return AuthenticationError(f"{name} has a different token: start both sides with the same one")
         case Event.ENDED:
-            return HandshakeInterruptedError(f"{name} closed the connection before it authenticated: see its log")
+            return interrupted(f"{name} closed the connection before it authenticated: see its log")
         case Event.EXPIRED:
-            return HandshakeInterruptedError(f"{name} did not authenticate in time: check address and network")
+            return interrupted(f"{name} did not authenticate in time: check address and network")
         case Event.EXHAUSTED:
             return AuthenticationError(f"{name} sent more than {STEPS_MAX} fragments without authenticating")
         case _:

@@ -144,11 +144,13 @@ def test_addresses_are_tried_in_turn_and_the_most_telling_error_is_told(ground, 
 
 def test_one_who_does_not_answer_is_given_up(ground):
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        dialler = ground.dial(to=f"127.0.0.1:{silent.getsockname()[1]}")
+        port = silent.getsockname()[1]
+        dialler = ground.dial(to=f"127.0.0.1:{port}")
         ground.loop.turn(1000)
         assert 5 < dialler.timeout_s <= 10, "TCP has connected"
         dialler.tick(dialler._deadline_ns)
-    assert "the coordinator did not authenticate in time" in str(ground.errors[0])
+    assert f"127.0.0.1:{port}: the coordinator did not authenticate in time" in str(ground.errors[0])
+    assert type(ground.errors[0]) is AuthenticationError  # the history and the service store this name
     assert dialler.timeout_s is None
 
 
