@@ -23,11 +23,11 @@ from mrcore.formats.inputs import Found
 from mrcore.notes import note
 from mrcore.plan.functions.native_lines import OTHER_ENCODING
 from mrcore.plan.physical.describe import describe, describe_folders
-from mrcore.plan.physical.sizing import size_graph
+from mrcore.plan.physical.sizing import LEGACY, size_graph
 from mrcore.plan.physical.stages import Files, Runs, Shuffled, Stored, Text
 from mrcore.runtime.finished import find_finished
 from mrcore.runtime.job_control import JobControl
-from mrcore.runtime.job_scope import JobScope, earlier_snapshots
+from mrcore.runtime.job_scope import JobScope, earlier_identity
 from mrcore.runtime.results import Clock, JobResult, JobResults, readers_of
 from mrcore.runtime.sinks.group import SinkGroup
 from mrcore.runtime.sinks.separation import check_apart
@@ -77,15 +77,16 @@ def run_ends(
     Raises:
         MrcoreError: its class says whose fault the failure is.
     """
-    control, snapshots = control or JobControl(), Snapshots(earlier_snapshots(SinkGroup(graph.ends, sinks)))
+    control, earlier = control or JobControl(), earlier_identity(SinkGroup(graph.ends, sinks))
+    snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
     options = _with_skips_of_cuts(graph, options)
     with SkippedFile(options) as file:
         results = None
         for _ in range(RERUNS_MAX):
             with contextlib.suppress(Rerun):
-                results = _run_ends(graph, options, sinks, control, file.sink, snapshots, may_rerun=True)
+                results = _run_ends(graph, options, sinks, control, file.sink, snapshots, slots, may_rerun=True)
                 break
-        results = results or _run_ends(graph, options, sinks, control, file.sink, snapshots)
+        results = results or _run_ends(graph, options, sinks, control, file.sink, snapshots, slots)
         file.write(results[0].skipped)
     return results
 
@@ -104,22 +105,25 @@ def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
 
 def _run_ends(
     graph: StageGraph, options: Options, sinks: Sequence[Sink | None], control: JobControl, more: Sink | None,
-    snapshots: Snapshots, *, may_rerun: bool = False,
+    snapshots: Snapshots, slots: int | None = None, *, may_rerun: bool = False,
 ) -> JobResults:  # fmt: skip
     """Does what :func:`run_ends` says, beside another sink that the job must not read from.
+
+    Args:
+        slots: of the run that this one resumes.
 
     Raises:
         Rerun: only with ``may_rerun``. Nothing of this run is left.
     """
     clock = Clock()
-    sizing = size_graph(graph, options, snapshots)
+    sizing = size_graph(graph, options, snapshots, slots)
     check_apart([path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, more])
     group = SinkGroup(graph.ends, sinks, options.cluster)
 
     def identity() -> Identity:
         from mrcore.runtime.identity import identity_of
 
-        return identity_of(graph, options, sizing.inputs)
+        return identity_of(graph, options, sizing.inputs, LEGACY if sizing.is_legacy else sizing.slots)
 
     if (finished := find_finished(group, identity)) is not None:
         return _known(graph, options, sizing, finished, sinks, control, clock)

@@ -72,6 +72,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     inputs: tuple[InputState, ...]  # in their order
     counters: dict[str, int] = {}  # what the job counted, in finished output; not compared
     snapshots: tuple[Snapshot, ...] = ()  # of the inputs, in unfinished output; not compared
+    slots: int = 0  # for which the tasks were planned, in unfinished output; 0: by mrcore 0.9.0 or older
 
 
 class _Stamp(msgspec.Struct):
@@ -80,11 +81,12 @@ class _Stamp(msgspec.Struct):
     version: str
 
 
-def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input]) -> Identity:
+def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], slots: int = 0) -> Identity:
     """Returns the identity of a job with its present code and inputs.
 
     Args:
         inputs: as :func:`mrcore.formats.inputs.find_inputs` found them.
+        slots: for which its tasks are planned.
     """
     about: dict[str, object] = describe(graph)
     about.pop("stages", None)  # their digests say more
@@ -96,7 +98,7 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input]) ->
     if options.attachments is not None and options.attachments.files:
         about["files"] = options.attachments.checksums()
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return Identity(__version__, python, _plain(about), stage_digests(graph), input_states(inputs))
+    return Identity(__version__, python, _plain(about), stage_digests(graph), input_states(inputs), slots=slots)
 
 
 def stage_digests(graph: StageGraph) -> tuple[str, ...]:

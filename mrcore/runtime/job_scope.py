@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from mrcore.executors.base import Executor
     from mrcore.executors.local.executor import JobFiles
-    from mrcore.formats.growing import Snapshot, Snapshots
+    from mrcore.formats.growing import Snapshots
     from mrcore.formats.inputs import Input
     from mrcore.ids import Trace
     from mrcore.plan.options import Options
@@ -171,6 +171,8 @@ class JobScope:
         if changed is not None:
             raise cannot_resume(os.path.dirname(self.work.path), changed, overwrite)
         self._kept = kept_stages(known, self._identity)  # takes the number of a step for that of its stage
+        if known.slots != self._identity.slots:  # another run replaced the work while this one was planned
+            self._kept = set()
         if upgraded_from(known, self._identity):
             note(f"{shown(os.path.dirname(self.work.path))}: {upgrade_note(known, self._identity, self._kept)}")
         self.work.keep_steps(self._kept)
@@ -346,7 +348,7 @@ class JobScope:
 
         from mrcore.runtime.identity import seal_identity
 
-        known = [msgspec.structs.replace(self._identity, counters=dict(each)) for each in counters]
+        known = [msgspec.structs.replace(self._identity, counters=dict(each), slots=0) for each in counters]
         return self._sinks.commit(jobs, [seal_identity(each) for each in known], skipped)
 
     def done(self, counters: Mapping[str, int]) -> None:
@@ -400,17 +402,16 @@ class JobScope:
         return self._durable and (not self._has_run or not issubclass(kind, Exception))
 
 
-def earlier_snapshots(sinks: SinkGroup) -> tuple[Snapshot, ...]:
-    """Returns the snapshots of the inputs of an interrupted run, if the job is to resume one."""
+def earlier_identity(sinks: SinkGroup) -> Identity | None:
+    """Returns the identity of an interrupted run, if the job is to resume one."""
     if not isinstance(sinks.main, DirectorySink) or not sinks.main.may_resume:
-        return ()
+        return None
     from mrcore.runtime.identity import read_identity
 
     try:
-        known = read_identity(os.path.join(sinks.main.path, OUTPUT_WORK, _IDENTITY.encode()))
+        return read_identity(os.path.join(sinks.main.path, OUTPUT_WORK, _IDENTITY.encode()))
     except MrcoreError:  # reported when the job holds the folder
-        return ()
-    return () if known is None else known.snapshots
+        return None
 
 
 def _directory() -> str:

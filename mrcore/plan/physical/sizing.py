@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 COUNT_MAX = (1 << 63) - 1
+LEGACY = 0  # the slots in the identity of a job that mrcore 0.9.0 or older began
 
 INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
 PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
@@ -64,6 +65,8 @@ class Sizing(NamedTuple):
     tmp_limit: int | None
     tmp_estimate: int | None  # upper bound for bytes of intermediate files; None: users' functions decide
     ceiling: int  # bytes that a worker process with users' functions may map in all
+    slots: int = 1  # tasks at a time for which the job is planned; a resumed job has the number of its first run
+    is_legacy: bool = False  # mrcore 0.9.0 or older began the job, so its tasks are those of that release; slots is 1
 
     @property
     def inputs(self) -> list[Input]:
@@ -81,11 +84,15 @@ class Sizing(NamedTuple):
         return not all(splits.is_known for splits in self.splits.values())
 
 
-def size_graph(graph: StageGraph, options: Options, snapshots: Snapshots | None = None) -> Sizing:
+def size_graph(
+    graph: StageGraph, options: Options, snapshots: Snapshots | None = None, slots: int | None = None
+) -> Sizing:
     """Decides how to run a graph.
 
     Args:
         snapshots: gets those of the inputs, or has them already.
+        slots: the number of tasks that run at a time, if it does not follow from this machine: that of a cluster, or
+            of the run that is resumed. ``LEGACY``: that run recorded none.
 
     Raises:
         UsageError, InputError: see :func:`mrcore.plan.options.check_options`, :func:`check_graph` and
@@ -106,6 +113,8 @@ def size_graph(graph: StageGraph, options: Options, snapshots: Snapshots | None 
     _check_streams(splits)
     workers = _workers(graph, splits, options)
     small = _is_small(splits)
+    if slots is None:
+        slots = _local_slots(graph, options, is_small=small)
     partitions: dict[int, int] = {}
     for index, stage in enumerate(graph.stages):
         if stage.is_native:
@@ -113,6 +122,7 @@ def size_graph(graph: StageGraph, options: Options, snapshots: Snapshots | None 
             partitions[index] = native_partitions(graph, index, found, in_process=workers == 0 and small)
     samples = frozenset(index for index in partitions if (index, 0) in splits and _samples(graph, index, splits))
     made = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
+    made = made._replace(slots=max(1, slots), is_legacy=slots == LEGACY)
     return _divide(graph, options, made)
 
 
@@ -179,6 +189,18 @@ def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: 
         if _is_small(splits) or (tasks == 1 and not any(found.size for found in splits.values())):
             return 1 if _needs_pyarrow(graph) else 0
     return min(resources.cores(), WORKERS_MAX)
+
+
+def _local_slots(graph: StageGraph, options: Options, *, is_small: bool) -> int:
+    """Returns how many tasks can run at a time on this machine."""
+    if options.workers is None and is_small and all(stage.is_native for stage in graph.stages):
+        return 1
+    workers = resources.cores() if options.workers is None else options.workers
+    return min(workers, most_workers(options, _memory(options))) if workers else 1
+
+
+def _memory(options: Options) -> int:
+    return resources.available_memory() // 2 if options.memory is None else options.memory
 
 
 def _needs_pyarrow(graph: StageGraph) -> bool:
