@@ -9,15 +9,11 @@ from __future__ import annotations
 
 import errno
 import os
-import signal
 import sys
 
-from mrcore.cli.early_workers import start_workers
 from mrcore.cli.output import write_note, write_out
-from mrcore.cli.parsing import parse
 from mrcore.cli.stop_requests import Requests, Stopped
 from mrcore.errors import BudgetError, DiskFullError, JobDetached, MrcoreError, UserCodeError, shown
-from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,6 +22,7 @@ if TYPE_CHECKING:
 
     Perform = Callable[[argparse.Namespace, set[int]], int]
 
+_SIGINT = 2  # the module `signal` takes longer to load than the help page to print
 _PLACES = ("output", "state", "tmp", "skipped", "dir", "folder", "out", "jobs_dir", "token_file")  # for writing
 
 
@@ -47,8 +44,8 @@ def main(argv: list[str] | None = None, requests: Requests | None = None, instea
         status = _fail("".join(["the job continues on the cluster", *getattr(left, "__notes__", ())]), 0)
     except KeyboardInterrupt as interrupt:
         requests.hold()
-        number = interrupt.number if isinstance(interrupt, Stopped) else int(signal.SIGINT)
-        text = "interrupted" if number == signal.SIGINT else "terminated"
+        number = interrupt.number if isinstance(interrupt, Stopped) else _SIGINT
+        text = "interrupted" if number == _SIGINT else "terminated"
         status = _fail("".join([text, *getattr(interrupt, "__notes__", ())]), 128 + number)
     return status
 
@@ -59,6 +56,8 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     Args:
         closed: the standard descriptors that were closed when the process began.
     """
+    from mrcore.urls import refuse_url
+
     for name in _PLACES:
         if isinstance(path := getattr(arguments, name, None), str):
             refuse_url(path, "output" if name == "output" else f"--{name.replace('_', '-')}")
@@ -72,6 +71,8 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _get_ready(arguments: argparse.Namespace) -> None:
     if getattr(arguments, "small", 0):
+        from mrcore.cli.early_workers import start_workers
+
         start_workers(arguments)
     if getattr(arguments, "executor", "") == "cluster":
         from mrcore.cli.options import place_of
@@ -87,6 +88,13 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
     try:
         closed = _open_standard_descriptors()
         words = sys.argv[1:] if argv is None else argv
+        if words in (["--help"], ["-h"]) and sys.stdout is not None:
+            from mrcore.cli.overview import overview
+
+            write_out(overview())
+            return 0
+        from mrcore.cli.parsing import parse
+
         arguments = parse(words)
         arguments.command, arguments.requests = ("mrcore", *words), requests
         verbose = getattr(arguments, "verbose", False)

@@ -7,7 +7,8 @@ import importlib
 import sys
 
 from mrcore.cli.output import write_out
-from mrcore.cli.parser import Parser, below, parser_of, print_help
+from mrcore.cli.overview import ABOUT, COMMANDS, overview
+from mrcore.cli.parser import Parser, parser_of, print_help
 from mrcore.errors import did_you_mean
 from mrcore.version import __version__
 
@@ -15,26 +16,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_EXAMPLES = """\
-mrcore wordcount --top 20 book.txt
-mrcore aggregate --by country --agg count,sum:amount sales.csv
-mrcore convert -o sales.parquet sales.csv
-mrcore run count.py -o counts/ corpus/
-"""
-
-
-_SUBJECTS = {
-    "text": ("wordcount", "top", "ngrams", "distinct", "index"),
-    "tables": ("head", "schema", "aggregate", "join", "convert"),
-    "jobs": ("run", "jobs", "trace"),
-    "streams and views": ("stream", "view"),
-    "cluster": ("coordinator", "worker", "cluster", "token", "verify"),
-    "service": ("serve", "submit"),
-    "tools": ("doctor", "inspect", "simulate", "completion", "help"),
-}
-_VERBS = {verb: verb for verbs in _SUBJECTS.values() for verb in verbs} | {"top": "wordcount", "help": "help_verb"}
+_VERBS = {verb: verb for verbs in COMMANDS.values() for verb in verbs} | {"top": "wordcount", "help": "help_verb"}
 """The module of each verb."""
 _NEED_ALL = ("completion", "help")  # verbs that tell of all others
+
+
+class _TopParser(Parser):
+    def format_help(self) -> str:
+        return f"{overview()}\n"
 
 
 def build_parser(verb: str | None = None) -> Parser:
@@ -44,19 +33,11 @@ def build_parser(verb: str | None = None) -> Parser:
         verb: the only one that is needed, which saves the time to load the others.
     """
     needs_all = verb is None or verb in _NEED_ALL
-    parser = Parser(
-        prog="mrcore", usage="%(prog)s [options] COMMAND ...",
-        description="MapReduce and stream processing for text and tables, on one machine or many.",
-        epilog="Run 'mrcore help COMMAND' for the examples and options of a command.",
-    )  # fmt: skip
-    parser.examples = _EXAMPLES
+    parser = _TopParser(prog="mrcore", description=ABOUT)
     parser.add_argument("--version", action="version", version=f"mrcore {__version__}")
-    verbs = parser.add_subparsers(dest="verb", metavar="COMMAND", prog="mrcore", help=argparse.SUPPRESS)
+    verbs = parser.add_subparsers(dest="verb", metavar="COMMAND", prog="mrcore", parser_class=Parser)
     for module in dict.fromkeys([module for name, module in _VERBS.items() if needs_all or name == verb]):
         importlib.import_module(f"mrcore.cli.{module}").add_parser(verbs)
-    for subject, names in _SUBJECTS.items() if needs_all else ():  # argparse cannot list subcommands in groups
-        lines = "".join([f"\n  {name:<13}{below(parser)[name].summary}" for name in names])
-        parser.description = f"{parser.description}\n\n{subject}:{lines}"
     return parser
 
 

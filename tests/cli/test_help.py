@@ -5,6 +5,7 @@ import shlex
 
 import pytest
 
+from mrcore.cli.overview import COMMANDS
 from mrcore.cli.parser import below
 from mrcore.cli.parsing import build_parser, parse
 
@@ -54,6 +55,11 @@ def test_the_first_page_lists_each_command_once_under_its_subject():
     names = {subject: [line.split()[0] for line in lines.splitlines()] for subject, lines in groups.items()}
     assert sorted(name for some in names.values() for name in some) == sorted(below(TOP))
     assert "wordcount" in names["text"] and "join" in names["tables"] and "worker" in names["cluster"]
+
+
+def test_the_first_page_has_the_summary_of_each_parser():
+    listed = {name: summary for commands in COMMANDS.values() for name, summary in commands.items()}
+    assert listed == {name: parser.summary for name, parser in below(TOP).items()}
 
 
 def test_a_job_builds_only_its_own_parser():

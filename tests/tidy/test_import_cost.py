@@ -37,6 +37,12 @@ def test_import_mrcore_loads_nothing_of_it_and_no_dependency(tmp_path: Path) -> 
     assert tops(modules) & EVERY_DEPENDENCY == set()
 
 
+def test_the_first_help_page_loads_no_parser(tmp_path: Path) -> None:
+    modules = loaded_by("from mrcore.cli.main import main; main(['--help'])", tmp_path) - loaded_by("pass", tmp_path)
+    assert len(modules) <= 40
+    assert not {"argparse", "re", "typing"} & modules
+
+
 def test_help_loads_no_dependency_and_no_engine(tmp_path: Path) -> None:
     """Of every verb, one after the other in one process."""
     calls = [["--help"], ["--version"], *([verb, "--help"] for verb in VERBS)]
