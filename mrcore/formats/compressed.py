@@ -106,6 +106,17 @@ def packing_of(path: bytes, head: bytes) -> str:
     return f"{kind}:{-(-window >> 20)}" if window > WINDOWS.get(kind, 0) else kind
 
 
+def compression_of(path: bytes, head: bytes) -> str:
+    """Like :func:`packing_of`, for input of arbitrary bytes: empty unless it is clearly compressed and readable."""
+    try:
+        packing = packing_of(path, head)
+    except InputError:
+        return ""
+    if kind_of(packing) == "lzma" and _named(path) != "lzma":  # its magic bytes are too common in binary records
+        return ""
+    return "" if packing in UNICODE or (packing == "gzip" and head[2:3] != b"\x08") else packing
+
+
 def lacks_mark(path: bytes, head: bytes) -> bool:
     """Whether a file has the name of a format that mrcore reads, but begins neither as that does nor as text."""
     return _named(path) in READABLE and _is_binary(head) and not packing_of(path, head)

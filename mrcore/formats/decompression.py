@@ -312,6 +312,8 @@ def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
     if is_cut and not memory_of(file.packing):
         with contextlib.suppress(OSError):  # then the hole is read
             os.lseek(fd, 0, os.SEEK_DATA)
+    if file.raw and not encoding and kind_of(file.packing) in READABLE:
+        return Decompressor(reader_of(fd, file.state), file.packing, file.path, looks=False).readinto
     text = text_reader(reader_of(fd, file.state), file.packing, file.path, encoding, is_growing=file.is_growing)
     return _without_padding(text) if is_cut else text
 

@@ -72,11 +72,12 @@ class Snapshots:
     def __iter__(self) -> Iterator[Snapshot]:
         return iter(self._taken.values())
 
-    def pin(self, inputs: Sequence[Input], form: object = None) -> list[Input]:
+    def pin(self, inputs: Sequence[Input], form: object = None, *, keeps_last: bool = False) -> list[Input]:
         """Returns files of lines as they are in their snapshots, and takes the snapshots that are missing.
 
         Args:
             form: how the files hold rows, if they do.
+            keeps_last: the last line is a record even if its writer has not finished it.
 
         Raises:
             InputError: a file cannot be read, or has changed in another way than by growing.
@@ -91,14 +92,14 @@ class Snapshots:
             with open_input(source.path, state) as fd, reading(source.path):
                 if (snapshot := self._resumed(fd, source, state, form)) is None:
                     snapshot = Snapshot(source.path, state, share, prefix_checksum(fd, state.size, share))
-                    if os.fstat(fd).st_size > state.size:
+                    if keeps_last or os.fstat(fd).st_size > state.size:
                         snapshot = snapshot._replace(is_growing=True)
                     elif _may_end_in_a_line(fd, source, state, form):
                         doubtful[source.path] = snapshot
             self._taken[state[:2]] = snapshot
         for path in being_written(doubtful):
             self._taken[doubtful[path].state[:2]] = doubtful[path]._replace(is_growing=True)
-        return [self._pinned(source, form) for source in inputs]
+        return [self._pinned(source, form, keeps_last=keeps_last) for source in inputs]
 
     def _resumed(self, fd: int, source: Input, state: FileState, form: object) -> Snapshot | None:
         """Returns the earlier run's snapshot of a file, if what that run planned is still right."""
@@ -113,13 +114,13 @@ class Snapshots:
         note(f"{shown(source.path)} has grown: the job reads only its original {old.state.size:,} bytes")
         return old
 
-    def _pinned(self, source: Input, form: object) -> Input:
+    def _pinned(self, source: Input, form: object, *, keeps_last: bool) -> Input:
         snapshot = None if source.state is None else self._taken.get(source.state[:2])
         if snapshot is None or (snapshot.state == source.state and not snapshot.is_growing):
             return source
         size = snapshot.state.size
         source = source._replace(size=size, state=snapshot.state)
-        if not snapshot.is_growing:
+        if keeps_last or not snapshot.is_growing:
             return source
         with open_input(source.path, snapshot.state) as fd, reading(source.path):
             if packing := source.packing or ("" if source.raw else _packing(fd, source.path)):

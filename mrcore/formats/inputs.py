@@ -23,15 +23,15 @@ import zlib
 from typing import NamedTuple
 
 from mrcore.errors import InputError, MrcoreError, shown
-from mrcore.formats.compressed import HEAD_BYTES, UNICODE, has_packed_name, packing_of
+from mrcore.formats.compressed import HEAD_BYTES, UNICODE, compression_of, has_packed_name, packing_of
 from mrcore.formats.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
 from mrcore.formats.epoch_folders import CURRENT, without_replaced
-from mrcore.formats.paths import options_of
+from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.patterns import find_matches
 from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_of
 from mrcore.storage import standard_input
 from mrcore.storage.files import read_error, reading
-from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, state_of
+from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, shown_name, state_of
 from mrcore.storage.remote_files import check_remote, check_whole, find_remote, host_and_place, look_there, read_at
 from mrcore.storage.replaced import REPLACED, where_it_is
 from mrcore.storage.small_files import NEW
@@ -73,7 +73,7 @@ class Input(NamedTuple):
 
     path: bytes
     size: int | None  # bytes that the job reads; None: a stream, whose size nobody knows before its end
-    raw: bool = False  # whether its bytes are taken as they are, even if they look compressed
+    raw: bool = False  # whether its bytes are taken as they are, whatever they look like; after the packing, if any
     state: FileState | None = None  # when it was found; None: a stream
     packing: str = ""  # as :mod:`mrcore.formats.compressed` has it, if that is known; or STREAM, or RECODED
     content: str = ""  # what it is instead of text, if that is known: see :mod:`mrcore.formats.content`
@@ -121,6 +121,8 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
             is not what the reader takes.
         UsageError: it is a URL.
     """
+    if isinstance(paths, Operands):
+        return _find_operands(paths, raw=raw)
     options = options_of(paths)
     found = _Found(options, raw, look or options.reader == "table")
     given = [os.fsencode(path) for path in paths]
@@ -145,6 +147,42 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
                 raise InputError(f"no input: {shown(path)}: no file matches{but}")
             found.add_all(matches)
     return found.checked()
+
+
+def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
+    """Returns an input for each operand; standard input has nothing left when it is named again."""
+    inputs, has_read_stdin = list[Input](), False
+    for path in map(os.fsencode, paths):
+        if b"\0" in path:
+            raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
+        refuse_url(path, "input")
+        found = _Found(paths, raw=True, looks_at_all=False)
+        if path == STDIN or standard_input.is_named(path):
+            if not has_read_stdin:
+                found.add_standard_input()
+            has_read_stdin = True
+        elif (remote := host_and_place(path)) is not None:
+            found.add_remote(*remote)
+        elif os.path.isdir(path):
+            raise InputError(f"cannot read: {shown(path)}: is a directory: name the files in it")
+        else:
+            found.add(path)
+        inputs += found.inputs
+    return inputs if raw else [_with_compression(source) for source in inputs]
+
+
+def _with_compression(source: Input) -> Input:
+    """Returns an operand with its packing. That of a stream is not known, so its reader has to look."""
+    if source.size is None:
+        return source._replace(raw=False)
+    with open_input(source.path) as fd, reading(source.path):
+        return source._replace(packing=compression_of(source.path, read_at(fd, HEAD_BYTES, 0)))
+
+
+def partial_record(path: bytes, size: int, record_size: int) -> InputError:
+    """Returns the error for an input of ``size`` bytes, after decompression, that ends inside a fixed-size record."""
+    what = f"incomplete last record: {shown(shown_name(path))}: {size:,} bytes is not a multiple of {record_size:,}"
+    return InputError(f"{what}: correct --record-size")
 
 
 def packing_for_others(source: Input) -> str:

@@ -54,6 +54,16 @@ class AllFiles(Paths):
     all_files = True
 
 
+class Operands(AllFiles):
+    """Names of files as ``mrcore sort`` takes them, like other Unix tools.
+
+    They are not patterns or directories, and a file is read as often as it is named. Its bytes are decompressed, but
+    neither recoded nor refused, and a last line without a newline is a line even while the file is being written.
+    """
+
+    reader = "copy"
+
+
 def text_paths(paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
     """Returns the paths of a reader of text."""
     return AllFiles(paths) if all_files else Paths(paths)

@@ -105,8 +105,8 @@ def test_stages_that_read_one_file_get_the_same_lines(tmp_path, monkeypatch):
     path, pin = tmp_path / "in", growing.Snapshots.pin
     path.write_bytes(b"a\n")
 
-    def pin_and_append(*arguments):
-        inputs = pin(*arguments)
+    def pin_and_append(*arguments, **options):
+        inputs = pin(*arguments, **options)
         append(path, b"a\n")
         return inputs
 

@@ -69,7 +69,7 @@ def pieces_of(
         pieces = _pieces(source.bytes, size, *_OF_FILES)
     part = max(1, source.size // len(pieces))
     span = Span(
-        source.path, 0, part, part, document, state=source.state, packing=source.packing, is_growing=source.is_growing
+        source.path, 0, part, part, document, source.raw, source.state, source.packing, is_growing=source.is_growing
     )
     return [msgspec.structs.replace(span, piece=piece, entry=_before(entries, piece[0])) for piece in pieces]
 

@@ -27,6 +27,7 @@ FILES_MAX = 20_000
 def plan_splits(
     inputs: list[Input], split_bytes: int, *, per_file: bool = False, taper: bool = False, whole: bool = False,
     entries_of: Callable[[Input], Sequence[Entry]] = lambda source: (), continuing: Container[bytes] = (),
+    uncut: Container[bytes] = (),
 ) -> list[tuple[Span, ...]]:  # fmt: skip
     """Returns the spans of each map task, in input order.
 
@@ -38,6 +39,7 @@ def plan_splits(
         whole: do not cut files.
         entries_of: returns the places of a large compressed file from which it can be read.
         continuing: the paths of inputs that follow the one before them in a rotated log. One task reads both.
+        uncut: the paths of inputs that are not cut if they are compressed.
     """
     total = sum(source.bytes for source in inputs)
     packer = _Packer(split_bytes, total * 3 // 4 if taper else None)
@@ -45,7 +47,8 @@ def plan_splits(
         if source.path in continuing:
             packer.continue_with(_whole_span(source, document), source.bytes)
             continue
-        cut = pieces_of(source, document, split_bytes, total, entries_of, whole=per_file or whole)
+        is_whole = per_file or whole or source.path in uncut
+        cut = pieces_of(source, document, split_bytes, total, entries_of, whole=is_whole)
         if cut or source.size is None or per_file:
             packer.close()
             packer.tasks += [(span,) for span in cut or [_whole_span(source, document)]]

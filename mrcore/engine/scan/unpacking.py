@@ -192,7 +192,7 @@ def _text_of(
         return planned_text(packed, span, encoding), None
     read = reader_of(packed, span.state)
     is_start = span.entry is None or not span.entry[0]
-    unpacker = Decompressor(read, span.packing, span.path, may_grow=may_be_cut, looks=is_start)
+    unpacker = Decompressor(read, span.packing, span.path, may_grow=may_be_cut, looks=is_start and not span.raw)
     return unpacker.readinto, unpacker
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import itertools
+from collections import Counter
 from typing import NamedTuple
 
 from mrcore import config
@@ -12,7 +13,8 @@ from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE
 from mrcore.formats.content import check_rows_are_text, packing_of_rows
-from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs
+from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
+from mrcore.formats.paths import Operands
 from mrcore.formats.row_form import Columnar, Csv, file_format
 from mrcore.plan.folder_columns import wanted_inputs
 from mrcore.plan.physical.stages import Rows, Text
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.growing import Snapshots
+    from mrcore.formats.line_order import LineOrder
     from mrcore.formats.packed_blocks import Entry
     from mrcore.plan.options import Options
 
@@ -79,7 +82,7 @@ def python_split(input_bytes: int) -> int:
 
 def split_inputs(
     files: Text | Rows, options: Options, *, is_native: bool, is_index: bool, where: tuple[Expression, ...] = (),
-    in_order: bool = False, snapshots: Snapshots | None = None,
+    in_order: bool = False, snapshots: Snapshots | None = None, order: LineOrder | None = None,
 ) -> Splits:  # fmt: skip
     """Finds the inputs of a source, and divides them among map tasks.
 
@@ -89,6 +92,7 @@ def split_inputs(
         where: conditions on rows, without which nobody needs them.
         in_order: one task reads each file, because rows depend on those before them.
         snapshots: of the job's files, which may grow; None: the files must stay as they are.
+        order: by which the lines are sorted, if they are.
 
     Raises:
         UsageError: the splits would be too many.
@@ -99,7 +103,7 @@ def split_inputs(
     states = {path: state for log in logs for path, state in log.items()}
     stated = files.encoding if isinstance(files, Text) and files.form is None else None
     is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
-    look = files.form is not None or is_fine or is_foreign or bool(states)
+    look = files.form is not None or order is not None or is_fine or is_foreign or bool(states)
     inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)
     if is_foreign and (marked := next((source for source in inputs if source.packing in UNICODE), None)):
         how = "mrcore reads it as UTF-8: write encoding='utf-8'"
@@ -113,7 +117,9 @@ def split_inputs(
         if files.form.encoding:
             inputs = [source if source.packing else source._replace(packing=RECODED) for source in inputs]
     if snapshots is not None and not states and not isinstance(files.form, Columnar):
-        inputs = snapshots.pin(inputs, files.form)
+        inputs = snapshots.pin(inputs, files.form, keeps_last=isinstance(files.paths, Operands))
+    if order is not None and order.record_size:
+        _check_records(inputs, order.record_size)
     found: tuple[Input, ...] = ()
     if isinstance(files, Rows) and len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
         found, inputs = tuple(inputs), wanted
@@ -143,9 +149,23 @@ def split_inputs(
     tasks = plan_splits(
         inputs, split or 1, per_file=split == 0, taper=options.split is None, whole=whole, entries_of=entries_of,
         continuing=_continuing(inputs, logs) if in_order and logs and not is_index else (),
+        uncut=() if order is None else _uncut(inputs, order),
     )  # fmt: skip
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
     return Splits(inputs, tasks, split, found, tuple(slow), density)
+
+
+def _check_records(inputs: list[Input], record_size: int) -> None:
+    """Refuses a plain file that ends inside a fixed-size record."""
+    for source in inputs:
+        if not source.packing and source.bytes % record_size:
+            raise partial_record(source.path, source.bytes, record_size)
+
+
+def _uncut(inputs: list[Input], order: LineOrder) -> set[bytes]:
+    """Returns the paths that a sort cannot read in pieces, which end at LF and are named by their path."""
+    counts = Counter([source.path for source in inputs])
+    return {path for path, count in counts.items() if count > 1 or order.record_size or order.terminator != ord("\n")}
 
 
 def _files_of(cut: bytes) -> list[dict[bytes, FileState]]:
