@@ -1029,3 +1029,23 @@ cdef extern from "mr_clone.h" nogil:
 cdef extern from "mr_case.h" nogil:
     size_t MR_CASE_ROOM(size_t size)
     size_t mr_case_change(uint8_t *out, const uint8_t *text, size_t size, int is_upper)
+
+cdef extern from "mr_line_key.h" nogil:
+    ctypedef enum mr_ordering:
+        pass
+    ctypedef enum mr_ignore:
+        pass
+    ctypedef struct mr_key_field:
+        size_t start_field, start_char, end_field, end_char
+        mr_ordering ordering
+        mr_ignore ignore
+        uint8_t skip_start_blanks, skip_end_blanks, ignore_case, reverse
+    ctypedef struct mr_line_order:
+        const mr_key_field *fields
+        size_t field_count
+        int separator
+        uint8_t terminator
+        size_t record_size
+    size_t mr_line_key_bound(const mr_line_order *order, size_t len)
+    size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len)
+    size_t mr_line_key(const mr_line_order *order, const uint8_t *line, size_t len, uint8_t *out)

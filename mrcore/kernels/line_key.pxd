@@ -1,0 +1,7 @@
+from mrcore.kernels cimport _c
+
+
+cdef class LineKeys:
+    cdef _c.mr_line_order order
+    cdef bytearray fields
+    cdef bint has_last_resort, reverse
