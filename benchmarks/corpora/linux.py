@@ -46,17 +46,26 @@ def text_files(archive: Path) -> Generator[tuple[str, bytes], None, None]:
                 yield member.name.partition("/")[2], original.translate(SEPARATORS, REMOVED)
 
 
-def write_one_file(archive: Path, target: Path, size_bytes_max: int) -> None:
-    """One file after the other, up to the last whole line that fits."""
+def write_one_file(archive: Path, target: Path, size_bytes_max: int, is_numbered: bool = False) -> None:
+    """One file after the other, up to the last whole line that fits.
+
+    A numbered line has three fields: the name of its file, its number in that file, and its text.
+    """
     room = size_bytes_max
     with closing(text_files(archive)) as files, target.open("wb") as out:
-        for _, text in files:
+        for name, plain in files:
+            text = numbered(name, plain) if is_numbered else plain
             if len(text) > room:
                 out.write(text[: text.rfind(b"\n", 0, room) + 1])
                 return
             out.write(text)
             room -= len(text)
     raise PackageError(f"{archive.name} holds less than {size_bytes_max} bytes of text")
+
+
+def numbered(name: str, text: bytes) -> bytes:
+    base = name.rpartition("/")[2].encode()
+    return b"".join(b"%b %d %b\n" % (base, number, line) for number, line in enumerate(text.splitlines(), 1))
 
 
 def write_tree(archive: Path, target: Path, file_count: int) -> None:

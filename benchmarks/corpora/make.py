@@ -38,7 +38,10 @@ BLOCK_BYTES = 4 << 20
 MIB, GIB = 1 << 20, 1 << 30
 
 # Package version -> corpus -> digest, the newest version first.
-LINUX_DIGESTS = {"6.1.192-2": {"linux-1g": "f0dae2f9d3b38946", "tree-25k": "1096b1eab859ad71"}}
+LINUX_DIGESTS = {
+    "6.1.195-1": {"linux-1g": "8670bdceaa86c47e", "tree-25k": "54058f27b88149cd", "numbered-512m": "045d14176b3f34d5"},
+    "6.1.192-2": {"linux-1g": "f0dae2f9d3b38946", "tree-25k": "1096b1eab859ad71"},
+}
 
 SMALL_FILES_COUNT = 25_600
 SMALL_FILES_PER_FOLDER = 100
@@ -226,7 +229,7 @@ def zipped(corpus: Corpus, digest: str) -> Corpus:
     return Corpus(f"gz-{corpus.name}", f"{corpus.path}.gz", f"{corpus.name}, compressed", make, lambda _: digest)
 
 
-def small_files(name: str, digest: str, about: str) -> Corpus:
+def small_files(name: str, digest: str, about: str, is_compressed: bool = False) -> Corpus:
     """The Zipf text cut at line ends into files of 256 bytes to 64 KiB, each doubling of the size as likely."""
 
     def make(target: Path) -> str:
@@ -238,6 +241,8 @@ def small_files(name: str, digest: str, about: str) -> Corpus:
                 (folder / f"{index:05}.txt").write_bytes(source.read(size_bytes) + source.readline())
             while source.read(BLOCK_BYTES):  # the generator must not meet a closed pipe
                 pass
+        if is_compressed:
+            subprocess.run(["gzip", "-6", "-n", "-r", target], check=True)
         return digest
 
     return Corpus(name, name, about, make, lambda _: digest)
@@ -286,9 +291,9 @@ def origin_of(target: Path) -> Path:
     return target.with_name(f"{target.name}.origin")
 
 
-def linux_source(name: str, size_bytes_max: int, about: str) -> Corpus:
+def linux_source(name: str, size_bytes_max: int, about: str, is_numbered: bool = False) -> Corpus:
     def write(archive: Path, target: Path) -> None:
-        linux.write_one_file(archive, target, size_bytes_max)
+        linux.write_one_file(archive, target, size_bytes_max, is_numbered)
 
     return from_linux(name, f"{name}.txt", about, write)
 
@@ -310,9 +315,13 @@ CORPORA = (
     generated_file("zipf-4g", 4 * GIB, 1, "c133dadf3d52807e", "the same, 4 GiB"),
     generated_file("distinct-64m", 64 * MIB, 3, "cf32ebbad9f938a3", "random tokens, nearly all distinct, 64 MiB"),
     generated_file("distinct-512m", 512 * MIB, 3, "15af65c1757e4480", "the same, 512 MiB"),
+    generated_file("lines-16m", 16 * 10**6, 9, "51922c05434e88e3", "random lines of 100 bytes, 16 MB"),
+    generated_file("lines-1g", 10**9, 9, "836585ecbc1aca92", "the same, 1 GB"),
+    generated_file("lines-5g", 5 * 10**9, 9, "128a9d3f2c29899c", "the same, 5 GB"),
     generated_file("pairs-16m", 16 * MIB, 4, "42999d9f40ecf506", "1.1 million lines of a number TAB a fraction"),
     generated_file("pairs-282m", 282 * MIB, 4, "2611643c235abfad", "the same, 20 million lines, 1 million keys"),
     rows("csv", 1, "9697196dc51937b4", "a million rows of CSV, k,v,n: a key of 100,000, a fraction, a whole number"),
+    rows("csv", 5, "a8354c71e5ca0c21", "the same, 5 million rows, 101 MB"),
     rows("csv", 20, "720896fa90d4669d", "the same, 20 million rows, 403 MB"),
     rows("csv", 100, "136167d53d016623", "the same, 100 million rows, 2 GB"),
     rows("jsonl", 1, "697afe9cbc44c31c", "the rows of rows-1m as lines of JSON"),
@@ -327,10 +336,12 @@ CORPORA = (
     edges(1, "4aac5901f31535ed", "CSV with a million edges of a graph of 100,000 nodes"),
     edges(10, "f240191ad239160b", "the same with 10 million edges and a million nodes"),
     linux_source("linux-1g", GIB, f"real text: the files of Debian's {linux.PACKAGE} as one, 1 GiB"),
+    linux_source("numbered-512m", 512 * MIB, "its lines as 'file number text', 512 MiB", is_numbered=True),
     linux_tree("tree-25k", 25_000, f"25,000 C files of {linux.PACKAGE} in their folders, about 300 MB"),
     small_files(
         "small-files", "e2a9c288b694b426", f"{SMALL_FILES_COUNT:,} files of Zipf text, 256 bytes to 64 KiB each"
     ),
+    small_files("gz-small-files", "253ce8de64c8d0b8", "the same, each compressed", is_compressed=True),
 )
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 """Jobs about ourselves alone: scaling, start-up, batches against native code, what Python itself allows, memory under a
-budget, and a long stream from a pipe."""
+budget, small compressed files, and a long stream from a pipe."""
 
 import os
 import shutil
@@ -34,6 +34,16 @@ def play_scaling(bench: Bench, corpus: Corpus) -> dict[str, Any]:
     return {"comparisons": [compare(bench, two, one, bench.options.idle)]}
 
 
+def play_zcat(bench: Bench, corpus: Corpus) -> dict[str, Any]:
+    """A folder of compressed files as the input, against the same text from a pipe."""
+    mrcore, task = bench.options.mrcore, subjects.WORD_COUNT
+    script = 'find "$1" -type f -exec zcat {} + | "$2" wordcount -j 2'
+    command = ["sh", "-c", script, "sh", str(corpus.path), mrcore]
+    piped = Subject("zcat into mrcore wordcount -j 2", lambda _: command, corpus.path, task.read, to_stdout=True)
+    print_comparison_header(bench)
+    return {"comparisons": [compare(bench, subjects.to_stdout(task)(mrcore, corpus.path), piped, bench.options.idle)]}
+
+
 def play_startup(bench: Bench, corpus: Corpus) -> dict[str, Any]:
     """Short runs in turn. Nothing is touched before them: their memory is a few megabytes."""
     mrcore, room = bench.options.mrcore, bench.laboratory
@@ -48,9 +58,10 @@ def play_startup(bench: Bench, corpus: Corpus) -> dict[str, Any]:
         for name, command in programs.items():
             milliseconds[name].append(room.time(subjects.fixed(name, command)).seconds * 1000)
     medians = {name: statistics.median(values) for name, values in milliseconds.items()}
-    print_header("program", f"ms, median of {STARTUP_RUNS} (range)", "over the bare interpreter, ms")
+    print_header("program", f"ms, median of {STARTUP_RUNS} (range)", "over the bare interpreter, ms", "multiple of it")
+    bare = medians["python -c pass"]
     for name, values in milliseconds.items():
-        print_row(name, spread(values), f"{medians[name] - medians['python -c pass']:.0f}")
+        print_row(name, spread(values), f"{medians[name] - bare:.0f}", f"**{medians[name] / bare:.1f}**")
     return {"milliseconds": milliseconds}
 
 

@@ -1,8 +1,9 @@
 """Whether two answers are the same, whatever the order of their lines and the number of their files.
 
 measure.py asks this after every run. Equal answers have equal numbers of lines, sums of the lines' XXH3-64, and sums of
-the counts. A compiled helper, sum_lines.c, reads the long ones. Only of a top list the order counts. Sums of fractions
-depend on the order of adding: they are compared by value, with exact ones that check_groups.c makes of the input.
+the counts. A compiled helper, sum_lines.c, reads the long ones. Order counts only in a top list and in sorted lines.
+Sums of fractions depend on the order of adding: they are compared by value, with exact ones that check_groups.c makes
+of the input.
 """
 
 import subprocess
@@ -13,6 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import xxhash
+
+READ_BYTES = 1 << 20
 
 
 class AnswerError(Exception):
@@ -115,6 +118,16 @@ def read_top(_: Path, output: Path, __: Path) -> Answer:
     if not all(map(bytes.isdigit, counts)):
         raise AnswerError("a line does not end in TAB and a decimal number")
     return Answer(len(counts), xxhash.xxh3_64_hexdigest(text), sum(map(int, counts)), ("words", "tokens"))
+
+
+def read_bytes(_: Path, output: Path, __: Path) -> Answer:
+    """Any output whose bytes must be the same, in the same order."""
+    hasher, files = xxhash.xxh3_64(), parts(output)
+    for file in files:
+        with file.open("rb", buffering=0) as source:
+            while block := source.read(READ_BYTES):
+                hasher.update(block)
+    return Answer(len(files), hasher.hexdigest(), sum(file.stat().st_size for file in files), ("file(s)", "bytes"))
 
 
 def parts(output: Path) -> list[Path]:

@@ -1,6 +1,6 @@
 """The jobs that run.py knows by name."""
 
-from alone import GIB, MIB, Stream, play_batches, play_ceiling, play_memory, play_scaling, play_startup
+from alone import GIB, MIB, Stream, play_batches, play_ceiling, play_memory, play_scaling, play_startup, play_zcat
 from bench import Job
 from race import Race
 from subjects import (
@@ -13,10 +13,14 @@ from subjects import (
     PYTHON_GROUPS,
     PYTHON_INDEX,
     PYTHON_WORD_COUNT,
+    SORT,
+    SORT_BY_NUMBER,
+    SORT_IN_1_GIB,
     TOP,
     WORD_COUNT,
     to_csv_file,
     to_directory,
+    to_sorted_file,
     to_stdout,
 )
 from suites import SUITES
@@ -28,6 +32,10 @@ COUNT_DISTINCT = Race(DISTINCT, (to_stdout(DISTINCT),)).play
 FIND_TOP = Race(TOP, (to_stdout(TOP),)).play
 COUNT_BIGRAMS = Race(BIGRAMS, (to_directory(BIGRAMS),)).play
 BUILD_INDEX = Race(INDEX, (to_directory(INDEX),)).play
+SORT_LINES = Race(SORT, (to_sorted_file(SORT),)).play
+SORT_TEXT = Race(SORT, (to_sorted_file(SORT),), against=("gnu",)).play
+SORT_NUMBERS = Race(SORT_BY_NUMBER, (to_sorted_file(SORT_BY_NUMBER),)).play
+SORT_EXTERNALLY = Race(SORT_IN_1_GIB, (to_sorted_file(SORT_IN_1_GIB),)).play
 GROUP_CSV = Race(CSV_GROUPS, (to_csv_file(CSV_GROUPS),)).play
 GROUP_JSON = Race(JSON_GROUPS, (to_csv_file(JSON_GROUPS),)).play
 FIND_TOP_OF_FIELD = Race(FIELD_TOP, (to_stdout(FIELD_TOP),)).play
@@ -39,6 +47,7 @@ JOBS = {
     "zipf-128m": Job("word count of 128 MiB of Zipf text, a rehearsal", ("zipf-128m",), COUNT),
     "zipf-1g": Job("word count of 1 GiB of Zipf text, 300,000 words", ("zipf-1g",), COUNT),
     "zipf-4g": Job("word count of 4 GiB of Zipf text, 300,000 words", ("zipf-4g",), COUNT),
+    "gz-small-files": Job("word count of 25,600 gzip files (A), and via zcat (B)", ("gz-small-files",), play_zcat),
     "linux-1g": Job("word count of 1 GiB of kernel source", ("linux-1g",), COUNT),
     "distinct-64m": Job("word count of 64 MiB of random tokens, a rehearsal", ("distinct-64m",), COUNT),
     "distinct-512m": Job("word count of 512 MiB of random tokens, nearly all distinct", ("distinct-512m",), COUNT),
@@ -53,7 +62,15 @@ JOBS = {
     "top-zipf-1g": Job("the 100 most frequent tokens of 1 GiB of Zipf text", ("zipf-1g",), FIND_TOP),
     "bigrams-16m": Job("the one below with 16 MiB, a rehearsal", ("zipf-16m",), COUNT_BIGRAMS),
     "bigrams-256m": Job("bigrams of 256 MiB of Zipf text", ("zipf-256m",), COUNT_BIGRAMS),
-    "group-csv-1m": Job("the one below with a million rows, a rehearsal", ("rows-1m",), GROUP_CSV),
+    "sort-16m": Job("the one below with 16 MB, a rehearsal", ("lines-16m",), SORT_LINES),
+    "sort-1g": Job("sort of 1 GB of random lines of 100 bytes", ("lines-1g",), SORT_LINES),
+    "sort-16m-1g": Job("the one below with 16 MB, a rehearsal", ("lines-16m",), SORT_EXTERNALLY),
+    "sort-5g-1g": Job("sort of 5 GB of such lines in 1 GiB of memory", ("lines-5g",), SORT_EXTERNALLY),
+    "sort-text": Job("sort of 1 GiB of kernel source", ("linux-1g",), SORT_TEXT),
+    "sort-key-16m": Job("the one below with 16 MiB of numbers, a rehearsal", ("pairs-16m",), SORT_NUMBERS),
+    "sort-key": Job("sort -k2,2n of 512 MiB of numbered kernel source", ("numbered-512m",), SORT_NUMBERS),
+    "group-csv-1m": Job("group-csv with a million rows, a rehearsal", ("rows-1m",), GROUP_CSV),
+    "group-csv-5m": Job("the one below with 5 million rows", ("rows-5m",), GROUP_CSV),
     "group-csv": Job("count, sums and a mean of 20 million rows of CSV by a key of 100,000", ("rows-20m",), GROUP_CSV),
     "group-csv-100m": Job("the same of 100 million rows, 2 GB", ("rows-100m",), GROUP_CSV),
     "group-jsonl-1m": Job("the one below with a million lines, a rehearsal", ("jsonl-1m",), GROUP_JSON),

@@ -30,6 +30,8 @@ WHOLE_FILES = "file('{input}/**', RawBLOB, 'content String')"
 NAME = "substring(_path, {path_start})"
 CONTENT = "splitByWhitespace(content)"
 
+SORT = f"select line from {LINES} order by line"
+
 FORMULATIONS = {
     "wordcount": {
         # The function that is made for it.
@@ -54,6 +56,11 @@ FORMULATIONS = {
         "pairs": COUNT_PAIRS.format(WHITESPACE, input="{input}"),
         "joined": COUNT_JOINED.format(WHITESPACE, input="{input}"),
         "joined-small-blocks": COUNT_JOINED.format(WHITESPACE, input="{input}") + SMALL,
+    },
+    "sort": {
+        "lines": SORT,
+        # Fewer sorted blocks to merge.
+        "large-blocks": SORT + " settings max_block_size = 1048576, prefer_external_sort_block_bytes = 0",
     },
     "index": {
         "whole-files": f"select w, arrayStringConcat(arraySort(groupArray(f)), ',') from"

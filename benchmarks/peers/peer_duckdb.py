@@ -43,7 +43,12 @@ TOP_OF_FIELD = (
     " group by w order by n desc, w limit 100"
 )
 
+# ORDER BY holds either way; preserve_insertion_order chooses how COPY writes the rows.
+SORT = dict.fromkeys(("ordered", "insertion-order"), f"select line from {LINES} order by line")
+
 FORMULATIONS = {
+    "sort": SORT,
+    "sort-in-1g": SORT,
     "wordcount": {"split": COUNT, "filter-late": COUNT_LATE, "regex": COUNT_REGEX},
     "distinct": {
         "groups": f"select count(*) from (select w from ({WORDS}) group by w) where w <> ''",
@@ -85,7 +90,7 @@ FORMULATIONS = {
         ),
     },
 }
-IN_ORDER = {"lead"}  # rows must come in the order of the file
+IN_ORDER = {"lead", "insertion-order"}  # rows must come in the order of the file
 
 
 def main() -> None:
@@ -95,6 +100,8 @@ def main() -> None:
     job, formulation, source, target, threads = sys.argv[1:]
     connection = duckdb.connect()
     connection.execute(f"set threads = {threads}")
+    if job == "sort-in-1g":
+        connection.execute("set memory_limit = '1GiB'")
     connection.execute(f"set temp_directory = '{Path(target).parent}'")
     connection.execute(f"set preserve_insertion_order = {str(formulation in IN_ORDER).lower()}")
     query = FORMULATIONS[job][formulation].format(input=source)

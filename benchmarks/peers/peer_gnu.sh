@@ -1,5 +1,6 @@
 #!/bin/sh
-# Word count with the tools of the shell: peer_gnu.sh wordcount FORMULATION INPUT OUTPUT THREADS, or --version.
+# The jobs with the tools of the shell: peer_gnu.sh JOB FORMULATION INPUT OUTPUT THREADS, or --version.
+# A sort's formulation is the size of its buffer. Those of a word count are:
 #   sort: every word on a line of its own, sorted, counted      awk: one awk a thread, each with a table of its part
 set -eu
 export LC_ALL=C
@@ -12,6 +13,10 @@ if [ "$1" = --version ]; then
     exit
 fi
 formulation=$2 input=$3 output=$4 threads=$5
+case $1 in
+sort | sort-in-1g) exec sort --parallel="$threads" -S "$formulation" --batch-size=256 -o "$output" "$input" ;;
+sort-by-number) exec sort --parallel="$threads" -S "$formulation" --batch-size=256 -k2,2n -o "$output" "$input" ;;
+esac
 case $formulation in
 sort)
     tr -s '[:space:]' '\n' <"$input" | sort --parallel="$threads" -S 30% | uniq -c |

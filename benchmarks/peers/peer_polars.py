@@ -112,6 +112,18 @@ def index_in_order(source: str) -> pl.LazyFrame:
     return postings(source).group_by("w", maintain_order=True).agg(pl.col("f").str.join(","))
 
 
+# Sorted lines.
+
+
+def sort_lines(source: str) -> pl.LazyFrame:
+    return pl.scan_lines(source, name="line").sort("line")
+
+
+def sort_csv(source: str) -> pl.LazyFrame:
+    rows = pl.scan_csv(source, separator="\x01", has_header=False, quote_char=None, schema={"line": pl.String})
+    return rows.sort("line")
+
+
 # Groups of rows: a file of CSV with names in its first line, `k,v,n`, and a mean that is one of two sums already made.
 
 ROWS = {"k": pl.Int32, "v": pl.Float64, "n": pl.Int64}  # a sum has the type of its column
@@ -159,6 +171,7 @@ FORMULATIONS: dict[str, dict[str, Callable[[str], pl.LazyFrame]]] = {
     "top": {"sorted": top_sorted, "top-k": top_k},
     "bigrams": {"two-lists": two_lists, "two-lists-joined": two_lists_joined},
     "index": {"names": index_names, "numbers": index_numbers, "in-order-in-memory": index_in_order},
+    "sort": {"lines": sort_lines, "csv": sort_csv, "lines-in-memory": sort_lines},
     "group-csv": {"inferred": group_inferred, "typed": group_typed, "divided": group_divided},
     "group-jsonl": {"inferred": group_json_inferred, "typed": group_json_typed},
     "top-field": {"inferred": field_inferred, "typed": field_typed},

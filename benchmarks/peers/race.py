@@ -1,9 +1,11 @@
 """A race: one task, ours against every peer.
 
 Every formulation of every peer runs once, and the promising ones once more; each peer's fastest is then timed against
-ours in pairs. No ratio is printed when an answer differs from another.
+ours in pairs. A formulation that --peers names goes straight to the pairs. No ratio is printed when an answer differs
+from another.
 """
 
+import statistics
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -26,6 +28,8 @@ class Race:
         if not self.rivals(bench) and not bench.options.alone:
             raise SubjectError("no installed peer can do this job: see what was skipped, or time it with --alone")
         ours = [make(bench.options.mrcore, corpus.path) for make in self.ours]
+        ours = ours[:1] if bench.options.first_only else ours
+        named = self.named(bench, corpus)
         print_header("first run, or the faster of two", "seconds", "MB/s", "CPU s", "peak MiB of a process", "answer")
         first: dict[str, Run] = {}
         for subject in ours:
@@ -34,7 +38,7 @@ class Race:
         best = self.scout(bench, corpus, first)
         print(f"\nOur answer: {first[ours[0].name].answer}\n")
 
-        paired = [subject for subject in best if is_promising(bench, first[subject.name], first)]
+        paired = [subject for subject in best if is_promising(bench, first[subject.name], first)] + named
         print_comparison_header(bench)
         comparisons = []
         for theirs in paired:
@@ -48,6 +52,17 @@ class Race:
         known = [peer for peer in bench.peers() if self.task in peer.formulations]
         return [peer for peer in known if self.against is None or peer.name in self.against]
 
+    def named(self, bench: Bench, corpus: Corpus) -> list[Subject]:
+        """The formulations that --peers names."""
+        named = []
+        for peer in self.rivals(bench):
+            if formulation := bench.options.peers[peer.name]:
+                known = peer.subjects(self.task, bench.options.peer_python, corpus.path, self.workers)
+                if formulation not in known:
+                    raise SubjectError(f"{peer.name} has no formulation {formulation} of this job: {', '.join(known)}")
+                named.append(known[formulation])
+        return named
+
     def scout(self, bench: Bench, corpus: Corpus, first: dict[str, Run]) -> list[Subject]:
         """Each peer's fastest formulation with the right answer, the fastest peer first; the runs go to ``first``.
 
@@ -57,8 +72,10 @@ class Race:
         answer = next(iter(first.values())).answer
         best = []
         for peer in self.rivals(bench):
+            if bench.options.peers[peer.name]:
+                continue
             right = []
-            for subject in peer.subjects(self.task, bench.options.peer_python, corpus.path, self.workers):
+            for subject in peer.subjects(self.task, bench.options.peer_python, corpus.path, self.workers).values():
                 try:
                     first[subject.name] = bench.laboratory.run(subject)
                     if is_promising(bench, first[subject.name], first):
@@ -105,7 +122,8 @@ def verdict(run: Run, answer: Answer | None) -> str:
 
 def print_comparison_header(bench: Bench) -> None:
     idle = f"after {bench.options.idle:.0f} s of idling" if bench.options.idle else "after idling"
-    print_header("A", "B", "A s, median (range)", "B s, median (range)", "B / A, median (range)", idle)
+    times = ("A s, median (range)", "B s, median (range)", "B / A, median (range)")
+    print_header("A", "B", *times, idle, "A uses", "B uses")
 
 
 def compare(bench: Bench, a: Subject, b: Subject, idle_s: float = 0) -> dict[str, Any]:
@@ -116,10 +134,16 @@ def compare(bench: Bench, a: Subject, b: Subject, idle_s: float = 0) -> dict[str
     seconds = [spread([run.seconds for run in runs]) for runs in (pairs.a, pairs.b)]
     if len(pairs.answers() | idle.answers()) > 1:
         bench.failed = True
-        print_row(a.name, b.name, *seconds, "no ratio: answers differ", "")
+        print_row(a.name, b.name, *seconds, "no ratio: answers differ", "", "", "")
         return {**found, "ratio": None, "ratio_idle": None}
     ratio_idle = idle.ratio() if idle_s else None
-    print_row(
-        a.name, b.name, *seconds, f"**{spread(pairs.ratios())}**", "-" if ratio_idle is None else f"{ratio_idle:.2f}"
-    )
+    ratios = (f"**{spread(pairs.ratios())}**", "-" if ratio_idle is None else f"{ratio_idle:.2f}")
+    print_row(a.name, b.name, *seconds, *ratios, usage(pairs.a), usage(pairs.b))
     return {**found, "ratio": pairs.ratio(), "ratio_idle": ratio_idle}
+
+
+def usage(runs: list[Run]) -> str:
+    """The median processor time and, of watched runs, the peak private memory of all processes together."""
+    cpu = f"{statistics.median(run.cpu_s for run in runs):.2f} CPU s"
+    peaks = [run.footprint.memory_bytes for run in runs if run.footprint]
+    return f"{cpu}, {max(peaks) >> 20} MiB" if peaks else cpu

@@ -82,7 +82,8 @@ def parse_options() -> argparse.Namespace:
     add("--mrcore", metavar="PATH", default=default_mrcore(), help="the program (%(default)s)")
     add("--install", action="store_true", help="first make an environment with DuckDB and Polars beside the corpora")
     add("--peer-python", metavar="PATH", help="the Python that has the peers (that of --install, else this one)")
-    add("--peers", metavar="LIST", default=",".join(names), help="comma-separated (%(default)s)")
+    add("--peers", metavar="LIST", default=",".join(names), help="each NAME or NAME:FORMULATION (%(default)s)")
+    add("--first-only", action="store_true", help="of mrcore's commands for a job, time only the first")
     add("--questions", metavar="LIST", help="of suites, such as q1,q5 (all)")
     add("--alone", action="store_true", help="time mrcore by itself where no peer is installed")
     add("--pairs", type=int, metavar="N", default=5, help="timed pairs a comparison (%(default)s)")
@@ -94,7 +95,7 @@ def parse_options() -> argparse.Namespace:
     options = parser.parse_args()
     if options.list:
         return options
-    options.peers = options.peers.split(",")
+    options.peers = dict(peer.partition(":")[::2] for peer in options.peers.split(","))  # name -> formulation, or ""
     options.questions = options.questions.split(",") if options.questions else []
     if unknown := sorted({*options.jobs} - {*JOBS} | {*options.peers} - {*names}):
         parser.error(f"no job or peer is called {', '.join(unknown)}")

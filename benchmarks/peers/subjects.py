@@ -19,6 +19,7 @@ class Task:
     verb: tuple[str, ...]
     read: answers.Reader
     is_named_from_parent: bool = False  # the input is named relative to its parent: the name is in the answer
+    is_watched: bool = False  # the peak memory of every program is reported
 
     def argument(self, source: Path) -> str:
         return source.name if self.is_named_from_parent else str(source)
@@ -40,6 +41,9 @@ GROUP = ("aggregate", "--by", "k", "--agg", "n=count,s=sum:n,t=sum:v,m=mean:v")
 CSV_GROUPS = Task("group-csv", GROUP, answers.read_groups_of_rows)
 JSON_GROUPS = Task("group-jsonl", GROUP, answers.read_groups_of_rows)
 FIELD_TOP = Task("top-field", ("top", "100", "--field", "text"), answers.read_top)
+SORT = Task("sort", ("sort",), answers.read_bytes)
+SORT_BY_NUMBER = Task("sort-by-number", ("sort", "-k2,2n"), answers.read_bytes)
+SORT_IN_1_GIB = Task("sort-in-1g", ("sort", "-S", "1G"), answers.read_bytes, is_watched=True)
 
 
 def python_task(name: str, file: str, read: answers.Reader, is_named_from_parent: bool = False) -> Task:
@@ -75,15 +79,16 @@ class Peer:
             return None
         return done.stdout.strip() if done.returncode == 0 else None
 
-    def subjects(self, task: Task, python: str, source: Path, threads: int) -> list[Subject]:
+    def subjects(self, task: Task, python: str, source: Path, threads: int) -> dict[str, Subject]:
         def subject(formulation: str) -> Subject:
             def command(output: Path) -> Sequence[str]:
                 words = (task.name, formulation, task.argument(source), str(output), str(threads))
                 return self.command(python, *words)
 
-            return Subject(f"{self.name} {formulation}", command, source, task.read, folder=task.folder(source))
+            name = f"{self.name} {formulation}"
+            return Subject(name, command, source, task.read, folder=task.folder(source), is_watched=task.is_watched)
 
-        return [subject(formulation) for formulation in self.formulations.get(task, ())]
+        return {formulation: subject(formulation) for formulation in self.formulations.get(task, ())}
 
 
 BENCH_EXTRA = "pip install '.[bench]' in the clone"
@@ -97,6 +102,7 @@ PEERS = (
             TOP: ("whitespace", "char", "small-blocks"),
             BIGRAMS: ("pairs", "joined", "joined-small-blocks"),
             INDEX: ("whole-files", "unique-of-whole-files"),
+            SORT: ("lines", "large-blocks"),
         },
         install=BENCH_EXTRA,
     ),
@@ -109,6 +115,8 @@ PEERS = (
             TOP: ("split", "filter-late"),
             BIGRAMS: ("two-lists", "two-lists-joined", "zip", "lead"),
             INDEX: ("list-sort", "distinct-of-lines"),
+            SORT: ("ordered", "insertion-order"),
+            SORT_IN_1_GIB: ("ordered", "insertion-order"),
             CSV_GROUPS: ("inferred", "typed", "plain"),
             JSON_GROUPS: ("inferred", "typed"),
             FIELD_TOP: ("inferred", "typed"),
@@ -124,6 +132,7 @@ PEERS = (
             TOP: ("sorted", "top-k"),
             BIGRAMS: ("two-lists", "two-lists-joined"),
             INDEX: ("names", "numbers", "in-order-in-memory"),
+            SORT: ("lines", "csv", "lines-in-memory"),
             CSV_GROUPS: ("inferred", "typed", "divided"),
             JSON_GROUPS: ("inferred", "typed"),
             FIELD_TOP: ("inferred", "typed"),
@@ -139,7 +148,16 @@ PEERS = (
             PYTHON_INDEX: ("lists", "joined"),
         },
     ),
-    Peer("gnu", "peer_gnu.sh", {WORD_COUNT: ("sort", "awk")}),
+    Peer(
+        "gnu",
+        "peer_gnu.sh",
+        {
+            WORD_COUNT: ("sort", "awk"),
+            SORT: ("8G", "64M"),
+            SORT_BY_NUMBER: ("8G", "64M"),
+            SORT_IN_1_GIB: ("1G", "64M"),
+        },
+    ),
     Peer(
         "records",
         "peer_records.py",
@@ -195,6 +213,22 @@ def to_csv_file(task: Task, workers: int = 2) -> Ours:
             source,
             task.read,
             output="output.csv",
+        )
+
+    return subject
+
+
+def to_sorted_file(task: Task, workers: int = 2) -> Ours:
+    """``mrcore sort``, with the flags of GNU sort."""
+
+    def subject(mrcore: str, source: Path) -> Subject:
+        words = [*task.verb, f"--parallel={workers}", "-o"]
+        return Subject(
+            " ".join(["mrcore", *words, "FILE"]),
+            lambda output: [mrcore, *words, str(output), str(source)],
+            source,
+            task.read,
+            is_watched=task.is_watched,
         )
 
     return subject

@@ -169,3 +169,14 @@ def test_without_peers_nothing_is_timed_and_what_installs_them_is_said(tmp_path:
     assert "chdb (pip install '.[bench]' in the clone); polars (pip install '.[bench]' in the clone)" in done.stderr
     assert "--alone" in done.stderr
     assert os.listdir(tmp_path) == ["python"]
+
+
+@pytest.mark.slow
+def test_scaling_reports_the_tasks_and_the_share_of_the_driver(tmp_path: Path) -> None:
+    command = [sys.executable, PEERS / "scaling.py", "distinct", "--mib", "24", "--workers", "2", "--runs", "1"]
+    done = subprocess.run([*command, "--work", tmp_path], capture_output=True, text=True, check=True)
+    name, mib, workers, phases, _, cpu_s, driver_cpu_s, *_ = done.stdout.splitlines()[-1].strip("| ").split(" | ")
+    assert (name, mib, workers) == ("distinct", "24", "2")
+    assert [phase.split()[0] for phase in phases.split(", ")][:2] == ["map", "reduce"]
+    assert 0 < float(driver_cpu_s) < float(cpu_s), "the total includes the workers"
+    assert os.listdir(tmp_path) == []

@@ -1,0 +1,181 @@
+#!/usr/bin/env python3
+"""Estimates how jobs scale on a machine with few cores, from counts of tasks and from processor time.
+
+    scaling.py [WORKLOAD...] --mib 100,1000 --workers 2,64
+
+Prints a row for each workload, input size and number of workers. The serial share is the processor time of the driver
+plus the duration of every phase that has one task, divided by the processor time of all processes. Inputs come from the
+generators of the corpora. The exit status is 1 if a job fails or its output depends on the number of workers.
+"""
+
+import argparse
+import ctypes
+import json
+import os
+import resource
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import answers
+import machine
+from alone import MIB, python_of
+from bench import print_header, print_row
+from measure import HERE, compile_c, environment, warm
+from run import default_mrcore
+from subjects import GROUP
+
+PR_SET_CHILD_SUBREAPER = 36
+CSV_ROW_BYTES = 20.16  # the mean of rows.c
+
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    generator: str  # in benchmarks/corpora
+    seed: int  # that of its corpora
+    command: Callable[[str, Path, str], list[str | Path]]  # of the program, the input and the number of workers
+    output: str = "output"
+
+
+@dataclass(frozen=True, slots=True)
+class Profile:
+    """What one run took."""
+
+    seconds: float
+    cpu_s: float
+    driver_cpu_s: float
+    one_task_phases_s: float
+    phases: list[tuple[str, int]]  # names, and numbers of tasks
+    digest: str
+
+
+def count_words(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [mrcore, "wordcount", source, "-j", workers, "-o", "output"]
+
+
+def sort_lines(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [mrcore, "sort", source, f"--parallel={workers}", "-o", "output"]
+
+
+def group_rows(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [mrcore, *GROUP, source, "-j", workers, "-o", "output.csv"]
+
+
+def sort_rows(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [python_of(mrcore), HERE / "ask_mrcore.py", "rows", "sort", "output.csv", workers, f"rows={source}"]
+
+
+WORKLOADS = {
+    "zipf": Workload("zipf", 1, count_words),
+    "distinct": Workload("distinct", 3, count_words),
+    "sort": Workload("lines", 9, sort_lines),
+    "groups": Workload("rows", 6, group_rows, "output.csv"),
+    "sort_by": Workload("rows", 6, sort_rows, "output.csv"),
+}
+
+
+def main() -> int:
+    options = parse_options()
+    # Workers that outlive the driver become children of this process, so that their processor time counts.
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    print(f"- machine: {machine.describe()}\n")
+    print_header(
+        "workload", "MiB", "workers", "tasks by phase", "seconds", "CPU s", "driver, CPU s", "phases of one task, s",
+        "serial share", "CPU / that of the first workers", "seconds / those of the first size",
+    )  # fmt: skip
+    differ = [name for name in options.workloads or WORKLOADS if not play(name, options)]
+    if differ:
+        print(f"scaling.py: the output depends on the number of workers: {', '.join(differ)}", file=sys.stderr)
+    return int(bool(differ))
+
+
+def parse_options() -> argparse.Namespace:
+    def numbers(text: str) -> list[int]:
+        return [int(word) for word in text.split(",")]
+
+    parser = argparse.ArgumentParser(description="Count tasks and processor time by input size and workers.")
+    add = parser.add_argument
+    add("workloads", nargs="*", metavar="WORKLOAD", help=f"{', '.join(WORKLOADS)} (all)")
+    add("--mib", type=numbers, metavar="LIST", default="1024", help="input sizes (%(default)s)")
+    add("--workers", type=numbers, metavar="LIST", default="2,64", help="(%(default)s)")
+    add("--runs", type=int, metavar="N", default=3, help="a row shows the run of median time (%(default)s)")
+    add("--work", type=Path, metavar="DIR", help="for inputs and outputs (the temporary directory)")
+    add("--mrcore", type=os.path.abspath, metavar="PATH", default=default_mrcore(), help="the program (%(default)s)")
+    options = parser.parse_args()
+    if unknown := sorted({*options.workloads} - {*WORKLOADS}):
+        parser.error(f"no workload is called {', '.join(unknown)}")
+    return options
+
+
+def play(name: str, options: argparse.Namespace) -> bool:
+    """Prints the rows of a workload. Returns whether each input gave the same output with all numbers of workers."""
+    workload, found = WORKLOADS[name], dict[tuple[int, int], Profile]()
+    for mib in options.mib:
+        with tempfile.TemporaryDirectory(prefix="mrcore-scaling-", dir=options.work) as work:
+            source = generate(workload, mib, Path(work).resolve())
+            for workers in options.workers:
+                runs = [profile(workload, options.mrcore, source, workers) for _ in range(options.runs)]
+                run = found[mib, workers] = sorted(runs, key=lambda run: run.seconds)[len(runs) // 2]
+                print_row(
+                    name, f"{mib}", f"{workers}", ", ".join(f"{phase} {tasks}" for phase, tasks in run.phases),
+                    *(f"{value:.2f}" for value in (run.seconds, run.cpu_s, run.driver_cpu_s, run.one_task_phases_s)),
+                    f"{(run.driver_cpu_s + run.one_task_phases_s) / run.cpu_s:.1%}",
+                    f"{run.cpu_s / found[mib, options.workers[0]].cpu_s:.2f}",
+                    f"{run.seconds / found[options.mib[0], workers].seconds:.2f}",
+                )  # fmt: skip
+    return all(run.digest == found[mib, options.workers[0]].digest for (mib, _), run in found.items())
+
+
+def generate(workload: Workload, mib: int, work: Path) -> Path:
+    program, is_csv = work / workload.generator, workload.generator == "rows"
+    compile_c(program, HERE.parent / "corpora" / f"{workload.generator}.c")
+    size = ["csv", f"{mib * MIB / CSV_ROW_BYTES:.0f}"] if is_csv else [f"{mib * MIB}"]
+    source = work / ("input.csv" if is_csv else "input.txt")
+    with source.open("wb") as out:
+        subprocess.run([program, *size, str(workload.seed)], stdout=out, check=True)
+    return source
+
+
+def profile(workload: Workload, mrcore: str, source: Path, workers: int) -> Profile:
+    os.sync()
+    warm(source)
+    with tempfile.TemporaryDirectory(dir=source.parent) as name:
+        folder, command = Path(name), workload.command(mrcore, source, str(workers))
+        before_s, start = children_cpu_s(), time.perf_counter()
+        with subprocess.Popen(command, cwd=folder, env=environment(folder) | {"XDG_STATE_HOME": name}) as driver:
+            os.waitid(os.P_PID, driver.pid, os.WEXITED | os.WNOWAIT)  # leaves its times in /proc
+            seconds = time.perf_counter() - start
+            user, system = Path(f"/proc/{driver.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+        if driver.returncode:
+            raise SystemExit(f"scaling.py: exit status {driver.returncode}: {' '.join(map(str, command))}")
+        with suppress(ChildProcessError):
+            while True:
+                os.wait()
+        driver_cpu_s = (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+        digest = answers.read_bytes(folder, folder / workload.output, source).hash_sum
+        return Profile(seconds, children_cpu_s() - before_s, driver_cpu_s, *read_phases(folder), digest)
+
+
+def children_cpu_s() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def read_phases(state: Path) -> tuple[float, list[tuple[str, int]]]:
+    """From the job history: how long the phases of one task ran, without their syncs, and all phases."""
+    files = state.glob("mrcore/jobs/*/events.jsonl")
+    events = [json.loads(line) for file in files for line in file.read_text().splitlines()]
+    phases = [event for event in events if event["event"] == "phase"]
+    serial = tuple(f"{phase['step']}.{phase['stage']}." for phase in phases if phase["tasks"] == 1)
+    ends = [event for event in events if event["event"] == "end" and event["attempt"].startswith(serial)]
+    serial_ns = sum(end - start for event in ends for name, start, end in event.get("spans", ()) if name == "run")
+    return serial_ns / 1e9, [(phase["name"], phase["tasks"]) for phase in phases]
+
+
+if __name__ == "__main__":
+    sys.exit(main())
