@@ -9,7 +9,6 @@ from collections.abc import Mapping
 import msgspec
 from xxhash import xxh3_64_intdigest
 
-from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
@@ -340,6 +339,8 @@ def take_step(known: dict[str, Column], step: RowStep) -> None:
 
 def columns_made(known: Mapping[str, Column], made: Iterable[tuple[str, Expression]]) -> list[Column]:
     """Returns the columns that named expressions make of others. Errors are those of :func:`columns_after`."""
+    from mrcore.engine.expr.expression_types import type_of
+
     types = TypesOf(known)
     return [
         msgspec.structs.replace(old, name=name, path=old.path or (old.name,))
@@ -370,6 +371,8 @@ def check_condition(condition: Expression, types: Mapping[str, str]) -> None:
     Raises:
         UsageError: it is none.
     """
+    from mrcore.engine.expr.expression_types import type_of
+
     if (found := type_of(condition, types)) not in ("bool", "null"):
         raise UsageError(f"where({show(condition)}): the condition is {found}, not bool: use a comparison")
 

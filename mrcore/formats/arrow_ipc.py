@@ -20,8 +20,8 @@ import os
 import struct
 from typing import Any
 
-from mrcore.formats.parquet import BATCH_ROWS, MEMORY, RowGroup, TableFile
-from mrcore.formats.registry import has_trailer
+from mrcore.formats.parquet import BATCH_ROWS, RowGroup, TableFile
+from mrcore.formats.registry import ARROW_MEMORY, has_trailer
 from mrcore.formats.table_writer import TableWriter
 
 TYPE_CHECKING = False
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 MAGIC = b"ARROW1"
 STREAM = b"\xff\xff\xff\xff"  # with which a stream begins
-MAP_BYTES = MEMORY // 3  # a larger file is mapped, because a record batch may be as large as the file
+MAP_BYTES = ARROW_MEMORY // 3  # a larger file is mapped, because a record batch may be as large as the file
 _BLOCK = struct.Struct("<qi4xq")
 
 

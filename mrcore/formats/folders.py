@@ -7,7 +7,6 @@ string none: ``country=``. Hive, Polars and DuckDB read and write such folders.
 from __future__ import annotations
 
 import re
-import urllib.parse
 from typing import Any
 
 from mrcore.errors import UsageError
@@ -61,6 +60,8 @@ def columns_in(folders: Iterable[bytes]) -> dict[str, str | None]:
 
 def _unescaped(text: str) -> str:
     """Undoes percent escapes. A text whose escapes are not those of UTF-8 stays as it is, so that no two are merged."""
+    import urllib.parse
+
     try:
         return urllib.parse.unquote(text, errors="strict")
     except UnicodeDecodeError:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.formats.table_writer import TableWriter
 
+ARROW_MEMORY = 96 << 20  # bytes that pyarrow takes with its buffers, for row groups of the usual size
 FORMATS: dict[str, FileFormat] = {}
 COLUMNAR: dict[str, FileFormat] = {}
 SUFFIXES: dict[bytes, str] = {}  # to the names of formats

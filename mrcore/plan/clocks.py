@@ -10,7 +10,6 @@ from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import TIMES
 from mrcore.engine.rows.untimed import PARSED
 from mrcore.errors import UsageError
-from mrcore.plan.functions.window_functions import visible
 from mrcore.plan.nodes import (
     Apply,
     Batches,
@@ -32,6 +31,8 @@ from mrcore.plan.properties import columns_of
 
 def leave_out_repeats(plan: Node) -> Node:
     """Returns a plan in which events that come again are left out where no window follows, too."""
+    from mrcore.plan.functions.window_functions import visible
+
 
     def change(node: Node) -> Node:
         if not isinstance(node, EventTime) or not node.clock.ids:

@@ -21,7 +21,6 @@ from mrcore.executors.job_events import Planned
 from mrcore.formats.growing import IncompleteLineError, Snapshots
 from mrcore.formats.inputs import Found
 from mrcore.notes import note
-from mrcore.plan.functions.native_lines import OTHER_ENCODING
 from mrcore.plan.physical.describe import describe, describe_folders
 from mrcore.plan.physical.sizing import LEGACY, size_graph
 from mrcore.plan.physical.stages import Files, Runs, Shuffled, Stored, Text
@@ -34,7 +33,6 @@ from mrcore.runtime.sinks.separation import check_apart
 from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
 from mrcore.runtime.sinks.skipped_file import SkippedFile
 from mrcore.runtime.skipped import read_skipped, skipped_of
-from mrcore.runtime.stages.group_stages import GroupStages
 from mrcore.runtime.stages.native_stages import NativeStages
 from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -48,6 +46,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.finished import Finished
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.stages.group_stages import GroupStages
     from mrcore.runtime.stages.python_stages import PythonStages
 
 PATHS_TOLD = 5  # input paths that the history names
@@ -254,6 +253,8 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
 
 def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRecordError | None:
     """Returns the error with file and byte, if native code read text that is not in its encoding; None for others."""
+    from mrcore.plan.functions.native_lines import OTHER_ENCODING
+
     for (index, number), splits in sizing.splits.items():
         text = graph.stages[index].sources[number].read
         if not isinstance(text, Text) or not str(error).startswith(f"not {text.encoding}: "):
@@ -294,7 +295,11 @@ class _Driver:
         self.steps.clock.lap("plan")
         if self._execution.is_resumed:
             self.steps.read = self._read_later()
-        native, groups = NativeStages(self.steps), GroupStages(self.steps)
+        native, groups = NativeStages(self.steps), None
+        if any(stage.grouping is not None for stage in stages):
+            from mrcore.runtime.stages.group_stages import GroupStages
+
+            groups = GroupStages(self.steps)
         for index, stage in enumerate(stages):
             self.parts.append(self._runner(stage, native, groups, python).run(index))
             self.steps.left.let_go(index)
@@ -304,9 +309,9 @@ class _Driver:
 
     @staticmethod
     def _runner(
-        stage: Stage, native: NativeStages, groups: GroupStages, python: PythonStages | None
+        stage: Stage, native: NativeStages, groups: GroupStages | None, python: PythonStages | None
     ) -> NativeStages | GroupStages | PythonStages:
-        if stage.grouping is not None:
+        if stage.grouping is not None and groups is not None:
             return groups
         return native if stage.is_native or python is None else python
 

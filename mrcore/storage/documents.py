@@ -10,7 +10,6 @@ from __future__ import annotations
 from xxhash import xxh3_64
 
 from mrcore.errors import CorruptionError, shown
-from mrcore.kernels.postings import escape_path
 from mrcore.storage.files import reading, writing
 from mrcore.storage.ownership import own_opener
 
@@ -21,6 +20,8 @@ if TYPE_CHECKING:
 
 def write_documents(path: bytes, names: Iterable[bytes]) -> None:
     """Writes the names in the order of their numbers, each escaped and with an LF after it, and then a checksum."""
+    from mrcore.kernels.postings import escape_path
+
     check = xxh3_64()
     with writing(path), open(path, "xb") as file:
         for name in names:

@@ -18,7 +18,6 @@ from typing import NamedTuple
 
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, shown
 from mrcore.kernels.process import file_status
-from mrcore.storage.history_files import service_folder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,6 +42,8 @@ class Submitter(NamedTuple):
 
 def act_for(who: Submitter) -> None:
     """Makes the outputs of this process and its children those of a submitter."""
+    from mrcore.storage.history_files import service_folder
+
     os.environ[SUBMITTER_VARIABLE] = json.dumps([os.fsdecode(service_folder()), *who])
 
 

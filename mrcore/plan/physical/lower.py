@@ -18,7 +18,6 @@ from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, Csv
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
-from mrcore.plan.physical.bucket_steps import with_buckets
 from mrcore.plan.physical.grouped_stages import group_where_made
 from mrcore.plan.physical.orders import SHUFFLES, below_clocks, in_order, part_orders
 from mrcore.plan.physical.session_stages import find_sessions
@@ -421,6 +420,8 @@ def _is_nested(stage: OpenStage) -> bool:
 
 def _grouped(node: nodes.GroupBy, stage: OpenStage) -> OpenStage:
     """Returns the stage that aggregates rows from files or an earlier stage, with projection pushdown."""
+    from mrcore.plan.physical.bucket_steps import with_buckets
+
     (source,) = stage.sources
     read = source.read
     assert isinstance(read, Rows | LeftRows)

@@ -20,10 +20,10 @@ from mrcore.engine.text import combiner
 from mrcore.engine.text.keys import is_plain
 from mrcore.engine.text.map_task import EXPANDED_BYTES
 from mrcore.errors import BudgetError, UsageError, shown
-from mrcore.formats import parquet
 from mrcore.formats.compressed import large_window
 from mrcore.formats.decompression import window_error
 from mrcore.formats.inputs import Input
+from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Columnar
 from mrcore.plan.key_checks import check_keys
 from mrcore.plan.nodes import Counting, Postings
@@ -331,10 +331,10 @@ def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, pa
 def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
     """Returns the bytes that the libraries take which read or write the files of a stage."""
     lines = graph.stages[index].lines
-    most = parquet.MEMORY if lines is not None and lines.table else 0
+    most = ARROW_MEMORY if lines is not None and lines.table else 0
     for number, source in enumerate(graph.stages[index].sources):
         if isinstance(source.read, Files) and isinstance(source.read.form, Columnar):
-            most = max(most, parquet.MEMORY)
+            most = max(most, ARROW_MEMORY)
         elif isinstance(source.read, Files):
             held = max(map(unpacking.held, sizing.splits[index, number].packings), default=0)
             if source.read.form is not None and held > 32 * config.MIB:

@@ -7,21 +7,17 @@ and after it.
 from __future__ import annotations
 
 from mrcore.formats.registry import COLUMNAR
+from mrcore.plan import nodes
 from mrcore.plan.nodes import Write, rebuild, walk
-from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
-from mrcore.plan.rewrite.build_sides import choose_build_sides
 from mrcore.plan.rewrite.caches import use_caches
-from mrcore.plan.rewrite.column_values import group_values
-from mrcore.plan.rewrite.early_conditions import place_conditions
-from mrcore.plan.rewrite.json_columns import key_json_values
-from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
-from mrcore.plan.rewrite.row_counts import count_rows
 from mrcore.plan.rewrite.rules import RULES, forget_times, share
-from mrcore.plan.rewrite.wanted_columns import leave_out_columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
+
+_TEXT_NODES = nodes.Scan | nodes.Tokens | nodes.Group | nodes.Distinct | nodes.Sort | nodes.End
+"""No rule on rows changes a plan of these nodes alone, so such a plan does not load those rules."""
 
 
 def prepare(plan: Node, memory: int | None = None, workers: int | None = None) -> Node:
@@ -34,9 +30,27 @@ def prepare(plan: Node, memory: int | None = None, workers: int | None = None) -
         memory, workers: bytes and processes that the user allows the job; None: the user did not say.
     """
     plan = keep_types(plan)
+    if not all(isinstance(node, _TEXT_NODES) for node in walk(plan)):
+        plan = _prepare_rows(plan, memory, workers)
+    return rewrite(use_caches(plan))
+
+
+def _prepare_rows(plan: Node, memory: int | None, workers: int | None) -> Node:
+    from mrcore.plan.rewrite.column_values import group_values
+    from mrcore.plan.rewrite.early_conditions import place_conditions
+    from mrcore.plan.rewrite.json_columns import key_json_values
+    from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
+    from mrcore.plan.rewrite.row_counts import count_rows
+    from mrcore.plan.rewrite.wanted_columns import leave_out_columns
+
     plan = place_conditions(type_expressions(key_json_values(group_values(forget_times(plan)))))
     plan = state_columns(leave_out_columns(count_rows(plan)))
-    return rewrite(use_caches(choose_build_sides(choose_broadcast_joins(plan, memory, workers))))
+    if not any(isinstance(node, nodes.Join) for node in walk(plan)):
+        return plan
+    from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
+    from mrcore.plan.rewrite.build_sides import choose_build_sides
+
+    return choose_build_sides(choose_broadcast_joins(plan, memory, workers))
 
 
 def keep_types(plan: Node) -> Node:

@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore import resources
 from mrcore.engine.expr.expressions import is_native
-from mrcore.formats import parquet
+from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.kernels.lookup import HOWS
 from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, Write, cached_in_nodes, walk
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
@@ -39,7 +39,7 @@ def choose_broadcast_joins(plan: Node, memory: int | None = None, workers: int |
         return plan
     most = BROADCAST_BYTES if memory is None else min(BROADCAST_BYTES, memory // MEMORY_SHARE)
     tasks, budget = resources.cores() if workers is None else workers, memory or resources.available_memory() // 2
-    table = min(TABLE_BYTES, max(0, budget // max(1, tasks) - parquet.MEMORY) // TABLE_SHARE)
+    table = min(TABLE_BYTES, max(0, budget // max(1, tasks) - ARROW_MEMORY) // TABLE_SHARE)
     limits, in_tables = _limits(nodes, most, WRITTEN_BYTES), _limits(nodes, table, 0)
     made: dict[bytes, Node] = {}
     for node in nodes:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.row_spec import TypesOf
 from mrcore.plan.nodes import Best, Cache, Checkpoint, Collect, GroupBy, Join, Node, Order, Select, Where, rebuild, walk
 from mrcore.plan.properties import columns_of, fields_of, has_all_columns, schema_of
@@ -51,6 +50,8 @@ def type_expressions(plan: Node) -> Node:
 
 
 def _typed_step(node: Node) -> Node:
+    from mrcore.engine.expr.expression_types import typed
+
     if not isinstance(node, Where | Select) or (known := schema_of(node.input)) is None:
         return node
     types = TypesOf(known)
@@ -60,4 +61,6 @@ def _typed_step(node: Node) -> Node:
 
 
 def _typed(columns: tuple[tuple[str, Expression], ...], types: Mapping[str, str]) -> tuple[tuple[str, Expression], ...]:
+    from mrcore.engine.expr.expression_types import typed
+
     return tuple([(name, typed(one, types)) for name, one in columns])

@@ -7,7 +7,6 @@ import msgspec
 from mrcore.engine import row_spec
 from mrcore.engine.row_spec import RowStep
 from mrcore.plan import nodes
-from mrcore.plan.clocks import leave_out_repeats
 from mrcore.plan.nodes import Node, walk
 from mrcore.plan.properties import maker_of, partitioned_by
 from mrcore.plan.rewrite.limits import push_limit
@@ -19,6 +18,8 @@ def forget_times(plan: Node) -> Node:
     """Removes what means nothing without windows or a stream: when rows happened, and how often changes come."""
     if not any(isinstance(node, nodes.EventTime | nodes.Changes) for node in walk(plan)):
         return plan
+    from mrcore.plan.clocks import leave_out_repeats
+
     plan = leave_out_repeats(plan)
     return nodes.rebuild(plan, lambda node: node.input if isinstance(node, nodes.EventTime | nodes.Changes) else node)
 

@@ -11,10 +11,8 @@ import os
 
 from mrcore.errors import UsageError, shown
 from mrcore.plan.options import ClusterPlace
-from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.single import Unresumed
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
-from mrcore.storage.output_guard import claim_dataset
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.workdir import WorkDir, temporary
 
@@ -65,6 +63,7 @@ class DatasetSink(Unresumed):
         """Claims the name, before the job works for nothing; see :class:`mrcore.runtime.sinks.base.Sink`."""
         from mrcore.distributed.datasets.dataset_writer import DatasetWriter
         from mrcore.distributed.driver.cluster_place import cluster_at
+        from mrcore.storage.output_guard import claim_dataset
 
         place = self.cluster
         if not isinstance(place, ClusterPlace):
@@ -116,6 +115,8 @@ class DatasetSink(Unresumed):
         self._writer.write(self._sources(), is_trial=True)
 
     def _sources(self) -> list[PartSource]:
+        from mrcore.runtime.sinks.part_names import with_names
+
         return [self._source(name, part) for name, part in with_names(self._parts, self.ending)]
 
     def _source(self, name: str, part: TaskResult) -> PartSource:

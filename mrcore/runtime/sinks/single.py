@@ -18,7 +18,6 @@ from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.files import is_file_locked, publish, sync_directory, write_error, writing
 from mrcore.storage.locks import lock_file, try_lock
-from mrcore.storage.output_guard import check_output, claim_output, job_is_running
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.work_files import foreign
@@ -83,6 +82,8 @@ class FileSink(Unresumed):
 
     def open(self, tmp: bytes) -> WorkDir:
         """Makes a hidden file beside the target, and locks it; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        from mrcore.storage.output_guard import claim_output
+
         self._check_target()
         with writing(self.path):
             self._fd = self._make()
@@ -104,6 +105,8 @@ class FileSink(Unresumed):
         return regular_file(self.path)
 
     def _check_target(self) -> None:
+        from mrcore.storage.output_guard import check_output
+
         words = self.spelling
         check_output(self.path)
         if os.path.isdir(self.path):
@@ -146,6 +149,8 @@ class FileSink(Unresumed):
             os.close(left)
 
     def _taken(self) -> OutputExistsError:
+        from mrcore.storage.output_guard import job_is_running
+
         return job_is_running(self.path, self.spelling.output, self.spelling.overwrite)
 
     def take(self, part: TaskResult) -> None:

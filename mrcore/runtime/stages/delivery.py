@@ -7,7 +7,6 @@ import itertools
 from typing import Any
 
 from mrcore.formats.text_encoder import TextEncoder
-from mrcore.plan.functions.native_lines import read_lines, reader_of
 from mrcore.plan.physical.stages import Elements, Lines, Number, Top
 from mrcore.runtime.stages.left_parts import remove_file
 
@@ -56,6 +55,8 @@ class Delivery:
             sink.ending = stage.lines.ending
         self._parse: Callable[[bytes], Any] | None = None
         if stage.is_native and isinstance(emit, Elements):
+            from mrcore.plan.functions.native_lines import reader_of
+
             self._parse = reader_of(stage)
 
     @property
@@ -162,6 +163,8 @@ class Delivery:
             self.bytes = self.file.size
 
     def _keep(self, lines: Any) -> None:
+        from mrcore.plan.functions.native_lines import read_lines
+
         assert self._parse is not None
         more = None if self.limit is None else max(0, self.limit - len(self.elements))
         self.elements += read_lines(self._parse, itertools.islice(lines, more))
