@@ -62,7 +62,7 @@ def _needs(spec: TaskSpec) -> Iterator[Need]:
         yield from map(Need, spec.target.known)
     source = spec.source
     if isinstance(source, RunSource):
-        partition = WHOLE if source.whole else spec.task
+        partition = WHOLE if source.whole else spec.partition
         yield from (Need(name, partition) for name in (*source.names, *source.behind))
     elif isinstance(source, ElementSource):
         yield from (Need(one.name, one.partition) for one in source.segments)

@@ -128,6 +128,26 @@ class ElementSource(msgspec.Struct, frozen=True, array_like=True, tag="elements"
     segments: tuple[Elements, ...]
 
 
+class KeyRange(msgspec.Struct, frozen=True, array_like=True):
+    """The keys of a partition from ``start`` up to, but not including, ``stop``; None: there is no upper bound."""
+
+    partition: int
+    start: bytes = b""
+    stop: bytes | None = None
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether it has all keys of the partition."""
+        return not self.start and self.stop is None
+
+
+NO_KEYS = KeyRange(0, b"", b"")
+"""The range of an idle reduce task. The number of tasks is fixed before it is known how many the data needs."""
+
+KeySample = tuple[int, bytes, int]
+"""The partition and key of a sampled record of a run file, and the bytes of records that it represents."""
+
+
 class RunSource(msgspec.Struct, frozen=True, array_like=True, tag="runs"):
     """The partition with the task's number, from every run file that the step's map tasks wrote."""
 
@@ -135,6 +155,7 @@ class RunSource(msgspec.Struct, frozen=True, array_like=True, tag="runs"):
     names: tuple[bytes, ...] = ()  # further run files in the job's folder, which come before those of the map tasks
     behind: tuple[bytes, ...] = ()  # others, which come after those
     whole: int = 0  # number of partitions, if a single task reads them all; 0: each task reads its own
+    keys: KeyRange | None = None  # what the task reads instead of the partition with its number
 
 
 class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
@@ -227,12 +248,14 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
         sample_splitters_online: the task chooses up to ``partitions`` ranges from its first keys, because nothing is
             known of a stream before it is read.
         known: run files of the other side of a join. Rows whose keys are in none of them need not be written.
+        samples: the task indexes the file and samples at least so many keys, so that reduce tasks can read key ranges.
     """
 
     partitions: int
     splitters: tuple[bytes, ...] | None = None
     sample_splitters_online: bool = False
     known: tuple[bytes, ...] = ()
+    samples: int = 0
 
 
 class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
@@ -305,6 +328,16 @@ class TaskSpec(msgspec.Struct, frozen=True):
         return self.source.spans if isinstance(self.source, TextSource | RowSource) else ()
 
     @property
+    def keys(self) -> KeyRange | None:
+        """The key range that a reduce task reads; None if it reads the partition with its number, or is a map task."""
+        return self.source.keys if isinstance(self.source, RunSource) else None
+
+    @property
+    def partition(self) -> int:
+        """The partition that a reduce task reads."""
+        return self.task if self.keys is None else self.keys.partition
+
+    @property
     def code(self) -> Code | None:
         """The users' functions that the task calls; None if it calls none."""
         return self.operator.code if isinstance(self.operator, CallFunctions) else None
@@ -339,6 +372,8 @@ class TaskResult(msgspec.Struct, frozen=True):
     pruned: int = 0  # row groups that it did not read, because no row in them could be wanted
     raw_bytes: int = 0  # bytes of shuffled pairs before they were compressed
     findings: tuple[Finding, ...] = ()  # what the user is told about the data that it read
+    samples: tuple[KeySample, ...] | None = None  # of its run file, if that has indexes
+    keys: KeyRange | None = None  # as in its spec
 
 
 def encode_spec(spec: TaskSpec) -> bytes:

@@ -8,7 +8,17 @@ import importlib
 import msgspec
 
 from mrcore.engine.skipped_rows import SkipLog
-from mrcore.engine.spec import CallFunctions, CopyText, CountKeys, FindSessions, GroupRows, IndexKeys, RunSource
+from mrcore.engine.spec import (
+    NO_KEYS,
+    CallFunctions,
+    CopyText,
+    CountKeys,
+    FindSessions,
+    GroupRows,
+    IndexKeys,
+    RunSource,
+    TaskResult,
+)
 from mrcore.engine.text import map_task, reduce_task  # noqa: F401
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
@@ -19,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.spec import TaskResult, TaskSpec
+    from mrcore.engine.spec import TaskSpec
 
 RUNNERS: dict[tuple[object, ...], str] = {
     ("map", CountKeys): "mrcore.engine.text.map_task.run_map",
@@ -47,13 +57,15 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     On any error the attempt's file is removed. The error is an :class:`~mrcore.errors.MrcoreError`, unless it comes
     from a defect in mrcore.
     """
+    if spec.keys == NO_KEYS:
+        return TaskResult(spec.task, env.output, 0, 0, 0, 0, keys=NO_KEYS)
     if env.disk is not None:
         env.disk.begin()
     env.left_out = SkipLog()
     try:
         with Findings() as findings:
             result = _runner_of(spec)(spec, env)
-        return msgspec.structs.replace(result, left_out=env.left_out.report(), findings=findings.take())
+        return msgspec.structs.replace(result, left_out=env.left_out.report(), findings=findings.take(), keys=spec.keys)
     except MemoryError as error:
         raise BudgetError(f"out of memory: {_phase_of(spec)} task {spec.task}: lower --memory or -j") from error
     except OSError as error:

@@ -185,6 +185,36 @@ def first_key(const uint8_t[::1] block not None):
     return (<const char *>found)[:size]
 
 
+def key_at(const uint8_t[::1] block not None, size_t offset, size_t size_max):
+    """Returns up to ``size_max`` bytes of the key of the record that contains a byte of a block of bytes records.
+
+    Raises:
+        CorruptionError: the block does not parse, or has no such byte.
+    """
+    cdef const uint8_t *begin = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = begin + block.shape[0]
+    cdef const uint8_t *at = begin
+    cdef const uint8_t *found
+    cdef const uint8_t *value
+    cdef size_t size, value_size
+    while at != NULL and at < end:
+        at = _c.mr_record_decode_bytes(at, end, &found, &size, &value, &value_size)
+        if at != NULL and <size_t>(at - begin) > offset:
+            return (<const char *>found)[:min(size, size_max)]
+    raise CorruptionError(f"a block has no record at byte {offset}")
+
+
+def first_columns(bytes key not None, size_t columns):
+    """Returns the first columns of a key of ``csrc/mr_ordered.h``; all of the key if it ends among them."""
+    cdef const uint8_t *begin = key
+    cdef const uint8_t *at = begin
+    for _ in range(columns):
+        at = _c.mr_ordered_skip(at, begin + len(key))
+        if at == NULL:
+            return key
+    return key[:at - begin]
+
+
 def find_key(const uint8_t[::1] block not None, bytes key not None):
     """Returns the offset of the first record of a sorted block whose key is not before ``key``; else the size.
 

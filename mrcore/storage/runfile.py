@@ -6,17 +6,20 @@ has a worked example.
 
 Grammar, all integers little-endian::
 
-    file     := head block* footer trailer
+    file     := head (block+ index?)* footer trailer
     head     := "mrcrun" version:u16 kind:u64
-    version  := 3; version 2 has no kind 3, and is read, too
+    version  := 3 | 4 (each segment ends with an index); version 2 has no kind 3, and is read, too
     kind     := 0 (values are sums) | 1 (values are postings) | 2 (values are byte strings)
               | 3 (values are states of aggregates)
     block    := raw_size:u64 stored_size:u64 check:u64 stored
                 stored is LZ4-compressed when stored_size < raw_size, else as it is;
                 check is XXH3-64 of the two sizes and of stored
+    index    := block size:u64
+                the block is not compressed, and has size bytes. It has a record of kind 0 for each block of the
+                segment: the first key, truncated to 256 bytes, and the offset of the block in the segment
     footer   := segment*, by partition, those of one partition in the order of their runs
     segment  := partition:u64 offset:u64 size:u64 records:u64 raw_bytes:u64 block_max:u64 check:u64
-                its blocks stand one after the other in [offset, offset + size); block_max is the
+                its blocks, then its index, fill [offset, offset + size); block_max is the
                 largest raw_size; check is XXH3-64 of the six numbers
     trailer  := footer_offset:u64 segments:u64 partitions:u64 check:u64 "mrcend" version
                 check is XXH3-64 of the head and of the three numbers
@@ -33,11 +36,13 @@ import contextlib
 import os
 import struct
 from bisect import bisect_left
+from typing import NamedTuple
 
 import lz4.block
 from xxhash import xxh3_64, xxh3_64_intdigest
 
 from mrcore.errors import CorruptionError, shown
+from mrcore.kernels.merge import decode
 from mrcore.kernels.process import start_writeback
 from mrcore.storage.files import WRITEBACK_BYTES, open_apart, reading, sync_output, write_error, writing
 from mrcore.storage.ownership import open_own_file
@@ -50,9 +55,10 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.run_index import RunIndexer
 
 BLOCK_SIZE = 64 << 10  # intended raw bytes of a block; LZ4's window is as large
-VERSION, READABLE = 3, (2, 3)
+VERSION, VERSION_INDEXED, READABLE = 3, 4, (2, 3, 4)
 KINDS = ("sum", "posting", "values", "states")  # by their number in the file
 LZ4_ACCELERATION = 8  # on sorted words 970 MB/s and 80 % of the size, against 460 MB/s and 62 % at 1
 LZ4_RAW_MAX = 4 << 20  # a larger block is one giant record, whose compressed copy would need as much memory
@@ -68,6 +74,14 @@ _LZ4_RATIO_MAX = 255  # of the LZ4 block format: a length byte stands for at mos
 _WRITE_BUFFER = 128 << 10
 
 
+class Extent(NamedTuple):
+    """Consecutive blocks of a segment: bytes ``[start, stop)`` of the file."""
+
+    start: int
+    stop: int
+    blocks: int
+
+
 class RunWriter:
     """Writes a run file; a context manager.
 
@@ -77,11 +91,18 @@ class RunWriter:
         partitions: how many there are; those without a segment are empty.
         kind: one of :data:`KINDS`.
         disk: the budget from which the bytes of the file are taken.
+        samples, seed: with samples, the segments get indexes; see :class:`mrcore.storage.run_index.RunIndexer`.
     """
 
     def __init__(
-        self, path: bytes, partitions: int, *, kind: str = "sum", sync: bool = True, disk: DiskBudget | None = None
-    ) -> None:
+        self, path: bytes, partitions: int, *, kind: str = "sum", sync: bool = True, disk: DiskBudget | None = None,
+        samples: int = 0, seed: int = 0,
+    ) -> None:  # fmt: skip
+        self._indexer: RunIndexer | None = None
+        if samples:
+            from mrcore.storage import run_index
+
+            self._indexer = run_index.RunIndexer(samples, seed)
         self.path, self.partitions = path, partitions
         self._sync, self._disk = sync, disk
         self._check = xxh3_64()
@@ -93,7 +114,7 @@ class RunWriter:
             file = open(path, "xb", _WRITE_BUFFER, opener=open_apart)  # noqa: SIM115 - closed in __exit__
             self._file: BufferedWriter = file  # type: ignore[assignment]  # known for a literal buffer size only
         try:
-            self._head = _HEAD.pack(b"mrcrun", VERSION, KINDS.index(kind))
+            self._head = _HEAD.pack(b"mrcrun", VERSION_INDEXED if samples else VERSION, KINDS.index(kind))
             self._write(self._head)
         except BaseException:
             self._abandon()
@@ -128,11 +149,17 @@ class RunWriter:
     def end(self, partition: int, records: int) -> None:
         """Ends the run that was begun. Its blocks held this number of records."""
         if self._raw:
+            if self._indexer is not None:
+                index = self._indexer.end(partition)
+                self._store(len(index), index)
+                self._write(CHECK.pack(_BLOCK_HEAD + len(index)))
             size = self._at - self._start
             self._segments.append(Segment(partition, self._start, size, records, self._raw, self._largest))
 
     def block(self, block: memoryview | bytes) -> None:
         """Writes a block of the run that was begun: whole records, at least one."""
+        if self._indexer is not None:
+            self._indexer.add(block, self._at - self._start)
         self._raw += len(block)
         self._largest = max(self._largest, len(block))
         stored: bytes | memoryview = block
@@ -144,7 +171,10 @@ class RunWriter:
                 stored = packed
             elif 4 * len(block) >= BLOCK_SIZE:  # a small block says nothing about others
                 self._skip = TRY_EVERY
-        sizes = _SIZES.pack(len(block), len(stored))
+        self._store(len(block), stored)
+
+    def _store(self, raw_size: int, stored: memoryview | bytes) -> None:
+        sizes = _SIZES.pack(raw_size, len(stored))
         check = xxh3_64(sizes)
         check.update(stored)
         self._write(sizes + CHECK.pack(check.intdigest()))
@@ -169,6 +199,11 @@ class RunWriter:
     def raw_bytes(self) -> int:
         """How many bytes all blocks have before they are compressed."""
         return sum(segment.raw_bytes for segment in self._segments)
+
+    @property
+    def samples(self) -> tuple[tuple[int, bytes, int], ...] | None:
+        """See :attr:`mrcore.storage.run_index.RunIndexer.samples`; None if none were requested."""
+        return None if self._indexer is None else self._indexer.samples
 
     def _finish(self) -> None:
         segments = sorted(self._segments, key=lambda segment: segment.partition)
@@ -255,7 +290,7 @@ class RunReader:
             raise self.corrupt(0, "not a run file")
         self.version = struct.unpack_from("<H", head, 6)[0]
         if self.version not in READABLE:
-            raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 and 3")
+            raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 to 4")
         if self.size < _HEAD.size + _TRAILER.size or len(head) < _HEAD.size:
             raise self.corrupt(self.size, "the file ends inside its trailer")
         self.head, kind = head, _HEAD.unpack(head)[2]
@@ -325,9 +360,50 @@ class RunReader:
             raise self.corrupt(end, "bytes that belong to no segment")
         return found
 
-    def blocks(self, segment: Segment) -> Iterator[bytes | memoryview]:
-        """Yields the blocks of a segment, checked and decompressed. It holds none while it reads the next."""
-        at, end = segment.offset, segment.offset + segment.size
+    def find_blocks(self, segment: Segment, start: bytes, stop: bytes | None) -> Extent | None:
+        """Returns the blocks of an indexed segment that may have keys in ``[start, stop)``; None if none can.
+
+        Only the first of them may have smaller keys, and only the last one larger keys.
+
+        Args:
+            start, stop: no longer than the keys of an index; None: there is no upper bound.
+        """
+        if self.version != VERSION_INDEXED:
+            raise self.corrupt(6, f"version {self.version} has no indexes, which a range of keys needs")
+        end = self._blocks_end(segment)
+        data = self._read(end, segment.offset + segment.size - CHECK.size - end)
+        stored = memoryview(data)[_BLOCK_HEAD:]
+        index = decode(self._unpack(data[:_BLOCK_HEAD], stored, len(stored), end)) if stored else []
+        if not index or index[0][1]:
+            raise self.corrupt(end, "an index lacks the first block of its segment")
+        first = max(0, bisect_left(index, (start,)) - 1)
+        behind = len(index) if stop is None else bisect_left(index, (stop,))
+        if behind <= first:
+            return None
+        found = Extent(
+            segment.offset + index[first][1], segment.offset + index[behind][1] if behind < len(index) else end,
+            behind - first,
+        )  # fmt: skip
+        if not segment.offset <= found.start < found.stop <= end:
+            raise self.corrupt(end, "an index points outside its segment")
+        return found
+
+    def _blocks_end(self, segment: Segment) -> int:
+        """Returns the offset behind the last block of records in a segment."""
+        end = segment.offset + segment.size
+        if self.version != VERSION_INDEXED:
+            return end
+        size = int.from_bytes(self._read(end - CHECK.size, CHECK.size), "little")
+        if not _BLOCK_HEAD < size < segment.size - CHECK.size:
+            raise self.corrupt(end - CHECK.size, "an index does not fit into its segment")
+        return end - CHECK.size - size
+
+    def blocks(self, segment: Segment, extent: Extent | None = None) -> Iterator[bytes | memoryview]:
+        """Yields the blocks of a segment, or of an extent in it, checked and decompressed.
+
+        It holds none while it reads the next.
+        """
+        at, end = (segment.offset, self._blocks_end(segment)) if extent is None else extent[:2]
         left, largest = segment.raw_bytes, 0
         head = self._read(at, min(_BLOCK_HEAD, end - at))
         while at < end:
@@ -345,12 +421,12 @@ class RunReader:
             del data
             yield block
             del block
-        if left or largest != segment.block_max:
+        if extent is None and (left or largest != segment.block_max):
             raise self.corrupt(end, "the segment's sizes do not match its blocks")
 
     def block_sizes(self, segment: Segment) -> Iterator[tuple[int, int, int]]:
         """Yields offset, raw bytes and stored bytes of the blocks of a segment, without a look at what is stored."""
-        at, end = segment.offset, segment.offset + segment.size
+        at, end = segment.offset, self._blocks_end(segment)
         while at < end:
             head = self._read(at, min(_BLOCK_HEAD, end - at))
             if len(head) < _BLOCK_HEAD:

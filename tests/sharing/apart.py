@@ -93,8 +93,8 @@ class Apart(Inline):
         if isinstance(spec.source, RunSource):
             names = [os.path.basename(run) for run in runs]
             for name in names:
-                self._bring(name, spec.task, machine)
-            runs = tuple([there.run_file(name, spec.task) for name in names])
+                self._bring(name, spec.partition, machine)
+            runs = tuple([there.run_file(name, spec.partition) for name in names])
         with contextlib.closing(DiskBudget.create(os.path.join(machine, b"disk"), None, 0, replace=True)) as disk:
             there.disk = disk
             with _only_in(machine, os.path.dirname(self._folder)):

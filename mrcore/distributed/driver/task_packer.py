@@ -14,7 +14,7 @@ from mrcore.distributed.driver.submissions import Payload, TaskBlob
 from mrcore.distributed.sent_modules import modules_of
 from mrcore.distributed.sent_tasks import SentFile, SentInput, SentTask, Sheet, encode_sheet, encode_tasks
 from mrcore.engine.needs import inputs_of, needs_of
-from mrcore.engine.spec import encode_spec
+from mrcore.engine.spec import NO_KEYS, encode_spec
 from mrcore.formats.growing import FILES_MAX
 from mrcore.ids import parse_attempt
 from mrcore.scheduler.spec import StageSpec
@@ -97,8 +97,8 @@ class TaskPacker:
         )  # fmt: skip
         sheet_blob, sheet_path = self._write(encode_sheet(sheet))
         sent = [
-            SentTask((sheet_blob.name, sheet_blob.size), encode_spec(spec), runs, run_count, self._hedge)
-            for spec in specs
+            SentTask((sheet_blob.name, sheet_blob.size), encode_spec(spec), *merged, self._hedge)
+            for spec in specs for merged in [(None, 0) if spec.keys == NO_KEYS else (runs, run_count)]
         ]  # fmt: skip
         tasks_blob, tasks_path = self._write(encode_tasks(sent))
         paths = {sheet_blob.name: sheet_path, tasks_blob.name: tasks_path}

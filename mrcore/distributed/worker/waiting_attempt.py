@@ -70,6 +70,6 @@ class WaitingAttempt:
     def partition_of(self, output: AttemptId) -> int | None:
         """Returns which partition of an output it reads; WHOLE: all of it; None: it does not read the output."""
         if self.task.runs == (output.job, output.stage):
-            return self.spec.task
+            return self.spec.partition
         need = self.outputs.get(output.task_name.encode())
         return None if need is None else need.partition

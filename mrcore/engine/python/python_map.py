@@ -185,7 +185,10 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
         held += bounds.memory_bytes if bounds else 0
     scheme = scheme_of(task.program, target.partitions, spec.memory - held)
     store = env.take(PairStore, scheme)
-    with RunWriter(env.output, target.partitions, kind="values", sync=spec.sync, disk=env.disk) as run:
+    with RunWriter(
+        env.output, target.partitions, kind="values", sync=spec.sync, disk=env.disk, samples=target.samples,
+        seed=spec.task,
+    ) as run:  # fmt: skip
         collector = Collector(store, task.program, task.ctx, run, task.where)
         if isinstance(task.program.rows, RowPairing) and (rows := task.native_rows()):
             from mrcore.engine.rows.row_output import RowTaker, pairs_to
@@ -200,6 +203,7 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
         spec.task, env.output, bytes_in, run.size, records_in, run.records, run.check, collector.writer.pairs,
         collector.spills, memory=collector.memory_peak, key_type=collector.keys.type,
         counters=task.ctx.counts(), skipped=task.skipped, pruned=task.pruned, raw_bytes=run.raw_bytes,
+        samples=run.samples,
     )  # fmt: skip
 
 

@@ -5,16 +5,14 @@ from __future__ import annotations
 import contextlib
 from typing import Any, cast
 
-from mrcore import resources
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.verification import is_tried, tried_again
 from mrcore.engine.context import Context
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.rows.row_output import write_merged
-from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
-from mrcore.engine.text.reduce_task import DESCRIPTORS_KEPT, runs_of
 from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.engine.udf.program import read_program
 from mrcore.engine.udf.record_page import RecordPage
@@ -61,11 +59,8 @@ def write_rows(
         NotRows: functions must run, from the beginning.
     """
     ctx = Context(spec.task, "reduce", env.note, env.traceparent)
-    runs = runs_of(spec, env)
-    bytes_in = sum(run.segment.size for run in runs)
-    limits = Limits(spec.memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
     with (
-        Merging(runs, limits, env.output, kind="values", disk=env.disk) as merging,
+        open_merge(spec, env, spec.memory, "values") as merging,
         PythonOutput(
             path or env.output, columns=0 if target.form == "elements" else program.columns,
             keyed=target.form != "lines", sync=spec.sync,
@@ -82,7 +77,7 @@ def write_rows(
             write_merged(merge, *program.merging, output, env.progress, target.folders)
         output.finish()
     return TaskResult(
-        spec.task, path or env.output, bytes_in, output.size, merge.records_in, output.records, output.check,
+        spec.task, path or env.output, merging.bytes_in, output.size, merge.records_in, output.records, output.check,
         passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
         counters=ctx.counts(), types=output.sink.types, payload=output.sink.payload_bytes,
         skipped=skipped,

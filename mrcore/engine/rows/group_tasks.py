@@ -6,7 +6,6 @@ import os
 
 import msgspec
 
-from mrcore import resources
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.row_spec import BOUNDS, Windows
 from mrcore.engine.rows.group_layout import layout_of
@@ -14,9 +13,8 @@ from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import Doubt, held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
-from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import NO_DOCUMENT, GroupRows, NumberOnly, PartWrite, RowSource, ShuffleWrite, TaskResult
-from mrcore.engine.text.reduce_task import DESCRIPTORS_KEPT, runs_of
 from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.findings import now_reading
 from mrcore.formats import parquet
@@ -61,7 +59,9 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     pipeline.hold_ids(ids, os.path.dirname(env.output))
     doubt, last, bytes_in = "", source.spans[-1], 0
     sound = SoundRows(source, env.left_out)
-    with RunWriter(env.output, partitions, kind="states", sync=spec.sync, disk=env.disk) as run:
+    with RunWriter(
+        env.output, partitions, kind="states", sync=spec.sync, disk=env.disk, samples=target.samples, seed=spec.task
+    ) as run:
         grouper.begin(run, spec.task)
         try:
             for span in source.spans:
@@ -85,6 +85,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         spec.task, env.output, bytes_in, run.size, reader.rows - sound.skipped, run.records,
         run.check, spills=grouper.spills, memory=grouper.memory_peak, skipped=reader.skipped + sound.skipped,
         inside=source.inside, odd_quotes=odd, doubt=doubt, pruned=reader.pruned, counters=pipeline.counters(),
+        samples=run.samples,
     )  # fmt: skip
     env.give(grouper)
     return result
@@ -113,18 +114,16 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     assert isinstance(operator, GroupRows) and isinstance(target, PartWrite)
     grouping, layout = operator.grouping, layout_of(operator.grouping)
     states = States(layout.states)
-    runs = runs_of(spec, env)
     memory = spec.memory - (parquet.MEMORY if target.table else 0)
     list_max = memory // LIST_SHARE
     if layout.has_lists:  # a list is held several times while it grows and is written
         memory //= 2
-    limits = Limits(memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
     keys = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
     reader = GroupReader(
         keys, states, layout.results, apart=bool(layout.series), text_max=list_max,
         names=target.form == "typed lines" or target.table is not None,
     )  # fmt: skip
-    with Merging(runs, limits, env.output, kind="states", disk=env.disk, states=states) as merging:
+    with open_merge(spec, env, memory, "states", states) as merging:
         merge = merging.final("records", None)
         disk = None if target.is_result else env.disk  # the budget counts intermediate files, not the job's result
         part: PartWriter | ParquetPart
@@ -138,7 +137,7 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             with _part(target, grouping, env.output, spec.sync, disk) as part:
                 rows = _write_rows(part, _rows_of(merge, reader, env.progress), grouping, list_max)
     return TaskResult(
-        spec.task, env.output, sum(run.segment.size for run in runs), part.size, merge.records_in, rows,
+        spec.task, env.output, merging.bytes_in, part.size, merge.records_in, rows,
         part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
     )  # fmt: skip
 

@@ -9,7 +9,6 @@ import os
 
 import msgspec
 
-from mrcore import resources
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.python.python_reduce import write_rows
 from mrcore.engine.row_spec import Select, columns_after
@@ -18,9 +17,8 @@ from mrcore.engine.rows.group_tasks import run_group_map
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.shuffle import merging
-from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
-from mrcore.engine.text.reduce_task import DESCRIPTORS_KEPT, runs_of
 from mrcore.engine.udf.program import read_program
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.rows import NotRows, RowGroups
@@ -74,13 +72,14 @@ def _group(
     taken = Select(tuple([(column.name, Col(column.name)) for column in groups.columns]))
     program = RowProgram(writing.columns, (*writing.steps, taken, *groups.steps))
     memory = spec.memory // GROUPS_SHARE
-    limits = Limits(spec.memory - memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
-    runs = runs_of(spec, env)
     groups_of = env.take(Grouper, GroupScheme(groups.grouping, target.partitions, target.splitters, memory))
     with (
-        Merging(runs, limits, env.output, kind="values", disk=env.disk) as merged,
-        RunWriter(env.output, target.partitions, kind="states", sync=spec.sync, disk=env.disk) as run,
-    ):
+        open_merge(spec, env, spec.memory - memory, "values") as merged,
+        RunWriter(
+            env.output, target.partitions, kind="states", sync=spec.sync, disk=env.disk, samples=target.samples,
+            seed=spec.task,
+        ) as run,
+    ):  # fmt: skip
         groups_of.begin(run, spec.task)
         merge = merged.final("records", None)
         read = RowGroups(merge, *rows)
@@ -89,9 +88,9 @@ def _group(
             env.progress(0)
         groups_of.finish()
     result = TaskResult(
-        spec.task, env.output, sum(one.segment.size for one in runs), run.size, merge.records_in, run.records,
+        spec.task, env.output, merged.bytes_in, run.size, merge.records_in, run.records,
         run.check, spills=groups_of.spills, passes=merged.passes, merged_bytes=merged.merged_bytes,
-        memory=merged.memory_peak + groups_of.memory_peak,
+        memory=merged.memory_peak + groups_of.memory_peak, samples=run.samples,
     )  # fmt: skip
     env.give(groups_of)
     return result

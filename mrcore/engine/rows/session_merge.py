@@ -6,14 +6,12 @@ groups of sessions go to run files, which the reduce tasks of the next stage mer
 
 from __future__ import annotations
 
-from mrcore import resources
 from mrcore.engine.row_spec import PIECE_KEY
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.shuffle import merging
-from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import FindSessions, GroupRows, NumberOnly, ShuffleWrite, TaskResult
 from mrcore.engine.text.combiner import BUFFER_BYTES
-from mrcore.engine.text.reduce_task import DESCRIPTORS_KEPT, runs_of
 from mrcore.errors import BudgetError
 from mrcore.kernels.grouping import States
 from mrcore.kernels.radix import SortBuffer, bytes_min
@@ -45,11 +43,9 @@ def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
     layout, share = layout_of(groups.grouping), spec.memory // SHARES
     states = States(layout.states)
-    limits = Limits(share, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
     by_count = len(groups.grouping.by) - len(PIECE_KEY)
     writer = SessionWriter(by_count, states, find.gap, share, apart=bool(layout.series))
-    runs = runs_of(spec, env)
-    with Merging(runs, limits, env.output, kind="states", disk=env.disk, states=states) as merged:
+    with open_merge(spec, env, share, "states", states) as merged:
         merge = merged.final("records", None)
         sessions = _SortedSessions(spec, env, writer, share)
         with sessions.run as run:
@@ -63,9 +59,9 @@ def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             sessions.write()
     late = (("rows_late", writer.late),) if writer.late else ()
     return TaskResult(
-        spec.task, env.output, sum(one.segment.size for one in runs), run.size, merge.records_in, run.records,
+        spec.task, env.output, merged.bytes_in, run.size, merge.records_in, run.records,
         run.check, spills=sessions.spills, passes=merged.passes, merged_bytes=merged.merged_bytes,
-        memory=merged.memory_peak + writer.memory_bytes + sessions.memory_peak, counters=late,
+        memory=merged.memory_peak + writer.memory_bytes + sessions.memory_peak, counters=late, samples=run.samples,
     )  # fmt: skip
 
 
@@ -76,7 +72,10 @@ class _SortedSessions:
         target = spec.target
         assert isinstance(target, ShuffleWrite)
         splitters = None if target.splitters is None else list(target.splitters)
-        self.run = RunWriter(env.output, target.partitions, kind="states", sync=spec.sync, disk=env.disk)
+        self.run = RunWriter(
+            env.output, target.partitions, kind="states", sync=spec.sync, disk=env.disk, samples=target.samples,
+            seed=spec.task,
+        )  # fmt: skip
         self.spills = self.memory_peak = 0
         self._writer, self._has_ranges = writer, False
         self._buffer_bytes = min(max(BUFFER_BYTES, bytes_min(target.partitions)), memory)

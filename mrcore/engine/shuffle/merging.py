@@ -8,21 +8,22 @@ TAOCP volume 3, section 5.4.9: the short merges come first).
 
 from __future__ import annotations
 
-import contextlib
 import os
 from typing import NamedTuple
 
 from mrcore.errors import BudgetError, shown
-from mrcore.kernels.merge import Merge
+from mrcore.kernels.merge import Merge, find_key
 from mrcore.storage.run_footer import Segment
 from mrcore.storage.runfile import BLOCK_SIZE, RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
+    from mrcore.engine.spec import KeyRange
     from mrcore.kernels.grouping import States
     from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.runfile import Extent
 
 FAN_IN_MAX = 512  # nine comparisons per record
 RUN_BYTES = 4 << 10  # held for each run in addition to its block
@@ -31,10 +32,17 @@ LEAST_BYTES = 2 << 20
 
 
 class RunSegment(NamedTuple):
-    """A segment of a run file: one run of a partition."""
+    """A segment of a run file: one run of a partition. With ``keys`` only their range of it, which is in ``extent``."""
 
     path: bytes
     segment: Segment
+    keys: KeyRange | None = None
+    extent: Extent | None = None
+
+    @property
+    def size(self) -> int:
+        """Bytes of the file that a merge reads."""
+        return self.segment.size if self.extent is None else self.extent.stop - self.extent.start
 
 
 class Limits(NamedTuple):
@@ -59,8 +67,32 @@ def find_runs(paths: tuple[bytes, ...], partition: int) -> list[RunSegment]:
     found = []
     for path in paths:
         with RunReader(path) as reader:
-            found += [RunSegment(path, segment) for segment in reader.segments(partition)]
+            found += _runs_in(reader, partition, None)
     return found
+
+
+def _runs_in(reader: RunReader, partition: int, keys: KeyRange | None) -> list[RunSegment]:
+    segments = reader.segments(partition)
+    if keys is None or keys.is_whole:
+        return [RunSegment(reader.path, segment) for segment in segments]
+    extents = [(segment, reader.find_blocks(segment, keys.start, keys.stop)) for segment in segments]
+    return [RunSegment(reader.path, segment, keys, extent) for segment, extent in extents if extent is not None]
+
+
+def _blocks_of(reader: RunReader, run: RunSegment) -> Iterator[bytes | memoryview]:
+    """Yields the blocks of a run, without the records outside its key range."""
+    if run.keys is None or run.extent is None:
+        yield from reader.blocks(run.segment)
+        return
+    number = 0
+    for block in reader.blocks(run.segment, run.extent):
+        number += 1  # noqa: SIM113 - enumerate() would hold a block while the next is read
+        if number == 1:
+            block = memoryview(block)[find_key(block, run.keys.start) :]
+        if number == run.extent.blocks and run.keys.stop is not None:
+            block = memoryview(block)[: find_key(block, run.keys.stop)]
+        yield block
+        del block
 
 
 def merge_memory(runs: list[RunSegment], limits: Limits, kind: str = "sum") -> int:
@@ -100,6 +132,9 @@ class Merging:
     Args:
         name: the intermediate files are called ``name.merge-N``.
         states: what the records of kind ``states`` consist of.
+
+    Attributes:
+        bytes_in: of the runs that it was given.
     """
 
     def __init__(
@@ -112,11 +147,38 @@ class Merging:
         self._name, self._disk = name, disk
         self._made = 0
         self._temporary: dict[bytes, int] = {}  # path -> bytes
-        self._files = contextlib.ExitStack()
+        self._readers: dict[bytes, RunReader] = {}  # the open files
+        self.bytes_in = sum(run.size for run in runs)
+
+    def add(self, paths: Sequence[bytes], partition: int, keys: KeyRange | None = None) -> None:
+        """Appends the runs of a partition in these files, or a key range of them. Files stay open for the merge.
+
+        Raises:
+            CorruptionError, InputError: a file is damaged, or missing.
+        """
+        for path in paths:
+            if len(self._readers) >= min(self.limits.files, self.limits.runs):
+                self._close()
+            was_open = path in self._readers
+            found = _runs_in(self._reader(path), partition, keys)
+            if not found and not was_open:
+                self._readers.pop(path).close()
+            self.runs += found
+            self.bytes_in += sum(run.size for run in found)
+
+    def _reader(self, path: bytes) -> RunReader:
+        if path not in self._readers:
+            self._readers[path] = RunReader(path)
+        return self._readers[path]
+
+    def _close(self) -> None:
+        while self._readers:
+            self._readers.popitem()[1].close()
 
     def final(self, emit: str, value_min: int | None, out_bytes: int | None = None) -> Merge:
         """Runs as many passes as are needed, and returns the last merge."""
         while self._over(self.runs):
+            self._close()
             self._pass()
             self.passes += 1
         return self._merge(self.runs, emit, value_min, out_bytes or self.limits.out_bytes)
@@ -155,7 +217,7 @@ class Merging:
             file.segment(partition, merge, lambda: merge.records_out)
         self._temporary[path] = file.size
         self.merged_bytes += file.size
-        self._files.close()
+        self._close()
         for run in group:
             self._remove(run.path)
         with RunReader(path) as reader:
@@ -163,14 +225,12 @@ class Merging:
 
     def _merge(self, runs: list[RunSegment], emit: str, value_min: int | None, out_bytes: int) -> Merge:
         self.memory_peak = max(self.memory_peak, merge_memory(runs, self.limits, self.kind))
-        readers: dict[bytes, RunReader] = {}
         blocks: list[Iterator[bytes | memoryview]] = []
         for run in runs:
-            if run.path not in readers:
-                readers[run.path] = reader = self._files.enter_context(RunReader(run.path))
-                if reader.kind != self.kind:
-                    raise reader.corrupt(8, f"values of kind {reader.kind} where {self.kind} is merged")
-            blocks.append(readers[run.path].blocks(run.segment))
+            reader = self._reader(run.path)
+            if reader.kind != self.kind:
+                raise reader.corrupt(8, f"values of kind {reader.kind} where {self.kind} is merged")
+            blocks.append(_blocks_of(reader, run))
         names = [f"{shown(run.path)}, segment at byte {run.segment.offset}" for run in runs]
         return Merge(blocks, emit, value_min, names, out_bytes, kind=self.kind, states=self._states)
 
@@ -186,6 +246,6 @@ class Merging:
         return self
 
     def __exit__(self, *error: object) -> None:
-        self._files.close()
+        self._close()
         for path in list(self._temporary):
             self._remove(path)

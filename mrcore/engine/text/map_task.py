@@ -41,14 +41,16 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     sink: Indexer | Combiner = env.take(Indexer, scheme) if postings else env.take(Combiner, scheme)
     feed = KeyFeed(source.keys, sink)
     kind = "posting" if postings else "sum"
-    with RunWriter(env.output, partitions, kind=kind, sync=spec.sync, disk=env.disk) as run:
+    with RunWriter(
+        env.output, partitions, kind=kind, sync=spec.sync, disk=env.disk, samples=target.samples, seed=spec.task
+    ) as run:
         sink.begin(run)
         bytes_in = _index(source, sink, feed, env) if isinstance(sink, Indexer) else _feed_all(source, feed, env)
         sink.finish()
     splitters = sink.splitters if isinstance(sink, Combiner) and target.sample_splitters_online else None
     result = TaskResult(
         spec.task, env.output, bytes_in, run.size, sink.tokens, run.records, run.check, sink.tokens, sink.spills,
-        memory=sink.memory_peak, splitters=splitters, skipped=feed.skipped,
+        memory=sink.memory_peak, splitters=splitters, skipped=feed.skipped, samples=run.samples,
     )  # fmt: skip
     env.give(sink)
     return result

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import os
 
-from mrcore import resources
-from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
-from mrcore.engine.spec import CountKeys, IndexKeys, NumberOnly, PartWrite, RunSource, TaskResult
+from mrcore.engine.shuffle.reduce_input import open_merge
+from mrcore.engine.spec import CountKeys, IndexKeys, NumberOnly, PartWrite, TaskResult
 from mrcore.formats.text_encoder import TextPart
 from mrcore.storage.documents import read_documents
 
@@ -15,28 +14,24 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.shuffle.merging import RunSegment
+    from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.merge import Merge
 
 TOP_BUFFER = 64 << 10
 TOP_SPARE = 1000  # lines held beyond twice the wanted number before the smallest counts are dropped
 DOCUMENT_COPIES = 3  # copies of the file names in memory, as objects and as text
-DESCRIPTORS_KEPT = 24  # descriptors that are left for other things than run files
 
 
 def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a native reduce task; see :func:`mrcore.engine.task.run_task`."""
     env.drop()
     operator, target = spec.operator, spec.target
-    runs = runs_of(spec, env)
-    bytes_in = sum(run.segment.size for run in runs)
     memory = spec.memory
     if isinstance(operator, IndexKeys):
         memory -= DOCUMENT_COPIES * os.path.getsize(env.file(operator.documents))
-    limits = Limits(memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
     kind = "posting" if isinstance(operator, IndexKeys) else "sum"
-    with Merging(runs, limits, env.output, kind=kind, disk=env.disk) as merging:
+    with open_merge(spec, env, memory, kind) as merging:
         merge, chunks = _plan_chunks(spec, env, merging)
         if isinstance(target, NumberOnly):
             for _ in chunks:  # the merge only counts its records
@@ -53,21 +48,9 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     top = target.top if isinstance(target, PartWrite) else None
     records_out = top if top and top < merge.records_out else merge.records_out
     return TaskResult(
-        spec.task, env.output, bytes_in, size, merge.records_in, records_out, check,
+        spec.task, env.output, merging.bytes_in, size, merge.records_in, records_out, check,
         passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
     )  # fmt: skip
-
-
-def runs_of(spec: TaskSpec, env: TaskEnv) -> list[RunSegment]:
-    """Returns the runs that the task merges: the segments of its partition, or of all partitions."""
-    source = spec.source
-    assert isinstance(source, RunSource)
-    found = []
-    for number in range(source.whole) or (spec.task,):
-        before = tuple([env.run_file(name, number) for name in source.names])
-        behind = tuple([env.run_file(name, number) for name in source.behind])
-        found += find_runs(before + env.runs + behind, number)
-    return found
 
 
 def _plan_chunks(spec: TaskSpec, env: TaskEnv, merging: Merging) -> tuple[Merge, Iterable[bytes | memoryview]]:

@@ -1,0 +1,37 @@
+"""Opens what a reduce task merges: its partition of every run file, or a key range of that partition."""
+
+from __future__ import annotations
+
+import contextlib
+
+from mrcore import resources
+from mrcore.engine.shuffle.merging import Limits, Merging
+from mrcore.engine.spec import RunSource
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskSpec
+    from mrcore.kernels.grouping import States
+
+DESCRIPTORS_KEPT = 24  # descriptors that are left for other things than run files
+
+
+@contextlib.contextmanager
+def open_merge(spec: TaskSpec, env: TaskEnv, memory: int, kind: str, states: States | None = None) -> Iterator[Merging]:
+    """Returns the merge of a task's runs, which holds at most ``memory`` bytes.
+
+    Raises:
+        CorruptionError, InputError: a run file is damaged, or missing.
+    """
+    source = spec.source
+    assert isinstance(source, RunSource)
+    limits = Limits(memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
+    with Merging([], limits, env.output, kind=kind, disk=env.disk, states=states) as merging:
+        for partition in range(source.whole) or (spec.partition,):
+            before = [env.run_file(name, partition) for name in source.names]
+            behind = [env.run_file(name, partition) for name in source.behind]
+            merging.add((*before, *env.runs, *behind), partition, source.keys)
+        yield merging
