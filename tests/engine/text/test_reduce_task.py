@@ -11,7 +11,7 @@ import xxhash
 from task_specs import map_spec, reduce_spec, run_spec
 
 from mrcore.engine.environment import TaskEnv
-from mrcore.engine.shuffle import merging
+from mrcore.engine.shuffle import merging, reduce_input
 from mrcore.engine.spec import Span
 from mrcore.engine.text import reduce_task
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError, InputError, MrcoreError, OutputExistsError
@@ -27,7 +27,7 @@ LEAST = merging.LEAST_BYTES
 def fan_in(monkeypatch):
     """Sets how many runs a merge takes."""
     def set_most(most):
-        monkeypatch.setattr(reduce_task, "Limits", lambda memory, files: merging.Limits(memory, files, most))
+        monkeypatch.setattr(reduce_input, "Limits", lambda memory, files: merging.Limits(memory, files, most))
 
     return set_most
 
