@@ -759,3 +759,21 @@ size_t mr_csv_read(mr_csv *csv, const uint8_t *text, size_t len, size_t stop, in
     csv->next = (size_t)(uint32_t)(csv->ends[csv->before] + 1);
     return rows.rows;
 }
+
+size_t mr_csv_skip(mr_csv *csv, const uint8_t *text, size_t len, size_t stop, int final)
+{
+    for (;;) {
+        while (csv->line < csv->line_count && (uint32_t)(csv->ends[csv->before] + 1) < stop)
+            csv->before = csv->lines[csv->line++];
+        size_t next = (uint32_t)(csv->ends[csv->before] + 1), left = len - csv->scanned;
+        if (next >= stop || next >= len)
+            return next < len ? next : len;
+        if (csv->fault) {
+            const uint8_t *end = memchr(text + next, '\n', len - next);
+            if (!end)
+                return final ? len : next;
+            mr_csv_begin(csv, (size_t)(end + 1 - text));
+        } else if ((final ? !left : left < MR_MASK_LANE) || !scan(csv, text, len, final))
+            return next;
+    }
+}

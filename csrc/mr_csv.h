@@ -125,6 +125,10 @@ void mr_csv_begin(mr_csv *csv, size_t at);
  * complete row before `stop`. After a fault, continue with mr_csv_begin(). */
 size_t mr_csv_read(mr_csv *csv, const uint8_t *text, size_t len, size_t stop, int final);
 
+/* Passes over the rows that begin before `stop`, faulty or not, without reading their values. A row with a misplaced
+ * quote ends with its first line. Returns the offset behind the last complete one. Call it after mr_csv_begin(). */
+size_t mr_csv_skip(mr_csv *csv, const uint8_t *text, size_t len, size_t stop, int final);
+
 /* What the text of a value is as a number: one or more of these bits. */
 enum {
     MR_CSV_IS_INT = 1,

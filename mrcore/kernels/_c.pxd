@@ -589,6 +589,7 @@ cdef extern from "mr_csv.h" nogil:
         size_t next
     void mr_csv_begin(mr_csv *csv, size_t at)
     size_t mr_csv_read(mr_csv *csv, const uint8_t *text, size_t size, size_t stop, int final)
+    size_t mr_csv_skip(mr_csv *csv, const uint8_t *text, size_t size, size_t stop, int final)
     size_t mr_csv_row_start(const mr_csv *csv, size_t row)
     size_t mr_csv_row_end(const mr_csv *csv)
     unsigned mr_csv_classify(const mr_csv_dialect *dialect, mr_string text)

@@ -115,6 +115,15 @@ cdef class CsvReader(TextReader):
                  _c.mr_csv_row_end(&self.csv))
         return self.columns.rows
 
+    def skip(self, size_t size, size_t stop, bint final):
+        """Passes over the rows that :meth:`read` would read, and faulty ones; returns the offset behind the last."""
+        cdef const uint8_t *text = &self.data[0] if self.data.shape[0] else NULL
+        cdef size_t end
+        self.check(size)
+        with nogil:
+            end = _c.mr_csv_skip(&self.csv, text, size, stop, final)
+        return end
+
     def set_growing(self, bint growing):
         """Says whether more lines may follow a text that is given as final."""
         self.csv.dialect.growing = growing

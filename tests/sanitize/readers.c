@@ -80,6 +80,12 @@ static uint64_t read_csv(const mr_dispatch *dispatch, const uint8_t *text, size_
         at = csv.fault ? mr_csv_row_end(&csv) : len;
         at = at ? at : len;
     }
+    for (int final = 0; final < 2; final++) {
+        mr_csv_begin(&csv, 0);
+        uint64_t end = mr_csv_skip(&csv, text, len, len - len / 3, final);
+        CHECK(end <= len && (!final || end >= len - len / 3) && (!end || end == len || text[end - 1] == '\n'));
+        sum = mix(sum, &end, sizeof end);
+    }
     free(csv.ends);
     free(csv.lines);
     free(csv.masks);
