@@ -9,9 +9,9 @@ from each import each
 from native_verbs import MemorySink, counts, distinct, index, run_verb
 
 from mrcore.config import MIB
+from mrcore.engine.shuffle import reduce_input
 from mrcore.engine.shuffle.merging import Limits
 from mrcore.engine.spec import KeyExtraction
-from mrcore.engine.text import reduce_task
 from mrcore.plan.options import Options
 
 WORD = 13  # bytes of a word of 12 letters and a space
@@ -68,7 +68,7 @@ PASSES = {  # runs: passes of a merge of 4 at a time, and runs that it merges be
 
 @pytest.fixture
 def four_at_a_time(monkeypatch):
-    monkeypatch.setattr(reduce_task, "Limits", functools.partial(Limits, runs=4))
+    monkeypatch.setattr(reduce_input, "Limits", functools.partial(Limits, runs=4))
 
 
 def merge_runs(tmp_path, runs, job=counts):
