@@ -234,7 +234,17 @@ class CallFunctions(msgspec.Struct, frozen=True, array_like=True, tag="functions
 
 
 class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
-    """Copies the bytes of the spans, one after the other, into a part, which compresses them."""
+    """Copies the bytes of the spans, one after the other, to the target.
+
+    Attributes:
+        is_last: they end a file. A compressed one then gets its trailer.
+        records: how many they hold, for the task's result.
+        types: the column types of each span, if they are whole files of a Python job's lines.
+    """
+
+    is_last: bool = False
+    records: int = 0
+    types: tuple[tuple[str | None, ...], ...] = ()
 
 
 # ---- where the result goes --------------------------------------------------------------------
@@ -258,6 +268,18 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
     samples: int = 0
 
 
+class FileRange(msgspec.Struct, frozen=True, array_like=True):
+    """Bytes of a job's single output file, which a task on the driver's machine writes directly."""
+
+    path: bytes  # absolute
+    name: bytes  # of the output, for messages
+    device: int  # with the inode, identifies the file that the driver has opened
+    inode: int
+    offset: int
+    size: int
+    is_durable: bool  # the driver will sync the file
+
+
 class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     """A file of text or elements.
 
@@ -273,6 +295,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         folders: columns whose values are the names of folders: there is a file for each combination of values, and a
             list of them (:mod:`mrcore.storage.part_list`). The rows come sorted by these columns.
         text: what happens to the text on its way into the file; None: nothing.
+        into: the text goes there, and the task leaves no file (:func:`mrcore.engine.part_output.open_part`).
     """
 
     form: str = "lines"
@@ -283,6 +306,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     table: TableForm | None = None
     folders: tuple[str, ...] = ()
     text: TextOptions | None = None
+    into: FileRange | None = None
 
 
 class SketchWrite(msgspec.Struct, frozen=True, array_like=True, tag="sketch"):

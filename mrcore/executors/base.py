@@ -62,12 +62,14 @@ class Step(NamedTuple):
         merge: the second half, if there is one.
         reads_input: whether the first half reads the job's input, so that the executor reports the bytes that it
             consumes.
-        reads: numbers of the earlier steps whose output these tasks read; steps are numbered in the order in which they
-            are run. The executor makes outputs again that can no longer be read.
+        reads: numbers of the earlier steps whose output these tasks read. The executor makes outputs again that can no
+            longer be read.
         is_read: whether somebody will read the output. If not, and an earlier run has done the step, its results are
             enough, and lost files are not made again.
         stays: only tasks of later steps read the output, so it may stay on the machines that made it. The caller calls
             :meth:`Executor.fetch` before it opens a file of it.
+        is_interim: only the next step of the same stage reads the output. Executors ignore this.
+        number: identifies the step in all runs of the job; None: the number of steps that were run before it.
     """
 
     name: str
@@ -77,6 +79,8 @@ class Step(NamedTuple):
     reads: tuple[int, ...] = ()
     is_read: bool = True
     stays: bool = False
+    is_interim: bool = False
+    number: int | None = None
 
 
 class Executor(Protocol):

@@ -55,7 +55,7 @@ class Inline:
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
         """See :meth:`mrcore.executors.base.Executor.run`."""
-        name, self._steps = f"i{self._steps}", self._steps + 1
+        name, self._steps = f"i{self._steps if step.number is None else step.number}", self._steps + 1
 
         def progress(count: int) -> None:
             watcher.check()

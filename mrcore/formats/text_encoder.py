@@ -38,11 +38,12 @@ class TextEncoder:
         self._is_empty &= not text
         yield from (bytes(text),) if self._compressor is None else self._compressor.feed(text)
 
-    def finish(self) -> Iterator[bytes]:
-        """Yields the end of the file."""
+    def finish(self, *, is_last: bool = True) -> Iterator[bytes]:
+        """Yields the remaining bytes, and the end of the file unless another range of it follows."""
         if self._compressor is not None:
             yield from self._compressor.flush()
-            yield self._compressor.trailer(is_empty=self._is_empty)
+            if is_last:
+                yield self._compressor.trailer(is_empty=self._is_empty)
 
     def encode(self, pieces: Iterable[bytes]) -> Iterator[bytes]:
         """Yields a whole file."""

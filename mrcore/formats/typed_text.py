@@ -16,7 +16,7 @@ from mrcore.storage.ownership import others_may_write, why_not_own
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
 NUMBERS = frozenset({"int", "float", "number"})  # the text shows which it is; before version 3, each of them held both
 LINES = frozenset({"str line", "bytes line"})  # types of a single column, whose text has no escapes
@@ -62,8 +62,11 @@ def _why_not_trusted(path: bytes, fd: int) -> str:
     return "others may write the file: chmod go-w it first, if you trust it" if others_may_write(status, fd) else ""
 
 
-def parse_line(line: bytes, types: tuple[str | None, ...]) -> Any:
+def parse_line(line: bytes, types: tuple[str | None, ...], load: Callable[[bytes], Any] | None = None) -> Any:
     """Returns the element of one line, which may have its LF or not.
+
+    Args:
+        load: is called instead of unpickling.
 
     Raises:
         ValueError, SyntaxError, KeyError: the line has no element of these types.
@@ -75,13 +78,13 @@ def parse_line(line: bytes, types: tuple[str | None, ...]) -> Any:
     columns = line.split(b"\t")
     if len(columns) != len(types):
         raise ValueError(f"{len(columns)} columns, not {len(types)}")
-    values = tuple(_parse(text, kind) for text, kind in zip(columns, types, strict=True))
+    values = tuple(_parse(text, kind, load or _load) for text, kind in zip(columns, types, strict=True))
     return values[0] if len(values) == 1 else values
 
 
-def _parse(text: bytes, kind: str | None) -> Any:
+def _parse(text: bytes, kind: str | None, load: Callable[[bytes], Any]) -> Any:
     if text.startswith(PICKLE_MARK):
-        return _load(base64.b64decode(text[2:], validate=True))
+        return load(base64.b64decode(text[2:], validate=True))
     if text.startswith(rb"\:"):
         return ast.literal_eval(_unescape(text[2:]).decode())
     if kind in NUMBERS:  # only an int is written as digits alone

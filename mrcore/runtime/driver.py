@@ -301,7 +301,8 @@ class _Driver:
 
             groups = GroupStages(self.steps)
         for index, stage in enumerate(stages):
-            self.parts.append(self._runner(stage, native, groups, python).run(index))
+            with self.steps.running(index):
+                self.parts.append(self._runner(stage, native, groups, python).run(index))
             self.steps.left.let_go(index)
             self.steps.clock.lap("reduce")
         for delivery in self.steps.deliveries.values():
@@ -320,7 +321,7 @@ class _Driver:
         stages = self._graph.stages
         read = set(self._graph.ends)
         for index in range(len(stages) - 1, -1, -1):
-            if index in read and not self.steps.executor.is_done(index):
+            if index in read and not self.steps.numbers.is_stage_done(index):
                 read.update(stages[index].reads)
         return read
 

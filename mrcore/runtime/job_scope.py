@@ -7,6 +7,7 @@ that a later run can resume it. Success, failure and cancellation remove the wor
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import sys
 
@@ -21,6 +22,7 @@ from mrcore.resources import make_stack
 from mrcore.runtime.finished import cannot_resume
 from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.sinks.spelling import COMMAND
+from mrcore.runtime.stages.step_numbers import KeptSteps
 from mrcore.runtime.trace.context import names_collector
 from mrcore.storage.budget import RAISE, DiskBudget
 from mrcore.storage.remote_files import find_remote
@@ -78,7 +80,7 @@ class JobScope:
         self._stack = contextlib.ExitStack()
         self._record: JobRecord | None = None
         self._history: HistoryWriter | None = None
-        self._kept: set[int] | None = None  # steps of an earlier run that this one resumes
+        self._kept: KeptSteps | None = None  # steps of an earlier run that this one resumes
         self._has_run = False  # whether this run has had worker processes
         self._durable = False
         self._proofs: list[object] = []  # what coordinators have signed of the job's steps
@@ -170,11 +172,12 @@ class JobScope:
         changed = difference(known, self._identity)
         if changed is not None:
             raise cannot_resume(os.path.dirname(self.work.path), changed, overwrite)
-        self._kept = kept_stages(known, self._identity)  # takes the number of a step for that of its stage
+        stages = kept_stages(known, self._identity)
         if known.slots != self._identity.slots:  # another run replaced the work while this one was planned
-            self._kept = set()
+            stages = set()
         if upgraded_from(known, self._identity):
-            note(f"{shown(os.path.dirname(self.work.path))}: {upgrade_note(known, self._identity, self._kept)}")
+            note(f"{shown(os.path.dirname(self.work.path))}: {upgrade_note(known, self._identity, stages)}")
+        self._kept = KeptSteps(stages, len(known.stages), len(self._identity.stages))
         self.work.keep_steps(self._kept)
         return self.work.size()
 
@@ -272,9 +275,8 @@ class JobScope:
             is_durable = True
         self._begin_record(workers)
         self._durable = is_durable
-        return JobFiles(
-            self.work.path, self.tmp, self.disk, is_durable, self._sinks.adopt, self._kept, self._options.attachments
-        )
+        adopt = functools.partial(self._sinks.adopt, 1 if self._identity is None else len(self._identity.stages))
+        return JobFiles(self.work.path, self.tmp, self.disk, is_durable, adopt, self._kept, self._options.attachments)
 
     def _begin_record(self, workers: int) -> None:
         """Begins the job's record in the history, unless an earlier executor has."""

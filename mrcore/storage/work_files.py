@@ -20,12 +20,12 @@ from mrcore.storage.removal import is_leftover, remove_empty
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Container
 
 SOCKET = b"socket"
 _FILES = (
     rb"(?:lock|disk|identity|socket|documents|items-\d+|program-\d+|best-\d+|merged-\d+|typed-\d+|copy-\d+|result|final|done"
-    rb"|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
+    rb"|steps-\d+|lines-\d+-\d+|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
     rb"|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
     rb"|cluster(?:-\d+(?:-m)?)?|sent-[0-9a-f]+|j[0-9a-f]{24}-p\d[0-9a-z.@-]*"  # of jobs on a cluster
     rb"|items|number|top|piece-\d+)(?:\.new|\.merge-\d+)?"  # mrcore 0.2 used the last four
@@ -136,7 +136,7 @@ def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
                 os.unlink(name, dir_fd=fd)
 
 
-def remove_steps(fd: int, path: bytes, but: Collection[int]) -> None:
+def remove_steps(fd: int, path: bytes, but: Container[int]) -> None:
     """Removes journals and outputs of a job's steps from an open work folder, except those of the steps in ``but``.
 
     Raises:

@@ -26,7 +26,7 @@ from mrcore.storage.work_files import remove_known, remove_steps
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Container
 
 PREFIX = b"mrcore-"
 OURS = re.compile(rb"mrcore-[0-9]+-[0-9a-f]{8}")  # the names that temporary() gives; nothing else is swept
@@ -138,7 +138,7 @@ class WorkDir:
             finally:
                 os.close(fd)
 
-    def keep_steps(self, numbers: Collection[int]) -> None:
+    def keep_steps(self, numbers: Container[int]) -> None:
         """Removes the journals and outputs of all steps but these."""
         with writing(self.path):
             fd = open_own_folder(self.path)

@@ -134,7 +134,7 @@ class ClusterExecutor:
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
         """See :meth:`mrcore.executors.base.Executor.run`."""
         self._watcher.to = watcher
-        number, self._steps = self._steps, self._steps + 1
+        number, self._steps = self._steps if step.number is None else step.number, self._steps + 1
         found = None if step.is_read else self._runs.results(number)
         if found is not None:
             yield from found

@@ -42,7 +42,7 @@ from mrcore.storage.workdir import temporary
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.base import Step
@@ -90,7 +90,7 @@ class JobFiles(NamedTuple):
     disk: DiskBudget | None = None
     durable: bool = False
     adopt: Callable[[str, int], bytes | None] = lambda step, task: None
-    kept: Collection[int] | None = None
+    kept: Container[int] | None = None
     attachments: Attachments | None = None
 
 
@@ -127,7 +127,7 @@ class LocalExecutor:
         self._outputs = SharedFolder(place.folder, place.disk)
         self._token = os.urandom(32)
         self._stack = contextlib.ExitStack()
-        self._steps: list[Step] = []  # steps that are done
+        self._steps: dict[int, Step] = {}  # steps that are done, by number
         self._skipped: dict[int, int] = {}  # number of skipped records, by step
         self._watcher = WatcherRelay()
         self._job: LocalJob | None = None
@@ -181,7 +181,7 @@ class LocalExecutor:
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
         """See :meth:`mrcore.executors.base.Executor.run`."""
-        number = len(self._steps)
+        number = len(self._steps) if step.number is None else step.number
         told: set[tuple[int, int]] = set()
         for repair in range(REPAIRS_MAX + 1):
             try:
@@ -189,7 +189,7 @@ class LocalExecutor:
                     if (stage, result.task) not in told:
                         told.add((stage, result.task))
                         yield stage, result
-                self._steps.append(step)
+                self._steps[number] = step
                 return
             except (CorruptionError, InputError):  # perhaps an output of an earlier step is damaged or gone
                 if repair == REPAIRS_MAX or not self._repair(step, watcher):

@@ -28,7 +28,7 @@ from mrcore.wire import cluster_messages as wire
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import socket
-    from collections.abc import Callable, Collection, Sequence
+    from collections.abc import Callable, Container, Sequence
 
     from mrcore.errors import AuthenticationError, ProtocolError
     from mrcore.executors.coordinator.coordinator import Batch
@@ -66,12 +66,13 @@ class LocalJob(Observer):
 
     def __init__(
         self, pool: WorkerPool, outputs: OutputStore, settings: WorkerSettings, disk: DiskBudget | None,
-        log: ReplicatedLog, control: Settings, kept: Collection[int] | None, *, durable: bool,
+        log: ReplicatedLog, control: Settings, kept: Container[int] | None, *, durable: bool,
     ) -> None:  # fmt: skip
         self._pool, self._settings, self._disk = pool, settings, disk
         self._outputs = outputs
         self._supply: WorkerSupply | None = None
         self._steps: dict[str, StepTasks] = {}  # by name: the one at work, and one that is repaired for it
+        self._order: dict[int, int] = {}  # by number, the position of each step that this run has opened
         self._is_over = self._is_stopped = False
         self._next_tick = 0.0
         self._reports = AttemptReports(settings.watcher, self._steps)
@@ -106,6 +107,7 @@ class LocalJob(Observer):
         """Opens a step, which the journal may know; returns the outputs that should be there."""
         tasks.restore(self._ledger)
         self._steps[tasks.name] = tasks
+        self._order.setdefault(_number_of(tasks.name), len(self._order))
         return tasks.outputs(self._ledger)
 
     def begin(
@@ -132,7 +134,8 @@ class LocalJob(Observer):
     def _cancel_later(self, step: str, now_ns: int) -> None:
         """Cancels later steps that an earlier run has begun. They begin anew when their inputs are there again."""
         for name, job in list(self._ledger.jobs.items()):
-            if job.outcome or name in self._steps or _number_of(name) <= _number_of(step):
+            position = self._order.get(_number_of(name), len(self._order))
+            if job.outcome or name in self._steps or position <= self._order[_number_of(step)]:
                 continue
             if any(attempt < 0 for attempt in job.stages[-1].attempts):  # it has tasks to run
                 self.coordinator.cancel(name, now_ns)

@@ -77,10 +77,10 @@ class SinkGroup:
             raise
         return self._works[0][1]
 
-    def adopt(self, step: str, task: int) -> bytes | None:
-        """See :meth:`mrcore.runtime.sinks.base.Sink.adopt`."""
+    def adopt(self, stages: int, step: str, task: int) -> bytes | None:
+        """See :meth:`mrcore.runtime.sinks.base.Sink.adopt`; the job has so many stages."""
         found = parse_step(step)
-        sink = None if found is None else self._by_stage.get(found[0])
+        sink = None if found is None else self._by_stage.get(found[0] % stages)
         return None if sink is None else sink.adopt(task)
 
     def commit(

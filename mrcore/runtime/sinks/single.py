@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import itertools
 import os
 import re
 import stat
 
+from mrcore.engine.spec import FileRange
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
@@ -26,7 +28,7 @@ from mrcore.terminal import ControlEscaper, escape_pieces, needs_escapes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from mrcore.engine.spec import TaskResult
     from mrcore.runtime.sinks.base import FileId
@@ -158,6 +160,11 @@ class FileSink(Unresumed):
         with writing(self.path):
             copy_file(part.output, self._fd)
 
+    def reserve(self, sizes: Sequence[int]) -> list[FileRange] | None:
+        """Appends ranges of these sizes, which tasks on this machine fill; None if they cannot open the file."""
+        with writing(self.path):
+            return _reserve(self._fd, os.path.realpath(self._temporary), self.path, sizes, is_durable=True)
+
     def write(self, blocks: Iterable[bytes], records: int) -> int:
         """Appends the text; returns its size in bytes."""
         size = 0
@@ -245,6 +252,7 @@ class DescriptorSink(Unresumed):
     def __init__(self, fd: int, name: bytes = b"standard output") -> None:
         self.fd, self._name = fd, name
         self._escaper = ControlEscaper()
+        self._reserved_from: int | None = None  # offset of the first range that tasks fill
         self.announce: Callable[[], None] = _nothing
         """Called before each write, to remove a progress line from the same terminal."""
 
@@ -265,6 +273,29 @@ class DescriptorSink(Unresumed):
         self.announce()
         with self._writing():
             print_file(part.output, self.fd, is_raw=self.is_raw)
+
+    def reserve(self, sizes: Sequence[int]) -> list[FileRange] | None:
+        """Does what :meth:`FileSink.reserve` does, if the descriptor is at the end of a regular file; else None."""
+        with self._writing():
+            if not self.is_at_end_of_file():
+                return None
+            start = os.lseek(self.fd, 0, os.SEEK_CUR)
+            ranges = _reserve(self.fd, b"/proc/%d/fd/%d" % (os.getpid(), self.fd), self._name, sizes, is_durable=False)
+        if ranges is not None and self._reserved_from is None:
+            self._reserved_from = start
+        return ranges
+
+    def is_at_end_of_file(self) -> bool:
+        """Whether it extends a regular file that has no other known writer, as ``>>`` and ``2>&1`` suggest."""
+        import fcntl
+
+        try:
+            status, flags = os.fstat(self.fd), fcntl.fcntl(self.fd, fcntl.F_GETFL)
+            if not stat.S_ISREG(status.st_mode) or flags & os.O_APPEND or flags & os.O_ACCMODE == os.O_RDONLY:
+                return False
+            return os.lseek(self.fd, 0, os.SEEK_CUR) == status.st_size and not os.path.samestat(status, os.fstat(2))
+        except OSError:  # the first write reports it
+            return False
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
         """Writes the text, with the errors of :meth:`take`; returns its size in bytes."""
@@ -289,10 +320,16 @@ class DescriptorSink(Unresumed):
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
         """Returns no paths; everything is written already."""
+        self._reserved_from = None
         return ()
 
     def abandon(self) -> None:
-        """Does nothing, because written bytes cannot be taken back."""
+        """Truncates the file before the reserved ranges, which may have gaps. Other bytes cannot be taken back."""
+        start, self._reserved_from = self._reserved_from, None
+        if start is not None:
+            with contextlib.suppress(OSError):
+                os.ftruncate(self.fd, start)
+                os.lseek(self.fd, start, os.SEEK_SET)
 
 
 class DeviceSink(DescriptorSink):
@@ -365,6 +402,25 @@ def single_sink(
         kind = "a disk" if stat.S_ISBLK(status.st_mode) else "a socket"
         raise OutputExistsError(f"output is {kind}: {shown(path)}: choose a file, or write to standard output")
     return FileSink(path, overwrite=overwrite, spelling=spelling)
+
+
+def _reserve(fd: int, path: bytes, name: bytes, sizes: Sequence[int], *, is_durable: bool) -> list[FileRange] | None:
+    """Moves a descriptor past ranges of these sizes, and returns them; None if ``path`` does not open its file."""
+    status = os.fstat(fd)
+    try:
+        other = os.open(path, os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC)
+    except OSError:  # a umask or an owner that forbids it, or no /proc
+        return None
+    try:
+        if not os.path.samestat(status, os.fstat(other)):
+            return None
+    finally:
+        os.close(other)
+    offsets = itertools.accumulate(sizes, initial=os.lseek(fd, sum(sizes), os.SEEK_CUR) - sum(sizes))
+    return [
+        FileRange(path, name, status.st_dev, status.st_ino, offset, size, is_durable)
+        for offset, size in zip(offsets, sizes, strict=False)
+    ]
 
 
 def _descriptor_of(path: bytes) -> int | None:

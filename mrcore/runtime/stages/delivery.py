@@ -6,6 +6,8 @@ import heapq
 import itertools
 from typing import Any
 
+from msgspec.structs import replace
+
 from mrcore.formats.text_encoder import TextEncoder
 from mrcore.plan.physical.stages import Elements, Lines, Number, Top
 from mrcore.runtime.stages.left_parts import remove_file
@@ -14,9 +16,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from mrcore.engine.spec import TaskResult
+    from mrcore.engine.spec import PartWrite, TaskResult
     from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.single_file import SingleFile
     from mrcore.storage.budget import DiskBudget
 
@@ -38,6 +41,7 @@ class Delivery:
         records, bytes: how much was delivered.
         types: column types of each part that the sink was given; empty for parts of a native stage.
         file: stands before an ordered sink, if the parts cannot simply be appended.
+        direct: the sink, if tasks may write into its file.
     """
 
     def __init__(self, stage: Stage, sink: Sink | None, disk: DiskBudget) -> None:
@@ -49,6 +53,8 @@ class Delivery:
         self.records = self.bytes = 0
         self.types: list[tuple[str | None, ...]] = []
         self.file: SingleFile | None = None
+        self.direct: FileSink | DescriptorSink | None = None
+        self._placed: list[PartWrite] | None = None
         self._lines = stage.lines
         self._head = stage.lines.head if stage.lines is not None and sink is not None and sink.ordered else b""
         if sink is not None and stage.lines is not None:
@@ -81,6 +87,18 @@ class Delivery:
             return False
         return isinstance(stage.emit, Lines) and sink.leave(fetch)
 
+    def place(self, target: PartWrite, sizes: Sequence[int]) -> list[PartWrite]:
+        """Returns the target of each task, if the tasks write the whole result in pieces of these sizes.
+
+        Where possible, each task writes directly at its offset in the output; otherwise all get ``target``. Further
+        calls return the same, because a step may be repeated.
+        """
+        if self._placed is None and self.direct is not None and self.is_passed_on:
+            self.begin()
+            if (ranges := self.direct.reserve(sizes)) is not None:
+                self._placed = [replace(target, into=into) for into in ranges]
+        return [target] * len(sizes) if self._placed is None else self._placed
+
     def take(self, part: TaskResult) -> None:
         """Delivers a part of text. Removes its file if the sink, or the caller, has a copy."""
         if self._lines is not None and self._lines.folders:
@@ -88,6 +106,10 @@ class Delivery:
             return
         self.begin()
         self.records += part.records_out
+        if self._placed is not None:
+            self.bytes += part.bytes_out
+            self.types.append(part.types)
+            return
         if self.file is not None:
             self.file.take(part)
             self.types.append(part.types)
@@ -104,14 +126,12 @@ class Delivery:
 
     def _take_folders(self, part: TaskResult) -> None:
         """Delivers the part files that a task has listed."""
-        import msgspec
-
         from mrcore.engine.rows.folder_parts import check_number
         from mrcore.storage.part_list import beside, read_list
 
         assert self._sink is not None
         for one in read_list(part.output):
-            self._sink.take(msgspec.structs.replace(
+            self._sink.take(replace(
                 part, output=beside(part.output, one), bytes_out=one.size, records_out=one.records, check=one.check,
                 folder=one.folder, types=(),
             ))  # fmt: skip

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 
 from mrcore.engine.scan.unpacking import needs_unpacker
+from mrcore.engine.spec import CopyText
 from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.sinks.single import DescriptorSink, FileSink
@@ -12,14 +13,15 @@ from mrcore.runtime.stages.delivery import Delivery
 from mrcore.runtime.stages.first_parts import first_parts
 from mrcore.runtime.stages.left_parts import LeftPart, LeftParts, remove_file
 from mrcore.runtime.stages.native_tasks import Grant
+from mrcore.runtime.stages.step_numbers import StepNumbers
 from mrcore.storage.partfile import copy_lines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from contextlib import AbstractContextManager
 
-    from mrcore.engine.spec import TaskResult
+    from mrcore.engine.spec import PartWrite, TaskResult
     from mrcore.executors.base import Executor, Step
     from mrcore.plan.options import Options
     from mrcore.plan.physical.sizing import Sizing
@@ -42,6 +44,7 @@ class StageSteps:
         read: the stages whose output this run needs.
         tokens: by stage, how many keys its map tasks found in text that it shuffled for other stages.
         executor: runs the tasks.
+        numbers: of its steps.
     """
 
     def __init__(
@@ -61,34 +64,54 @@ class StageSteps:
                 from mrcore.runtime.stages.single_file import single_file
 
                 self.deliveries[end].file = single_file(self, end, sink)
+            elif isinstance(sink, FileSink | DescriptorSink) and options.cluster is None and not execution.is_resumable:
+                self.deliveries[end].direct = sink  # a resumed run has a new file, without what finished tasks wrote
         survives, skips = execution.is_resumable and sizing.workers > 0, options.retries.skip_bad
         self.grant = Grant(sizing.share, survives, skips)
         self.read = set(range(len(graph.stages)))
         self.tokens: dict[int, int] = {}
         self.executor: Executor
-        self._steps = 0  # number of steps that the executor has run
-        self._steps_of: dict[int, list[int]] = {}  # numbers of those of each stage
+        self.numbers: StepNumbers
+        self._interim: list[bytes] = []  # outputs that only the next step reads
 
     def enter(self, executor: Executor) -> None:
         """Runs all later steps with this executor."""
         self.executor = self.left.executor = executor
-        self._steps = 0
-        self._steps_of.clear()
+        scope = self.execution
+        self.numbers = StepNumbers(
+            len(self.graph.stages), scope.work if scope.is_resumable else None,
+            lambda number: scope.is_resumed and executor.is_done(number),
+        )  # fmt: skip
+
+    @contextlib.contextmanager
+    def running(self, stage: int) -> Iterator[None]:
+        """Surrounds the steps of a stage, so that a resumed run knows whether the stage still needs its inputs."""
+        has_inputs = bool(self.graph.stages[stage].reads)
+        if has_inputs:
+            self.numbers.begin(stage)
+        yield
+        if has_inputs:
+            self.numbers.end(stage)
 
     def run(
-        self, stage: int, step: Step, take: Callable[[TaskResult], None] | None = None
+        self, stage: int, step: Step, take: Callable[[TaskResult], None] | None = None, *, is_resumed: bool = True
     ) -> tuple[list[TaskResult], list[TaskResult]]:
         """Runs a step; returns the results of both halves, in task order.
 
+        A stage may have any number of steps, but the same ones in every run. The output of an interim step is removed
+        after the next step.
+
         Args:
             take: called with each result of the last half, in task order and as early as possible.
+            is_resumed: False: a resumed run repeats the whole step, which is among the last ones of its stage.
         """
-        reads = [number for read in (*self.graph.stages[stage].reads, stage) for number in self._steps_of.get(read, ())]
+        reads = [number for read in (*self.graph.stages[stage].reads, stage) for number in self.numbers.of(read)]
         delivery = self.deliveries.get(stage)
-        stays = step.stays or delivery is None or delivery.leave(self.executor.fetch)
-        step = step._replace(reads=tuple(reads), is_read=stage in self.read, stays=stays)
-        self._steps_of.setdefault(stage, []).append(self._steps)
-        self._steps += 1
+        stays = step.stays or step.is_interim or delivery is None or delivery.leave(self.executor.fetch)
+        number = self.numbers.take(stage, is_resumed=is_resumed)
+        is_read = not self._is_consumed(stage) if step.is_interim else stage in self.read
+        step = step._replace(reads=tuple(reads), is_read=is_read, stays=stays, number=number)
+        copies = bool(step.tasks) and isinstance(step.tasks[0].operator, CopyText)
         halves: tuple[list[TaskResult], list[TaskResult]] = ([], [])
         waiting: dict[int, TaskResult] = {}  # results that came before that of an earlier task
         taken = 0
@@ -97,7 +120,7 @@ class StageSteps:
                 halves[half].append(result)
                 if half == 0 and unpacker is not None:
                     unpacker.release(result.task)
-                if half == 0 and len(halves[0]) == len(step.tasks):
+                if half == 0 and len(halves[0]) == len(step.tasks) and not copies:
                     self.clock.lap("map")
                     self.check_skipped(halves[0])
                     self._check_inputs(step)
@@ -109,7 +132,41 @@ class StageSteps:
                     taken += 1
         for results in halves:
             results.sort(key=lambda result: result.task)
+        self.executor.remove(self._interim)
+        self._interim = [result.output for result in halves[step.merge is not None]] if step.is_interim else []
         return halves
+
+    def _is_consumed(self, stage: int) -> bool:
+        """Whether an earlier run has completed the step that reads the stage's last one, or the whole stage."""
+        return stage not in self.read or self.numbers.is_next_done(stage)
+
+    def can_join(self, target: PartWrite) -> bool:
+        """Whether several tasks may write the text of one part, as pieces for :meth:`join`.
+
+        The bytes of Parquet and Arrow depend on their batches. Pieces count as intermediate files and parts do not, so
+        a job with a limit on these writes no pieces.
+        """
+        is_text = target.table is None and not target.folders and target.form not in ("elements", "keyed lines")
+        return is_text and target.top is None and target.limit is None and self.options.tmp_limit is None
+
+    def join(
+        self, stage: int, parts: Sequence[Sequence[TaskResult]], target: PartWrite,
+        take: Callable[[TaskResult], None] | None = None,
+    ) -> list[TaskResult]:  # fmt: skip
+        """Has tasks join pieces into part files, and removes the pieces; returns a result for each part.
+
+        Args:
+            parts: the pieces of each part, in order. The stage's last step, an interim one, has written them with the
+                target ``PartWrite(target.form)``.
+            target: that of a task that writes a whole part.
+            take: as for :meth:`run`.
+
+        Raises:
+            UserCodeError: the pieces of a part have lines of different types.
+        """
+        from mrcore.runtime.stages.joined_parts import join_parts
+
+        return join_parts(self, stage, parts, target, take)
 
     def leave_text(self, stage: int, parts: Sequence[TaskResult]) -> None:
         """Keeps the text that a native stage left for later ones: all of it, or the first lines if it has a limit."""

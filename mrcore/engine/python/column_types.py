@@ -1,0 +1,89 @@
+"""Reconciles the column types of lines that several tasks wrote for one file.
+
+A task gives each column the type of its own first value. In the file, a column has the type of the first piece with a
+value in it. A piece with other types is parsed and written again, which is rare, and runs no code of the user's.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import io
+import pickle
+from typing import Any, NamedTuple
+
+from mrcore.engine.python.python_output import literal
+from mrcore.errors import UserCodeError
+from mrcore.formats.typed_text import LINES, NUMBERS, PICKLE_MARK, parse_line
+from mrcore.kernels.chain import Chain
+from mrcore.kernels.output import Output, mixed_lines
+from mrcore.storage.files import reading
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+_BATCH_BYTES = 100_000
+
+Types = tuple[str | None, ...]
+
+
+def merged_types(pieces: Sequence[Types]) -> Types:
+    """Returns the column types of one file with all pieces. A column with several types of numbers is a ``number``.
+
+    Raises:
+        UserCodeError: one piece has lines of text as they are, and another piece has another type.
+    """
+    columns = max(map(len, pieces), default=0)
+    merged: list[str | None] = []
+    for column in range(columns):
+        found = [types[column] for types in pieces if types[column]]
+        first = found[0] if found else None
+        if columns == 1 and any(each != first and not LINES.isdisjoint((each, first)) for each in found):
+            raise UserCodeError(mixed_lines(str(first), str(next(each for each in found if each != first))))
+        merged.append("number" if first in NUMBERS and len(NUMBERS.intersection(found)) > 1 else first)
+    return tuple(merged)
+
+
+def differ(found: Types, wanted: Types) -> bool:
+    """Whether a column would be written differently if it had the wanted type."""
+    return any(
+        None not in (one, other) and one != other and not NUMBERS.issuperset((one, other))
+        for one, other in zip(found, wanted, strict=True)
+    )
+
+
+def retype(path: bytes, found: Types, wanted: Types, write: Callable[[bytes], None]) -> Types:
+    """Writes the lines of a file with columns of the wanted types; returns the types after its last line."""
+    output = Output(lambda data: write(bytes(data)), columns=len(wanted), literal=_literal, types=wanted)
+    chain = Chain((), output)
+    with reading(path):
+        file = open(path, "rb")  # noqa: SIM115 - errors of write() are not errors of reading
+    with file:
+        while lines := file.readlines(_BATCH_BYTES):
+            chain.push_all([parse_line(line, found, _load) for line in lines], "a function")
+    output.finish()
+    return output.types
+
+
+class _Pickled(NamedTuple):
+    """An object whose text is the same in a column of any type."""
+
+    data: bytes
+
+
+class _PlainUnpickler(pickle.Unpickler):
+    def find_class(self, module: str, name: str) -> Any:
+        raise pickle.UnpicklingError(name)
+
+
+def _load(data: bytes) -> Any:
+    """Loads a number, such as NaN, because it has a plain text in a column of numbers. Other objects stay pickled."""
+    with contextlib.suppress(pickle.UnpicklingError):
+        if type(value := _PlainUnpickler(io.BytesIO(data)).load()) in (int, float):
+            return value
+    return _Pickled(data)
+
+
+def _literal(value: Any, marked: bool) -> bytes:
+    return PICKLE_MARK + base64.b64encode(value.data) if type(value) is _Pickled else literal(value, marked)

@@ -1,0 +1,118 @@
+"""Joins the pieces that several tasks wrote into part files, with the bytes that a single task would have written.
+
+Pieces are plain text. A task for each part concatenates them, and adds the head, the escapes and the compression.
+Compression is much slower than copying, so a step of its own compresses ranges of the text on all slots first. The
+ranges begin at multiples of the compressor's block size, which keeps the bytes independent of them.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+
+from msgspec.structs import replace
+
+from mrcore.engine.spec import NO_DOCUMENT, CopyText, PartWrite, Span, TaskSpec, TextSource
+from mrcore.executors.base import Step
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from mrcore.engine.spec import TaskResult
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+COMPRESSED_BYTES = 8 << 20  # of text that a task compresses: a fifth of a second of gzip
+TASKS_MAX = 1024
+
+
+def join_parts(
+    steps: StageSteps, stage: int, parts: Sequence[Sequence[TaskResult]], target: PartWrite,
+    take: Callable[[TaskResult], None] | None,
+) -> list[TaskResult]:  # fmt: skip
+    """See :meth:`mrcore.runtime.stages.stage_steps.StageSteps.join`."""
+    operators = [_operator_of(pieces) for pieces in parts]
+    if _is_compressed_in_ranges(parts, target, operators, steps.sizing.slots):
+        parts = _compress(steps, stage, parts, target)
+        operators = [replace(one, types=one.types[:1] * len(some)) for one, some in zip(operators, parts, strict=True)]
+        target = replace(target, head=b"", text=None)
+    specs = [
+        TaskSpec(task, TextSource(_spans_of(pieces)), (operator,), target, steps.grant.memory, target.is_result)
+        for task, (pieces, operator) in enumerate(zip(parts, operators, strict=True))
+    ]
+    return steps.run(stage, Step("join", specs), take)[0]
+
+
+def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:
+    types = tuple([piece.types for piece in pieces if piece.types])
+    if len(set(types)) > 1:
+        from mrcore.engine.python.column_types import differ, merged_types
+
+        merged = merged_types(types)
+        if not any(differ(one, merged) for one in types):
+            types = (merged,) * len(types)
+    return CopyText(is_last=True, records=sum(piece.records_out for piece in pieces), types=types)
+
+
+def _is_compressed_in_ranges(
+    parts: Sequence[Sequence[TaskResult]], target: PartWrite, operators: Sequence[CopyText], slots: int
+) -> bool:
+    """Whether that is faster, and possible: escapes and changes of types would move the boundaries of blocks."""
+    if target.text is None or not target.text.compression or target.text.formulas:
+        return False
+    if any(len(set(operator.types)) > 1 for operator in operators):
+        return False
+    sizes = [sum(piece.bytes_out for piece in pieces) for pieces in parts]
+    return max(sizes) > max(COMPRESSED_BYTES, sum(sizes) // slots)
+
+
+def _compress(
+    steps: StageSteps, stage: int, parts: Sequence[Sequence[TaskResult]], target: PartWrite
+) -> list[list[TaskResult]]:
+    """Compresses the text of all parts in ranges; returns the files of each part."""
+    assert target.text is not None
+    total = sum(piece.bytes_out for pieces in parts for piece in pieces)
+    size = compressed_range_bytes(total + len(target.head), target.text.compression, len(target.head))
+    specs, counts = list[TaskSpec](), list[int]()
+    for pieces in parts:
+        ranges = list(ranges_of(_spans_of(pieces), size, len(target.head))) or [()]
+        counts.append(len(ranges))
+        for number, spans in enumerate(ranges):
+            to = PartWrite(head=b"" if number else target.head, text=target.text)
+            operator = CopyText(is_last=number == len(ranges) - 1)
+            specs.append(TaskSpec(len(specs), TextSource(spans), (operator,), to, steps.grant.memory, sync=False))
+    done = iter(steps.run(stage, Step("compress", specs, is_interim=True))[0])
+    return [list(itertools.islice(done, count)) for count in counts]
+
+
+def compressed_range_bytes(total: int, compression: str, least: int = 0) -> int:
+    """Returns how many of ``total`` bytes a task compresses: whole blocks, and more than ``least``."""
+    from mrcore.formats.compression import block_bytes
+
+    block = block_bytes(compression)
+    return max(COMPRESSED_BYTES, total // TASKS_MAX + block, least + block) // block * block
+
+
+def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tuple[Span, ...]]:
+    """Divides the concatenated files into ranges of ``size`` bytes; the first is ``before`` bytes shorter."""
+    spans, room = list[Span](), size - before
+    for file in files:
+        start = 0
+        while start < file.size:
+            stop = min(file.size, start + room)
+            spans.append(replace(file, start=start, stop=stop))
+            start, room = stop, room - (stop - start)
+            if not room:
+                yield tuple(spans)
+                spans, room = [], size
+    if spans:
+        yield tuple(spans)
+
+
+def span_of_file(path: bytes, size: int) -> Span:
+    """Returns the span of a whole file in the job's folder."""
+    return Span(os.path.basename(path), 0, size, size, NO_DOCUMENT, raw=True)
+
+
+def _spans_of(pieces: Sequence[TaskResult]) -> tuple[Span, ...]:
+    return tuple([span_of_file(piece.output, piece.bytes_out) for piece in pieces])

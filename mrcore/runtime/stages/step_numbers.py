@@ -1,0 +1,111 @@
+"""Numbers the steps of a job, so that a resumed run finds each one in the journal.
+
+In a resumable job with ``n`` stages, step ``k`` of stage ``s`` has the number ``s + k * n``. The number does not depend
+on the steps of other stages, whose code may change between runs. Other jobs number their steps consecutively.
+
+A resumed run has to know whether a stage is complete before it knows the stage's steps, because the inputs of a
+complete stage were removed. The file ``steps-S`` tells it: it is empty while stage ``S`` runs, and then holds the
+number of its steps. Without the file, the stage has one step.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from mrcore.storage.files import writing
+from mrcore.storage.ownership import own_opener
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection
+
+    from mrcore.storage.workdir import WorkDir
+
+_NOT_RESUMED = 100  # from this value of k on, no run reuses a step
+_DIGITS_MAX = 6
+
+
+class StepNumbers:
+    """See the module.
+
+    Args:
+        stages: how many the job has.
+        work: the work directory of a resumable job; None for other jobs.
+        is_done: whether an earlier run has completed the step with a given number.
+    """
+
+    def __init__(self, stages: int, work: WorkDir | None, is_done: Callable[[int], bool]) -> None:
+        self._stages, self._work, self._is_done = stages, work, is_done
+        self._numbers: dict[int, list[int]] = {}
+        self._count = 0
+
+    def of(self, stage: int) -> list[int]:
+        """Returns the numbers of the stage's steps so far."""
+        return self._numbers.get(stage, [])
+
+    def take(self, stage: int, *, is_resumed: bool = True) -> int:
+        """Returns the number of the stage's next step. Without ``is_resumed``, every run repeats the whole step."""
+        k = len(self.of(stage)) + (0 if is_resumed else _NOT_RESUMED)
+        number = self._count if self._work is None else stage + k * self._stages
+        self._numbers.setdefault(stage, []).append(number)
+        self._count += 1
+        return number
+
+    def is_next_done(self, stage: int) -> bool:
+        """Whether an earlier run has completed the stage's next step."""
+        return self._work is not None and self._is_done(stage + len(self.of(stage)) * self._stages)
+
+    def is_stage_done(self, stage: int) -> bool:
+        """Whether an earlier run has completed all steps of a stage."""
+        if self._work is None:
+            return False
+        try:
+            with open(self._work.file(f"steps-{stage}"), "rb", opener=own_opener) as file:
+                text = file.read(_DIGITS_MAX)
+        except FileNotFoundError:
+            text = b"1"
+        except OSError:
+            return False
+        return text.isdigit() and int(text) > 0 and self._is_done(stage + (int(text) - 1) * self._stages)
+
+    def begin(self, stage: int) -> None:
+        """Records that a stage is incomplete, unless an earlier run has completed it."""
+        if not self.is_stage_done(stage):
+            self._record(stage, b"")
+
+    def end(self, stage: int) -> None:
+        """Records that a stage is complete."""
+        count = len(self.of(stage))
+        self._record(stage, None if count == 1 else b"%d" % count)
+
+    def _record(self, stage: int, text: bytes | None) -> None:
+        if self._work is None:
+            return
+        path = self._work.file(f"steps-{stage}")
+        with writing(path):
+            if text is None:
+                with contextlib.suppress(FileNotFoundError):
+                    os.unlink(path)
+                return
+            with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_TRUNC, 0o600), "wb") as file:
+                file.write(text)
+
+
+class KeptSteps:
+    """The numbers of the steps that a run reuses.
+
+    Args:
+        stages: the stages that are unchanged.
+        before, now: the number of stages in the earlier run and in this one. If they differ, so do the numbers of all
+            steps but the first of each stage.
+    """
+
+    def __init__(self, stages: Collection[int], before: int, now: int) -> None:
+        self._stages, self._count, self._steps = stages, now, _NOT_RESUMED if before == now else 1
+
+    def __contains__(self, number: object) -> bool:
+        if not isinstance(number, int):
+            return False
+        k, stage = divmod(number, self._count)
+        return k < self._steps and stage in self._stages
