@@ -229,7 +229,10 @@ static inline int starts_with(span text, const char *lower)
     return 1;
 }
 
-static inline int is_digit_of(uint8_t c, int is_hex) { return is_digit(c) || (is_hex && (uint8_t)((c | 0x20) - 'a') < 6); }
+static inline int is_digit_of(uint8_t c, int is_hex)
+{
+    return is_digit(c) || (is_hex && (uint8_t)((c | 0x20) - 'a') < 6);
+}
 
 /* Reads the optional exponent after a mantissa, and saturates far outside the range of any line's digits. */
 static int64_t read_exponent(span text, uint8_t letter)
@@ -310,9 +313,9 @@ static uint8_t *put_nan(span after, int is_negative, uint8_t *out)
     return out + 1;
 }
 
-/* 00 is not a number, 01 starts a NaN, and 80 is zero. A positive number is 81, 82 or 83, for its binary exponent: below
- * -128 with 2 bytes of it, up to 127 with 1, or above with 2. Its mantissa follows. 84 is infinity. A negative number is
- * the inverse. */
+/* 00 is text that is no number, 01 starts a NaN, and 80 is zero. A positive number starts with its binary exponent: 81
+ * and 2 bytes below -128, 82 and 1 byte up to 127, or 83 and 2 bytes. Its mantissa follows. 84 is infinity. A negative
+ * number is the inverse. */
 static uint8_t *put_general(span text, uint8_t *out)
 {
     uint8_t *start = out;
@@ -325,7 +328,8 @@ static uint8_t *put_general(span text, uint8_t *out)
         return put_nan((span){text.at + 3, text.end}, is_negative, out + 1);
     }
     int is_hex = size_of(text) >= 2 && text.at[0] == '0' && (text.at[1] | 0x20) == 'x';
-    long double number = starts_with(text, "inf") ? HUGE_VALL : read_magnitude((span){text.at + 2 * is_hex, text.end}, is_hex);
+    span digits = {text.at + 2 * is_hex, text.end};
+    long double number = starts_with(text, "inf") ? HUGE_VALL : read_magnitude(digits, is_hex);
     if (number <= 0) {
         *out = number < 0 ? 0 : 0x80;
         return out + 1;
@@ -353,7 +357,8 @@ static uint8_t *put_general(span text, uint8_t *out)
 
 static uint8_t month_of(span text)
 {
-    static const char NAMES[12][4] = {"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"};
+    static const char NAMES[12][4] = {"jan", "feb", "mar", "apr", "may", "jun",
+                                      "jul", "aug", "sep", "oct", "nov", "dec"};
     text.at = skip_blanks(text.at, text.end);
     for (int month = 0; month < 12; month++)
         if (starts_with(text, NAMES[month]))
@@ -421,9 +426,9 @@ static const uint8_t *version_suffix(span text)
     return suffix;
 }
 
-/* 0, 1 and 2 are "", "." and "..". Other text is 3 if it starts with a dot and else 4, then its parts without the suffix.
- * A tie is decided by the whole text, where only this can still differ: 0 for no suffix, 1 for one after a digit, or 2
- * for one that continues non-digits; then the parts of the suffix. */
+/* 0, 1 and 2 are "", "." and "..". Other text is 3 if it starts with a dot and else 4, then its parts without the
+ * suffix. A tie is decided by the whole text, where only this can still differ: 0 for no suffix, 1 for one after a
+ * digit, or 2 for one that continues non-digits; then the parts of the suffix. */
 static uint8_t *put_version(const mr_key_field *field, span text, uint8_t *out)
 {
     if (field->ignore || field->ignore_case) { /* a copy at the end of the room, which the output never overtakes */
@@ -465,8 +470,10 @@ size_t mr_line_key_bound(const mr_line_order *order, size_t len)
 {
     size_t bound = 0;
     for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++) {
-        int is_range = field->end_field == 1 && field->end_char && !field->skip_end_blanks;
-        bound += field_bound(field, is_range && field->end_char < len ? field->end_char : len);
+        size_t end = len, start = field->start_char - 1;
+        if (field->end_field == 1 && field->end_char && !field->skip_end_blanks && field->end_char < len)
+            end = field->end_char;
+        bound += field_bound(field, end > start ? end - start : 0);
     }
     return bound;
 }

@@ -76,8 +76,7 @@ cdef int set_field(_c.mr_key_field *field, key, bint is_record) except -1:
     field.ignore_case, field.reverse = key.ignore_case, key.reverse
     if not field.start_field or not field.start_char or (key.ignore and key.ordering not in ("text", "version")):
         raise ValueError(f"invalid sort key: {key!r}")
-    if is_record and (
-        field.start_field > 1 or field.end_field != (field.end_char > 0) or field.skip_start_blanks or field.skip_end_blanks
-    ):
+    cdef bint is_range = field.start_field == 1 and field.end_field == (field.end_char > 0)
+    if is_record and (not is_range or field.skip_start_blanks or field.skip_end_blanks):
         raise ValueError(f"the key of a record must be a range of bytes, got {key!r}")
     return 0
