@@ -15,6 +15,8 @@ _UNITS = {
 }  # fmt: skip
 
 SPLIT_MIN, SPLIT_MAX, SPLITS_AIM = 64 * MIB, 512 * MIB, 8
+EQUAL_SPLIT_MIN = 4 * MIB  # a smaller split combines little, and takes about as long as it takes to schedule
+SECOND_WAVE = 4  # a slot gets two splits only if each is this many times the smallest
 BYTES_A_REDUCER, REDUCERS_MAX = 256 * MIB, 256
 PARTITIONS_LIMIT = 4096  # the largest number that -R takes
 
@@ -41,8 +43,22 @@ def parse_size(text: str) -> int:
 
 
 def split_size(input_bytes: int) -> int:
-    """Returns the default size of a split in bytes: an eighth of the input, from 64 MiB to 512 MiB."""
+    """Returns the bytes of a split that must not depend on the workers: an eighth of the input, from 64 to 512 MiB."""
     return min(SPLIT_MAX, max(SPLIT_MIN, -(-input_bytes // SPLITS_AIM)))
+
+
+def split_count(input_bytes: int, slots: int, least: int = EQUAL_SPLIT_MIN, most: int = SPLIT_MAX) -> int:
+    """Returns into how many equal splits an input is divided: two for each slot, if the sizes allow it.
+
+    The number is a multiple of the slots, unless there is less than a smallest split for each.
+
+    Args:
+        slots: how many tasks run at a time.
+        least, most: bytes of a split.
+    """
+    if input_bytes < 2 * slots * SECOND_WAVE * least:
+        return max(1, min(slots, input_bytes // least))
+    return slots * max(2, -(-input_bytes // (slots * most)))
 
 
 def reducers(input_bytes: int) -> int:

@@ -37,8 +37,16 @@ def test_every_count_of_bytes_is_read_as_itself(size):
     (0, 64 * MIB), (1, 64 * MIB), (GIB // 2, 64 * MIB), (GIB // 2 + 1, 64 * MIB + 1), (GIB, 128 * MIB),
     (4 * GIB, 512 * MIB), (4 * GIB + 8, 512 * MIB), (1 << 50, 512 * MIB),
 ])  # fmt: skip
-def test_a_split_is_an_eighth_of_the_input_between_64_and_512_mib(input_bytes, split):
+def test_a_fixed_split_is_an_eighth_of_the_input_between_64_and_512_mib(input_bytes, split):
     assert config.split_size(input_bytes) == split
+
+
+@each(("input_bytes", "slots", "count"), [
+    (0, 8, 1), (7 * MIB, 8, 1), (20 * MIB, 8, 5), (32 * MIB, 8, 8), (256 * MIB - 1, 8, 8), (256 * MIB, 8, 16),
+    (256 * MIB, 32, 32), (GIB, 64, 64), (GIB, 2, 4), (2 * GIB + 1, 2, 6), (100 * GIB, 3, 201),
+])  # fmt: skip
+def test_equal_splits_are_a_multiple_of_the_slots_between_4_and_512_mib(input_bytes, slots, count):
+    assert config.split_count(input_bytes, slots) == count
 
 
 @each(("input_bytes", "reducers"), [

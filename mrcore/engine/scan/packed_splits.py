@@ -61,12 +61,34 @@ def pieces_of(
     if whole or source.bytes <= max(2 * size, total // SHARE) or find_remote(source.path) is not None:
         return []  # a remote file is one task's, because the driver does not unpack it
     entries = () if source.is_growing else entries_of(source)
-    if entries:
-        size = max(size, -(-entries[-1].text // PIECES_MAX))
-        starts = range(0, max(1, entries[-1].text), size)
-        pieces = list(zip(starts, [*starts[1:], -1], strict=True))
-    else:
-        pieces = _pieces(source.bytes, size, *_OF_FILES)
+    if not entries:
+        return _spans(source, document, _pieces(source.bytes, size, *_OF_FILES), ())
+    return _blocks(source, document, entries, max(size, -(-entries[-1].text // PIECES_MAX)))
+
+
+def equal_pieces_of(
+    source: Input, document: int, count: int, entries_of: Callable[[Input], Sequence[Entry]]
+) -> list[Span]:  # fmt: skip
+    """Returns ``count`` equal spans of a compressed file that can be read from the middle; empty for other inputs.
+
+    A task writes its text to disk, so there is a multiple of ``count`` if the pieces would be too large for that.
+    """
+    if count < 2 or source.is_stream or source.is_growing or find_remote(source.path) is not None:
+        return []
+    if not (entries := entries_of(source)):
+        return []
+    text = max(1, entries[-1].text)
+    count *= max(1, min(-(-text // (count * PIECE_MOST)), PIECES_MAX // count))
+    return _blocks(source, document, entries, -(-text // min(count, len(entries))))
+
+
+def _blocks(source: Input, document: int, entries: Sequence[Entry], piece_bytes: int) -> list[Span]:
+    starts = range(0, max(1, entries[-1].text), piece_bytes)
+    return _spans(source, document, list(zip(starts, [*starts[1:], -1], strict=True)), entries)
+
+
+def _spans(source: Input, document: int, pieces: list[tuple[int, int]], entries: Sequence[Entry]) -> list[Span]:
+    assert source.size is not None
     part = max(1, source.size // len(pieces))
     span = Span(
         source.path, 0, part, part, document, source.raw, source.state, source.packing, is_growing=source.is_growing

@@ -1,18 +1,21 @@
 """Divides the inputs among map tasks: decides which bytes each task reads, without reading any.
 
-Tasks are numbered in input order. A large file is cut at multiples of the split size; small files are packed into one
-task in input order; ``per_file`` makes one task of each file. With ``taper`` the last quarter of the bytes is cut into
-splits of half the size, so that the workers end at about the same time (after guided self-scheduling: Polychronopoulos
-and Kuck, IEEE Transactions on Computers C-36(12), 1987; here the size depends on input bytes, not on workers).
+Tasks are numbered in input order, and small files share a task. There are two rules. :func:`plan_equal_splits` makes a
+given number of tasks with equal work. :func:`plan_splits` cuts each file at multiples of a given size; jobs without a
+shuffle have a part file for each of these splits, so that rule must not change.
+
+Both can *taper*: the last splits have half the size, so that the workers end at about the same time (after guided
+self-scheduling: Polychronopoulos and Kuck, IEEE Transactions on Computers C-36(12), 1987).
 """
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.engine.scan.packed_splits import pieces_of
+from mrcore.engine.scan.packed_splits import equal_pieces_of, pieces_of
 from mrcore.engine.spec import Span
-from mrcore.formats.inputs import Input
+from mrcore.formats.inputs import LOOK_BYTES, Input
+from mrcore.storage.remote_files import find_remote
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,6 +25,51 @@ if TYPE_CHECKING:
 
 FILES_MAX = 20_000
 """Most files that a packed split holds, because their names travel in the task's spec."""
+FILE_COST = 2 << 10
+"""It takes about as long to open a file as to process this many bytes of it."""
+SLACK = 32 << 10
+"""A split that would end this close to the beginning or the end of a file ends there instead."""
+
+
+def plan_equal_splits(
+    inputs: list[Input], count: int, piece_bytes: int, *, tapered: int = 0, whole: bool = False,
+    entries_of: Callable[[Input], Sequence[Entry]] = lambda source: (), uncut: Container[bytes] = (),
+) -> list[tuple[Span, ...]]:  # fmt: skip
+    """Returns the spans of about ``count`` map tasks with equal work, in input order.
+
+    The inputs are taken as one sequence of bytes, so a task may read the end of one file and the beginning of the next.
+    A file that cannot be cut goes to the task that has its middle. Streams, pieces of compressed files and pieces of
+    large remote files, which should run where their file is, are tasks of their own.
+
+    Args:
+        piece_bytes: most text in a piece of a compressed file that only one process can decompress.
+        tapered: how many of the last splits are halved.
+        whole, entries_of, uncut: as for :func:`plan_splits`.
+    """
+    total = sum([source.bytes for source in inputs])
+    work = total + FILE_COST * sum([1 for source in inputs if source.size])
+    share = max(1, work // count)
+    halves = [*range(2, 2 * (count - tapered), 2), *range(max(1, 2 * (count - tapered)), 2 * count)]
+    filler = _Filler([work * half // (2 * count) for half in halves])
+    for document, source in enumerate(inputs):
+        size, span = source.bytes, _whole_span(source, document)
+        own = [span] if source.size is None else []
+        # A small file may turn out to be compressed, and is then read as a whole.
+        can_cut = size >= LOOK_BYTES and not whole
+        if can_cut and source.packing and source.path not in uncut:
+            own = equal_pieces_of(source, document, round(size / share), entries_of)
+            own = own or pieces_of(source, document, piece_bytes, total, entries_of)
+        elif can_cut and not source.packing and size > share and find_remote(source.path) is not None:
+            step = -(-size // -(-size // share))
+            own = [replace(span, start=start, stop=min(size, start + step)) for start in range(0, size, step)]
+        if own:
+            filler.add_tasks(own, size)
+        elif can_cut and not source.packing and find_remote(source.path) is None:
+            filler.cut(span)
+        elif size:
+            filler.add(span, size)
+    filler.close()
+    return filler.tasks
 
 
 def plan_splits(
@@ -69,8 +117,53 @@ def _whole_span(source: Input, document: int) -> Span:
     )  # fmt: skip
 
 
+class _Filler:
+    """Puts spans into tasks that end near given positions of the work, which is in bytes."""
+
+    def __init__(self, ends: list[int]) -> None:
+        self.tasks: list[tuple[Span, ...]] = []
+        self._ends = [1 << 63, *reversed(ends)]  # the last one is that of the current task
+        self._spans: list[Span] = []  # of the current task
+        self._at = 0  # the position of the next span
+
+    def cut(self, span: Span) -> None:
+        """Adds a plain file, of which each task gets what lies before its end."""
+        self._close_before(self._at + SLACK)
+        while (stop := span.start + self._ends[-1] - self._at) < span.stop - SLACK:
+            self._spans.append(replace(span, stop=stop))
+            self._at, span = self._ends.pop(), replace(span, start=stop)
+            self.close()
+        self._spans.append(span)
+        self._at += span.stop - span.start + FILE_COST
+
+    def add(self, span: Span, size: int) -> None:
+        """Adds a whole file with so many bytes of text."""
+        self._close_before(self._at + size // 2)
+        self._spans.append(span)
+        self._at += size + FILE_COST
+
+    def add_tasks(self, spans: list[Span], size: int) -> None:
+        """Adds a task for each span of one input."""
+        self.close()
+        self.tasks += [(span,) for span in spans]
+        self._at += size + FILE_COST
+
+    def close(self) -> None:
+        """Ends the current task."""
+        if self._spans:
+            self.tasks.append(tuple(self._spans))
+            self._spans = []
+
+    def _close_before(self, position: int) -> None:
+        while self._ends[-1] <= position:
+            self._ends.pop()
+            self.close()
+        if len(self._spans) == FILES_MAX:
+            self.close()
+
+
 class _Packer:
-    """Puts spans into tasks.
+    """Puts spans into tasks of at most a given size.
 
     Args:
         taper_from: number of bytes after which the splits are half as large; None: never.

@@ -8,7 +8,8 @@ from collections import Counter
 from typing import NamedTuple
 
 from mrcore import config
-from mrcore.engine.scan.splits import plan_splits
+from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
+from mrcore.engine.scan.unpacking import needs_unpacker
 from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE
@@ -38,6 +39,7 @@ STREAM_BYTES = 256 * config.MIB  # what a stream of rows is taken for that does 
 
 PYTHON_SPLIT_MIN, PYTHON_SPLIT_MAX = config.MIB, 64 * config.MIB
 """Python takes about a hundred times as long per byte as native code, so its splits are smaller."""
+PYTHON_EQUAL_MIN = 256 * config.KIB  # the smallest of equal splits
 
 
 class Splits(NamedTuple):
@@ -49,6 +51,8 @@ class Splits(NamedTuple):
     found: tuple[Input, ...] = ()  # all inputs, if a condition on the names of folders has left out some
     slow: tuple[bytes, ...] = ()  # large files that one process unpacks; of bgzip's files, all workers unpack some
     density: int = 1  # bytes of text for each byte of the inputs, about: Parquet is compressed inside
+    is_equal: bool = False  # the tasks are equal, and their number follows the slots; else split_bytes is their limit
+    logs: tuple[dict[bytes, FileState], ...] = ()  # the files of each rotated log, if a stream's cut names the inputs
 
     @property
     def size(self) -> int:
@@ -76,26 +80,30 @@ class Splits(NamedTuple):
 
 
 def python_split(input_bytes: int) -> int:
-    """Returns the default bytes of a split that Python functions read: an eighth of the input, from 1 MiB to 64 MiB."""
+    """Returns the bytes of a fixed split that Python functions read: an eighth of the input, from 1 MiB to 64 MiB."""
     return min(PYTHON_SPLIT_MAX, max(PYTHON_SPLIT_MIN, -(-input_bytes // config.SPLITS_AIM)))
 
 
-def split_inputs(
-    files: Text | Rows, options: Options, *, is_native: bool, is_index: bool, where: tuple[Expression, ...] = (),
-    in_order: bool = False, snapshots: Snapshots | None = None, order: LineOrder | None = None,
+def equal_count(input_bytes: int, slots: int, *, is_native: bool) -> int:
+    """Returns into how many equal splits so many bytes of text are divided."""
+    if is_native:
+        return config.split_count(input_bytes, slots)
+    return config.split_count(input_bytes, slots, PYTHON_EQUAL_MIN, PYTHON_SPLIT_MAX)
+
+
+def find_source(
+    files: Text | Rows, options: Options, *, is_index: bool, where: tuple[Expression, ...] = (),
+    snapshots: Snapshots | None = None, order: LineOrder | None = None,
 ) -> Splits:  # fmt: skip
-    """Finds the inputs of a source, and divides them among map tasks.
+    """Finds the inputs of a source; they have no tasks yet.
 
     Args:
-        is_native: native code reads them, so the splits are large.
         is_index: the files are numbered by their names.
         where: conditions on rows, without which nobody needs them.
-        in_order: one task reads each file, because rows depend on those before them.
         snapshots: of the job's files, which may grow; None: the files must stay as they are.
         order: by which the lines are sorted, if they are.
 
     Raises:
-        UsageError: the splits would be too many.
         InputError: see :func:`mrcore.formats.inputs.find_inputs`.
     """
     is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut
@@ -125,34 +133,63 @@ def split_inputs(
         found, inputs = tuple(inputs), wanted
     if is_index:
         inputs = sorted(inputs, key=lambda source: shown_name(source.path))
-    total = sum(source.bytes for source in inputs)
-    split = options.split
-    if split is None:
-        split = config.split_size(total) if is_native else python_split(total)
-        if is_native and isinstance(files.form, Columnar):
-            split //= DENSITY
-    if split and total // split > TASKS_MAX:
-        raise UsageError(f"too many map tasks: {total // split:,} splits of {split:,} bytes: write a larger --split")
+    density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
+    return Splits(inputs, [], 0, found, density=density, logs=tuple(logs))
+
+
+def split_inputs(
+    found: Splits, files: Text | Rows, split: int | None, slots: int | None, *, is_native: bool, is_index: bool,
+    in_order: bool = False, order: LineOrder | None = None,
+) -> Splits:  # fmt: skip
+    """Divides the inputs that :func:`find_source` found among map tasks.
+
+    Args:
+        split: the size that the user asks for, if any.
+        slots: how many tasks run at a time; None: the splits must not depend on that.
+        is_native: native code reads them, so the splits are large.
+        in_order: one task reads each file, because rows depend on those before them.
+        order: by which the lines are sorted, if they are.
+
+    Raises:
+        UsageError: the splits would be too many.
+    """
+    inputs, total = found.inputs, found.size
+    density = DENSITY if is_native and isinstance(files.form, Columnar) else 1
+    size = split if split is not None else config.split_size(total) // density if is_native else python_split(total)
+    if size and total // size > TASKS_MAX:
+        raise UsageError(f"too many map tasks: {total // size:,} splits of {size:,} bytes: write a larger --split")
     whole = in_order or (isinstance(files, Text) and files.keys.cross_lines)
-    slow: list[bytes] = []
+    continuing = _continuing(inputs, found.logs) if in_order and found.logs and not is_index else ()
+    uncut = () if order is None else _uncut(inputs, order)
+
+    def has_entries(source: Input) -> bool:
+        """Whether a task could begin in the middle of a compressed file: in CSV it cannot know what is in quotes."""
+        is_recoded = (files.form is not None and files.form.encoding) or source.packing in (RECODED, *UNICODE)
+        return not isinstance(files.form, Csv) and not is_recoded
 
     def entries_of(source: Input) -> Sequence[Entry]:
-        if isinstance(files.form, Csv) or (files.form is not None and files.form.encoding) or source.packing == RECODED:
-            return ()  # nobody who begins in the middle knows what is inside quotes
         from mrcore.formats.packed_blocks import find_entries
 
-        found = find_entries(source)
-        if not found and source.packing not in UNICODE and source.size is not None and source.size >= SLOW_BYTES:
-            slow.append(source.path)
-        return found
+        return find_entries(source) if has_entries(source) else ()
 
-    tasks = plan_splits(
-        inputs, split or 1, per_file=split == 0, taper=options.split is None, whole=whole, entries_of=entries_of,
-        continuing=_continuing(inputs, logs) if in_order and logs and not is_index else (),
-        uncut=() if order is None else _uncut(inputs, order),
-    )  # fmt: skip
-    density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
-    return Splits(inputs, tasks, split, found, tuple(slow), density)
+    is_fixed = slots is None or split is not None or bool(continuing) or any(one.packing == STREAM for one in inputs)
+    if slots is None or is_fixed:
+        tasks = plan_splits(
+            inputs, size or 1, per_file=size == 0, taper=split is None, whole=whole, entries_of=entries_of,
+            continuing=continuing, uncut=uncut,
+        )  # fmt: skip
+    else:
+        count = equal_count((total + FILE_COST * len(inputs)) * density, slots, is_native=is_native)
+        equal = max(1, -(-total // count))
+        tapered = slots if count > 2 * slots > 2 else 0
+        tasks = plan_equal_splits(
+            inputs, count, min(size, equal), tapered=tapered, whole=whole, entries_of=entries_of, uncut=uncut
+        )
+        size = equal
+    serial = {spans[0].document for spans in tasks if needs_unpacker(spans[0]) and not spans[0].is_growing}
+    large = [inputs[at] for at in sorted(serial) if (inputs[at].size or 0) >= SLOW_BYTES]
+    slow = [source.path for source in large if not source.is_stream and has_entries(source)]
+    return found._replace(tasks=tasks, split_bytes=size, slow=tuple(slow), is_equal=not is_fixed)
 
 
 def _check_records(inputs: list[Input], record_size: int) -> None:
@@ -174,7 +211,7 @@ def _files_of(cut: bytes) -> list[dict[bytes, FileState]]:
     return find_logs(Cut.decode(cut))
 
 
-def _continuing(inputs: list[Input], logs: list[dict[bytes, FileState]]) -> set[bytes]:
+def _continuing(inputs: list[Input], logs: Sequence[dict[bytes, FileState]]) -> set[bytes]:
     """Returns the paths of the inputs with text that follow another such one of their log."""
     numbers = {path: number for number, log in enumerate(logs) for path in log}
     paths = [source.path for source in inputs if source.bytes]

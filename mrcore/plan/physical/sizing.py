@@ -1,7 +1,8 @@
 """Decides how a stage graph runs on this machine: splits, partitions, workers and memory, from names and sizes alone.
 
 Everything that determines the bytes of the answer follows from the inputs and the plan alone: how many part files there
-are, and which key is in which. Workers and memory follow from the machine and the user's options.
+are, and which key is in which. Workers and memory follow from the machine and the user's options. The number of tasks
+follows from the workers, except where it shows in the answer (:mod:`mrcore.plan.physical.task_bounds`).
 
 The memory budget is divided before the job starts. The coordinator's list of inputs is taken off first. Each worker
 gets an equal share of the rest, and runs its tasks inside it, one at a time. A job that cannot run in these shares is
@@ -28,7 +29,7 @@ from mrcore.formats.row_form import Columnar
 from mrcore.plan.key_checks import check_keys
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
-from mrcore.plan.physical.input_splits import Splits, split_inputs
+from mrcore.plan.physical.input_splits import Splits, find_source, split_inputs
 from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
 from mrcore.plan.physical.stages import Exchange, Files, Lines, Rows, Runs, Text, Top
 from mrcore.storage.budget import STEP
@@ -101,20 +102,26 @@ def size_graph(
     """
     check_graph(graph)
     check_options(options)
-    splits = {
-        (index, number): split_inputs(
-            source.read, options, is_native=_is_read_natively(stage, source), is_index=is_index(stage),
-            where=_conditions_on(source), in_order=source.is_in_order, snapshots=snapshots,
-        )
+    reads = {
+        (index, number): (stage, source, source.read)
         for index, stage in enumerate(graph.stages)
         for number, source in enumerate(stage.sources)
         if isinstance(source.read, Files)
     }
+    splits = {
+        at: find_source(read, options, is_index=is_index(stage), where=_conditions_on(source), snapshots=snapshots)
+        for at, (stage, source, read) in reads.items()
+    }
     _check_streams(splits)
-    workers = _workers(graph, splits, options)
     small = _is_small(splits)
     if slots is None:
         slots = _local_slots(graph, options, is_small=small)
+    for at, (stage, source, read) in reads.items():
+        splits[at] = split_inputs(
+            splits[at], read, options.split, None if slots == LEGACY or _has_visible_splits(graph, at[0]) else slots,
+            is_native=_is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
+        )  # fmt: skip
+    workers = _workers(graph, splits, options)
     partitions: dict[int, int] = {}
     for index, stage in enumerate(graph.stages):
         if stage.is_native:
@@ -237,6 +244,14 @@ def _conditions_on(source: Source) -> tuple[Expression, ...]:
     from mrcore.plan.physical.native_rows import conditions_on
 
     return conditions_on(source)
+
+
+def _has_visible_splits(graph: StageGraph, index: int) -> bool:
+    if graph.stages[index].is_native:
+        return False
+    from mrcore.plan.physical.task_bounds import has_visible_splits
+
+    return has_visible_splits(graph, index)
 
 
 def _is_read_natively(stage: Stage, source: Source) -> bool:

@@ -5,9 +5,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mrcore.engine.scan import splits
-from mrcore.engine.scan.splits import plan_splits
+from mrcore.engine.scan.splits import FILE_COST, SLACK, plan_equal_splits, plan_splits
 from mrcore.engine.spec import Span
-from mrcore.formats.inputs import Input
+from mrcore.formats.inputs import LOOK_BYTES, Input
 
 sizes = st.lists(st.none() | st.integers(0, 60), max_size=12)
 
@@ -72,3 +72,44 @@ def test_names_in_one_task_are_limited(monkeypatch):
 @each("inputs", [[], inputs_of([0, 0])])
 def test_no_bytes_no_tasks(inputs):
     assert plan_splits(inputs, 10) == []
+
+
+# ---- equal splits -------------------------------------------------------------------------------------
+
+MIB = 1 << 20
+mixed = st.lists(st.none() | st.integers(0, 2 * LOOK_BYTES) | st.integers(0, 99 * MIB), max_size=12)
+
+
+def bytes_of(tasks):
+    return [sum(span.stop - span.start for span in task) for task in tasks]
+
+
+@given(sizes=mixed, count=st.integers(1, 70), tapers=st.booleans(), whole=st.booleans())
+def test_equal_splits_cover_every_byte_once_and_cut_only_files_that_were_looked_at(sizes, count, tapers, whole):
+    inputs = inputs_of(sizes)
+    tasks = plan_equal_splits(inputs, count, MIB, tapered=count // 3 * tapers, whole=whole)
+    spans = [span for task in tasks for span in task]
+    assert all(tasks) and [span.document for span in spans] == sorted(span.document for span in spans)
+    for document, source in enumerate(inputs):
+        own = [span for span in spans if span.document == document]
+        assert [0, *[span.stop for span in own]] == [*[span.start for span in own], source.size or 0]
+        assert all(span.start < span.stop for span in own) or source.size is None
+        if whole or source.bytes < LOOK_BYTES:
+            assert len(own) == (source.size != 0)
+    assert all(len(task) == 1 for task in tasks if any(span.is_stream for span in task))
+
+
+@given(sizes=st.lists(st.integers(4 * MIB, 999 * MIB), min_size=1, max_size=12), count=st.integers(1, 16))
+def test_plain_files_of_any_sizes_make_as_many_equal_tasks_as_are_asked_for(sizes, count):
+    found = bytes_of(plan_equal_splits(inputs_of(sizes), count, MIB))
+    assert len(found) == count and max(found) - min(found) <= 4 * SLACK + len(sizes) * FILE_COST + 1
+
+
+def test_the_last_wave_of_equal_splits_is_halved():
+    found = bytes_of(plan_equal_splits(inputs_of([60 * MIB]), 6, MIB, tapered=2))
+    assert [round(size / MIB) for size in found] == [10, 10, 10, 10, 5, 5, 5, 5]
+
+
+def test_tiny_files_count_as_work_and_are_shared_equally():
+    tasks = plan_equal_splits(inputs_of([1] * 1000 + [1000 * (FILE_COST + 1)]), 4, MIB)
+    assert [round(len(task) / 100) for task in tasks] == [5, 5, 0, 0]

@@ -59,12 +59,12 @@ def test_all_follows_from_names_and_sizes(source):
     sizing = size(counts((source,)))
     splits = sizing.splits[0, 0]
     assert (len(sizing.inputs), len(splits.tasks), sizing.partitions, sizing.workers) == (5, 1, {0: 1}, 0)
-    assert (sizing.input_bytes, splits.split_bytes) == (25_000, 64 * MIB)
+    assert (sizing.input_bytes, splits.split_bytes) == (25_000, 25_000)
 
 
 def test_large_input_gets_workers_and_small_native_jobs_none(large, source):
     sizing = size(counts((large,)))
-    assert (sizing.workers, len(sizing.splits[0, 0].tasks), sizing.partitions) == (4, 10, {0: 16})
+    assert (sizing.workers, len(sizing.splits[0, 0].tasks), sizing.partitions) == (4, 8, {0: 16})
     assert size(counts(("/dev/null",))).workers == 0
     assert size(counts(("/dev/null", "/dev/zero"))).workers == 4
     assert size(counts((large,)), Options(workers=0), ordered=True).partitions == {0: 64}
