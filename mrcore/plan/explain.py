@@ -17,6 +17,7 @@ from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping, Lookup
 from mrcore.engine.udf.program import BatchFunction
+from mrcore.formats.line_order import LineOrder
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
 from mrcore.plan import functions, nodes
@@ -167,6 +168,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return f"partition_by({node.partitions or ''}{by})"
     if isinstance(node, nodes.Sort):
         return f"top({node.limit})"
+    if isinstance(node, nodes.SortLines):
+        return _show_line_order(node.order)
     if isinstance(node, nodes.Limit | nodes.Best | nodes.Sample):
         return _show_part(node)
     if isinstance(node, nodes.Distinct):
@@ -281,6 +284,13 @@ def _show_tokens(keys: KeyExtraction) -> str:
         sizes = [str(keys.n_min)] + [str(keys.n_max)] * (keys.n_max != keys.n_min)
         return f"ngrams({', '.join(sizes + options)})"
     return f"{'lines' if keys.tokenizer == 'lines' else 'words'}({', '.join(options)})"
+
+
+def _show_line_order(order: LineOrder) -> str:
+    arguments = [repr(str(key)) for key in order.keys]
+    arguments += [] if order.separator is None else [f"separator={chr(order.separator)!r}"]
+    arguments += [f"{name}=True" for name in ("reverse", "stable", "unique") if getattr(order, name)]
+    return f"sort({', '.join(arguments)})"
 
 
 def show_code(code: Any) -> str:
@@ -413,6 +423,8 @@ def _show_fold(fold: Fold) -> str:
             by = by[: -len(PIECE_KEY)]
             start = "session fragments" + (" by " if by else "")
         return f"{start}{', '.join(by)}" + (f": {made}" if made else "")
+    if isinstance(fold.aggregate, LineOrder):
+        return _show_line_order(fold.aggregate)
     if isinstance(fold.aggregate, Different):
         return "approximate distinct" if fold.aggregate.approx else "distinct"
     if fold.each:

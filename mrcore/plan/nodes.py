@@ -5,6 +5,7 @@ A node refers to its inputs, so a plan is represented by its last node::
     wordcount  Write(Group(Tokens(Scan(paths), keys), Counting()))
     top        Collect(Sort(Group(Tokens(Scan(paths), keys), Counting()), limit=20))
     index      Write(Group(Tokens(Scan(paths), keys, document=True), Postings()))
+    sort       Write(SortLines(Scan(paths), order), "text")
     aggregate  Write(GroupBy(Table(paths, form, columns), by, aggregates))
     UDFs       Collect(Group(Apply(Scan(paths), "map", function), mr.Sum()))
 
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.row_spec import Clock, RowAggregate, RowStep, Sampling, TooLate, Windows
     from mrcore.engine.udf.program import BatchFunction
+    from mrcore.formats.line_order import LineOrder
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.formats.text_options import TextOptions
     from mrcore.plan.physical.operators import RowOperator, ShuffleKey
@@ -317,6 +319,12 @@ class Sort(Step, frozen=True, eq=False):
     """The ``limit`` pairs with the largest numbers, largest first; pairs with equal numbers are sorted by key."""
 
     limit: int
+
+
+class SortLines(Step, frozen=True, eq=False):
+    """The elements, which are lines of text, in a total order: also across part files."""
+
+    order: LineOrder
 
 
 class Distinct(Step, frozen=True, eq=False):

@@ -24,6 +24,7 @@ _SAME = (  # nodes that leave elements as they are
     nodes.Verify, nodes.Checkpoint, nodes.Cache, nodes.Collect, nodes.Where, nodes.Order, nodes.Best, nodes.Limit,
     nodes.Sample, nodes.EventTime, nodes.Changes, nodes.LateForDays
 )  # fmt: skip
+_KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
 _OF_ROWS = nodes.Select | nodes.GroupBy | nodes.Join | nodes.Union | _TIMED | nodes.LateForSessions  # rows from rows
 NATIVE_ENCODINGS = ("utf-8", "ascii")  # sorting and writing the bytes of such text gives the same as decoding it
@@ -46,7 +47,7 @@ def _maker_below(node: Node) -> Node:
 def element_type(node: Node) -> str | None:
     """Returns ``bytes``, ``str`` or ``pairs``, or None where only the user's functions determine the type."""
     maker = maker_of(node)
-    while isinstance(maker, nodes.Distinct) or (isinstance(maker, nodes.Tokens) and not maker.document):
+    while isinstance(maker, _KEEPS_TYPE) or (isinstance(maker, nodes.Tokens) and not maker.document):
         maker = maker_of(maker.input)
     if isinstance(maker, nodes.Cached):
         return maker.type
@@ -216,8 +217,7 @@ def is_native(node: Node) -> bool:
     if isinstance(node, nodes.Group) and not isinstance(node.aggregate, nodes.Counting | nodes.Postings):
         return False
     if (isinstance(node, nodes.Sort) and not has_numbers(below)) or (
-        isinstance(node, nodes.Write)
-        and node.format not in (ROW_FORMATS if isinstance(below, nodes.GroupBy) else ("tsv",))
+        isinstance(node, nodes.Write) and node.format not in _WRITES.get(type(below), ("tsv",))
     ):
         return False
     return is_native(below)
@@ -246,14 +246,16 @@ def can_be_left(columns: Iterable[Column]) -> bool:
 
 
 ROW_FORMATS = (*FORMATS, "tabs")
+_WRITES: dict[type[Node], tuple[str, ...]] = {nodes.GroupBy: ROW_FORMATS, nodes.SortLines: ("text",)}
 _TAKES: dict[type[Node], tuple[type[Node], ...]] = {  # for each node that native code runs, the inputs that it takes
     nodes.Tokens: (nodes.Scan,),
     nodes.Group: (nodes.Scan, nodes.Tokens),
     nodes.GroupBy: (nodes.Table,),
     nodes.Distinct: (nodes.Scan, nodes.Tokens),
     nodes.Sort: (nodes.Group,),
-    nodes.Write: (nodes.Group, nodes.GroupBy, nodes.Sort),
-    nodes.Collect: (nodes.Group, nodes.GroupBy, nodes.Sort, nodes.Distinct),
+    nodes.SortLines: (nodes.Scan,),
+    nodes.Write: (nodes.Group, nodes.GroupBy, nodes.Sort, nodes.SortLines),
+    nodes.Collect: (nodes.Group, nodes.GroupBy, nodes.Sort, nodes.SortLines, nodes.Distinct),
     nodes.Size: (nodes.Scan, nodes.Tokens, nodes.Group, nodes.Distinct),
     nodes.Verify: (nodes.Write, nodes.Collect, nodes.Size),
 }

@@ -47,7 +47,9 @@ def reader_of(stage: Stage) -> Callable[[bytes], Any]:
         return functools.partial(read_row, tuple(kinds))
     aggregate, text = stage.fold and stage.fold.aggregate, stage.text
     read: Callable[[bytes], Any] = read_count
-    if isinstance(aggregate, Different):
+    if stage.line_order is not None:
+        read = bytes
+    elif isinstance(aggregate, Different):
         read = read_key
     elif isinstance(aggregate, Postings):
         read = read_counted_files if aggregate.counts else read_files

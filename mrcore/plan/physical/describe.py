@@ -9,6 +9,7 @@ from mrcore.plan.physical.stages import Different, Text, Top
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
+    from mrcore.formats.line_order import LineOrder
     from mrcore.plan.physical.stages import Stage, StageGraph
 
 
@@ -39,9 +40,21 @@ def _describe_native(stage: Stage) -> dict[str, object]:
             for one in grouping.aggregates
         ]
         return {"verb": "aggregate", "by": list(grouping.by), "agg": aggregates}
+    if stage.line_order is not None:
+        return _describe_sort(stage.line_order)
     assert isinstance(source.read, Text)
     about = _describe_text(source.read.keys, stage)
     return about if source.read.column is None else {**about, "field": source.read.column.name}
+
+
+def _describe_sort(order: LineOrder) -> dict[str, object]:
+    """Names each part of an order by its option, which is what the refusal of a resume shows."""
+    separator = None if order.separator is None else chr(order.separator)
+    return {
+        "verb": "sort", "key": [str(key) for key in order.keys], "field_separator": separator, "reverse": order.reverse,
+        "stable": order.stable, "unique": order.unique, "zero_terminated": order.terminator == 0,
+        "record_size": order.record_size or None,
+    }  # fmt: skip
 
 
 def _named(column: str) -> str:

@@ -68,6 +68,8 @@ def _show_made(stage: Stage) -> str:
         return ""
     if stage.grouping is not None:
         return ", grouped"
+    if stage.line_order is not None:
+        return ", partitioned"
     if stage.exchange is None or stage.fold is None:
         return ", distinct count"
     if stage.is_sketched:
@@ -106,6 +108,8 @@ def _show_reduce(stage: Stage) -> str:
     aggregate = None if stage.fold is None else stage.fold.aggregate
     if isinstance(stage.emit, Number):
         return "merge, count keys"
+    if stage.line_order is not None:
+        return "sort, drop duplicates" if stage.line_order.unique else "sort"
     if stage.grouping is not None:
         return "merge, find sessions" if stage.grouping.is_of_pieces else "merge, fold states"
     if isinstance(aggregate, Postings):

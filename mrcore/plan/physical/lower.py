@@ -360,6 +360,8 @@ class _Lowering:
             stage = self._close(stage, ordered=False)
         if isinstance(node, nodes.Distinct):
             return stage._replace(exchange=Exchange(), fold=Fold(Different(node.approx), early=True), native=True)
+        if isinstance(node, nodes.SortLines):
+            return stage._replace(exchange=Exchange("range"), fold=Fold(node.order), native=True)
         if isinstance(node, nodes.GroupBy):
             return _grouped(node, stage)
         exchange = Exchange("hash" if node.partitioner is None else "function", node.partitions, node.partitioner)

@@ -28,6 +28,7 @@ from mrcore.plan.nodes import (
     Node,
     Repartition,
     Sort,
+    SortLines,
     Write,
     walk,
 )
@@ -37,7 +38,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-SHUFFLES = (Group, GroupBy, Distinct, Sort, Repartition)  # nodes that do not need their input in order
+SHUFFLES = (Group, GroupBy, Distinct, Sort, SortLines, Repartition)  # nodes that do not need their input in order
 
 
 class _Use(NamedTuple):

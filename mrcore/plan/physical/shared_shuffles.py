@@ -112,7 +112,8 @@ def _of_native(graph: StageGraph) -> list[tuple[int, _Shuffle]]:
     """
     alike: dict[bytes, list[int]] = {}
     for index, stage in enumerate(graph.stages):
-        if stage.is_native and stage.grouping is None and (stage.exchange is None or not stage.is_sketched):
+        counts_keys = stage.is_native and stage.grouping is None and stage.line_order is None
+        if counts_keys and (stage.exchange is None or not stage.is_sketched):
             is_index = stage.fold is not None and isinstance(stage.fold.aggregate, Postings)
             alike.setdefault(digest_of((stage.text, is_index)), []).append(index)
     return [(index, shuffle) for same in alike.values() for index, shuffle in _parted(graph, same)]

@@ -11,9 +11,9 @@ spans of files, numbers of tasks, memory, work files and workers. It runs the st
 earlier ones.
 
 A native stage runs no Python function. If it reads text, it cuts this into keys, and its aggregate is ``Counting`` or
-``Postings`` of :mod:`mrcore.plan.nodes`, or :class:`Different`. If it reads rows, its aggregate is a ``Grouping``. In
-a Python stage, too, native code finds the keys of text; everything else is in the programs that
-:func:`mrcore.plan.physical.programs.programs_of` makes.
+``Postings`` of :mod:`mrcore.plan.nodes`, or :class:`Different`; or it sorts the lines by a ``LineOrder``. If it reads
+rows, its aggregate is a ``Grouping``. In a Python stage, too, native code finds the keys of text; everything else is in
+the programs that :func:`mrcore.plan.physical.programs.programs_of` makes.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ import msgspec
 
 from mrcore.engine.row_spec import Clock, Grouping, RowStep, Sampling
 from mrcore.engine.spec import GroupRows, KeyExtraction
+from mrcore.formats.line_order import LineOrder
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, Csv, RowForm, TableForm
 from mrcore.formats.text_options import TextOptions
@@ -328,6 +329,12 @@ class Stage(msgspec.Struct, frozen=True):
         """What a native stage makes of rows; None: it reads text."""
         found = self.fold and self.fold.aggregate
         return found if isinstance(found, Grouping) else None
+
+    @property
+    def line_order(self) -> LineOrder | None:
+        """The order by which a native stage sorts the lines of its text; None: it sorts none."""
+        found = self.fold and self.fold.aggregate
+        return found if isinstance(found, LineOrder) else None
 
     @property
     def join(self) -> HashJoin | None:
