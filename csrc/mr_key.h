@@ -71,6 +71,13 @@ static inline uint64_t mr_word_at(const uint8_t *key, size_t len, size_t depth)
     return mr_load64_be(padded) | (left + 1);
 }
 
+/* Returns the word of a key at whose start eight bytes are readable, without a branch. */
+static inline uint64_t mr_word_padded(const uint8_t *key, size_t len)
+{
+    size_t most = len < 8 ? len : 8;
+    return (mr_load64_be(key) & ~(UINT64_MAX >> 8 * (most - most / 8))) | (most + 1);
+}
+
 static inline int mr_word_is_whole(uint64_t word) { return (word & 0xFF) < MR_WORD_MORE; }
 
 static inline size_t mr_word_length(uint64_t word) { return (word & 0xFF) - 1; }

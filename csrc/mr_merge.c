@@ -293,7 +293,7 @@ static inline mr_status take(mr_merge *merge, const mr_run *run)
         int order = against_pending(merge, run);
         if (order < 0)
             return MR_CORRUPT;
-        if (!order && merge->kind != MR_VALUE_BYTES)
+        if (!order && (merge->kind != MR_VALUE_BYTES || merge->keeps_first))
             return combine(merge, run);
         if (finish(merge))
             return MR_CORRUPT;

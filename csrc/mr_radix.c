@@ -129,16 +129,10 @@ static uint8_t *put_key(uint8_t *at, const uint8_t *key, size_t len)
 
 /* ---- tokens ------------------------------------------------------------------------- */
 
-ALWAYS_INLINE uint64_t word_of(const uint8_t *key, size_t len)
-{
-    uint64_t bytes = mr_load64_be(key);
-    return len < 8 ? mr_word_short(bytes, len) : (bytes & ~(uint64_t)0xFF) | MR_WORD_MORE;
-}
-
 /* Adds one token of at most MR_RADIX_KEY_MAX bytes. KEY_COPY bytes must be readable at `key`. */
 ALWAYS_INLINE int add_token(mr_radix *radix, const uint8_t *key, size_t len)
 {
-    uint32_t index = range_of(radix, word_of(key, len));
+    uint32_t index = range_of(radix, mr_word_padded(key, len));
     if (radix->hashed > 1)
         index += (uint32_t)(mr_hash_xxh3(key, len, 0) % radix->hashed) * radix->ranges;
     mr_bucket *bucket = &radix->buckets[index];
@@ -252,7 +246,7 @@ mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t 
 ALWAYS_INLINE mr_bucket *bucket_for(mr_radix *radix, const uint8_t *key, size_t len, const uint64_t *hash, size_t size,
                                     uint32_t *want)
 {
-    uint32_t index = range_of(radix, word_of(key, len));
+    uint32_t index = range_of(radix, mr_word_padded(key, len));
     if (radix->hashed > 1)
         index += (uint32_t)((hash ? *hash : mr_hash_xxh3(key, len, 0)) % radix->hashed) * radix->ranges;
     mr_bucket *bucket = &radix->buckets[index];
@@ -322,7 +316,7 @@ mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t documen
 /* Returns the entry of a key in the pool. At least MR_RADIX_SLACK bytes must be readable after the key. */
 ALWAYS_INLINE mr_entry entry_at(const uint8_t *key, size_t len)
 {
-    mr_entry entry = {word_of(key, len), 0, 0, 0};
+    mr_entry entry = {mr_word_padded(key, len), 0, 0, 0};
     if (len > MR_WORD_BYTES) {
         size_t left = len - MR_WORD_BYTES;
         uint64_t bytes = mr_load64_be(key + MR_WORD_BYTES);

@@ -1050,3 +1050,72 @@ cdef extern from "mr_line_key.h" nogil:
     size_t mr_line_key_bound(const mr_line_order *order, size_t len)
     size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len)
     size_t mr_line_key(const mr_line_order *order, const uint8_t *line, size_t len, uint8_t *out)
+
+cdef extern from "mr_line_record.h" nogil:
+    ctypedef struct mr_line_format:
+        const mr_line_order *order
+        int has_last_resort, reverse
+    uint8_t *mr_line_of_record(const mr_line_format *format, const uint8_t *key, size_t key_len, const uint8_t *value,
+                               size_t value_len, uint8_t *out)
+
+cdef extern from "mr_splitters.h" nogil:
+    const int MR_SPLITTER_LEVELS
+    ctypedef struct mr_splitter:
+        const uint8_t *key
+        size_t len
+        uint64_t document, offset
+    ctypedef struct mr_splitter_word:
+        pass
+    ctypedef struct mr_splitters:
+        const mr_splitter *keys
+        uint32_t count
+        mr_splitter_word *words
+        uint64_t *tree
+    void mr_splitters_index(mr_splitters *splitters)
+    uint32_t mr_splitters_find(const mr_splitters *splitters, const mr_splitter *key)
+
+cdef extern from "mr_distribute.h" nogil:
+    const int MR_CHUNK_HEAD, MR_CHUNK_MAX, MR_CHUNK_RECORDS, MR_DISTRIBUTE_SLACK
+    ctypedef struct mr_chain:
+        pass
+    ctypedef struct mr_chain_size:
+        uint64_t records, text_bytes
+    ctypedef struct mr_distributor:
+        uint8_t *pool
+        size_t used, room, wanted, long_size
+        uint32_t chunk_bytes, hashed
+        mr_splitters splitters
+        mr_chain *chains
+        mr_chain_size *sizes
+        uint64_t tokens
+    ctypedef struct mr_line_feed:
+        mr_line_format format
+        uint8_t *scratch
+        size_t room
+        uint64_t document, offset
+    void mr_distribute_clear(mr_distributor *to)
+    mr_status mr_distribute_tokens(mr_distributor *to, mr_tokenize_fn tokenize, const uint8_t *text, size_t len,
+                                   int final, int lower, size_t *consumed)
+    mr_status mr_distribute_table(mr_distributor *to, const mr_table *table, mr_table_cursor *cursor)
+    mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, const uint8_t *text, size_t len,
+                                  int final, size_t *consumed)
+    size_t mr_distribute_block(mr_distributor *to, uint32_t *bucket, uint32_t stop, uint8_t *out, size_t room,
+                               size_t *want)
+
+cdef extern from "mr_bucket_sort.h" nogil:
+    const int MR_BUCKET_SLACK
+    ctypedef struct mr_bucket_entry:
+        pass
+    ctypedef struct mr_bucket_sorter:
+        uint8_t *data
+        size_t used, room, count, capacity
+        mr_bucket_entry *entries
+        mr_bucket_entry *scratch
+        const mr_line_format *format
+        int unique
+        uint64_t records_out
+    uint64_t mr_double_get(const uint8_t *at)
+    mr_status mr_bucket_load(mr_bucket_sorter *sorter, uint32_t range, const uint8_t **at, const uint8_t *end)
+    void mr_bucket_sort(mr_bucket_sorter *sorter)
+    mr_status mr_bucket_write(mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t *out, size_t room,
+                              size_t *written, size_t *want)

@@ -37,8 +37,7 @@ cdef class Merge:
         changed_from: of states, only those groups come out that are in the run with this index, or in one behind it.
         names: what each run is called in an error.
         room: size of the output buffer in bytes.
-        keeps_first: records with the same key are not combined: that of the first run counts. This is for sums and
-            states.
+        keeps_first: records with the same key are not combined: that of the first run counts.
 
     A chunk is a view of the output buffer. It must be used before the next chunk is taken.
 

@@ -1,0 +1,257 @@
+#include "mr_bucket_sort.h"
+#include "mr_bytes.h"
+#include "mr_number.h"
+
+#define SMALL 40     /* up to this size, insertion is faster than counting                */
+#define TIES 0.125   /* expected ties for each entry at which no further byte gets a pass */
+#define COPY 16      /* bytes of a key that are copied at once                            */
+#define OVERHEAD 48  /* most bytes written for a record besides its key and value         */
+
+typedef mr_bucket_entry entry;
+
+/* Reads a LEB128 number, which is mostly one byte. The byte at `end` must be readable. */
+static inline const uint8_t *number(const uint8_t *at, const uint8_t *end, uint64_t *value)
+{
+    *value = *at;
+    return __builtin_expect(*value < 0x80 && at < end, 1) ? at + 1 : mr_varint_get(at, end, value);
+}
+
+static inline mr_status add_entries(mr_bucket_sorter *sorter, size_t size, const int has_bytes)
+{
+    const uint8_t *data = sorter->data, *at = data + sorter->used, *end = at + size;
+    entry *next = sorter->entries + sorter->count, *stop = sorter->entries + sorter->capacity;
+    while (at < end) {
+        uint64_t len, value;
+        if (next == stop || !(at = number(at, end, &len)) || len >= (uint64_t)(end - at))
+            return MR_CORRUPT;
+        *next++ = (entry){mr_word_padded(at, len), (uint32_t)(at - data), (uint32_t)len};
+        if (!(at = number(at + len, end, &value)) || (has_bytes && value > (uint64_t)(end - at)))
+            return MR_CORRUPT;
+        at += has_bytes ? value : 0;
+    }
+    sorter->used += size;
+    sorter->count = (size_t)(next - sorter->entries);
+    return MR_OK;
+}
+
+mr_status mr_bucket_load(mr_bucket_sorter *sorter, uint32_t range, const uint8_t **at, const uint8_t *end)
+{
+    while (*at < end) {
+        if (end - *at <= MR_CHUNK_HEAD)
+            return MR_CORRUPT;
+        uint64_t head = mr_double_get(*at);
+        size_t size = (size_t)(head >> 32), most = size / 2 < MR_CHUNK_RECORDS ? size / 2 : MR_CHUNK_RECORDS;
+        if ((uint32_t)head != range)
+            return (uint32_t)head > range ? MR_OK : MR_CORRUPT;
+        if (!size || size > (size_t)(end - *at) - MR_CHUNK_HEAD)
+            return MR_CORRUPT;
+        if (size > sorter->room - sorter->used || most > sorter->capacity - sorter->count)
+            return sorter->used ? MR_NEED_ROOM : MR_CORRUPT;
+        memcpy(sorter->data + sorter->used, *at + MR_CHUNK_HEAD, size);
+        if (sorter->format ? add_entries(sorter, size, 1) : add_entries(sorter, size, 0))
+            return MR_CORRUPT;
+        *at += MR_CHUNK_HEAD + size;
+    }
+    return MR_OK;
+}
+
+static void insertion_sort(entry *entries, size_t n)
+{
+    for (size_t i = 1; i < n; i++) {
+        entry moved = entries[i];
+        size_t j = i;
+        for (; j && entries[j - 1].word > moved.word; j--)
+            entries[j] = entries[j - 1];
+        entries[j] = moved;
+    }
+}
+
+/* Sorts by the leading bytes of the words, and returns the number of lower bits that it has ignored.
+ * `differing` has the bits in which some words differ. */
+static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry *scratch, uint64_t differing)
+{
+    uint32_t counts[8][256];
+    int shifts[8], passes = 0, shift = 56;
+    memset(counts, 0, sizeof counts);
+    for (size_t i = 0; i < n; i++) {
+        uint64_t word = entries[i].word;
+#pragma GCC unroll 8
+        for (int byte = 0; byte < 8; byte++)
+            counts[byte][word >> 8 * byte & 0xFF]++;
+    }
+    for (double ties = (double)n; shift >= 0 && ties > TIES; shift -= 8) {
+        if (!(differing >> shift & 0xFF))
+            continue;
+        uint64_t pairs = 0; /* of entries with the same byte */
+        for (uint32_t digit = 0, before = 0, *count = counts[shift / 8]; digit < 256; digit++) {
+            uint32_t size = count[digit];
+            pairs += (uint64_t)size * size;
+            count[digit] = before;
+            before += size;
+        }
+        ties *= (double)pairs / ((double)n * (double)n);
+        shifts[passes++] = shift;
+    }
+    entry *from = entries, *to = scratch;
+    while (passes--) {
+        const int by = shifts[passes];
+        uint32_t *place = counts[by / 8];
+        for (size_t i = 0; i < n; i++)
+            to[place[from[i].word >> by & 0xFF]++] = from[i];
+        entry *sorted = to;
+        to = from;
+        from = sorted;
+    }
+    if (from != entries)
+        memcpy(entries, from, n * sizeof *entries);
+    return shift + 8;
+}
+
+/* Returns a greater depth up to which all keys agree. The steps double, so the cost is linear in the bytes skipped. */
+static size_t skip_common(const uint8_t *data, const entry *entries, size_t n, size_t depth)
+{
+    for (size_t step = 32;; depth += step, step *= 2) {
+        for (size_t i = 0; i < n; i++) {
+            if (entries[i].len - depth < step ||
+                memcmp(data + entries[i].at + depth, data + entries[0].at + depth, step))
+                return depth;
+        }
+    }
+}
+
+/* Sorts entries whose keys agree before `depth`, and which hold their words there. */
+static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scratch, size_t depth)
+{
+    while (n > 1) {
+        const uint64_t first = entries[0].word;
+        uint64_t differing = 0;
+        for (size_t i = 1; i < n; i++)
+            differing |= entries[i].word ^ first;
+        if (!differing && mr_word_is_whole(first)) {
+            for (size_t i = 1; i < n; i++)
+                entries[i].word = 0;
+            return;
+        }
+        if (!differing) {
+            depth = skip_common(data, entries, n, depth + MR_WORD_BYTES);
+            for (size_t i = 0; i < n; i++)
+                entries[i].word = mr_word_padded(data + entries[i].at + depth, entries[i].len - depth);
+            continue;
+        }
+        int ignored = 0;
+        if (n <= SMALL)
+            insertion_sort(entries, n);
+        else
+            ignored = radix_sort(entries, n, scratch, differing);
+        size_t large = 0, large_size = 0;
+        for (size_t from = 0, to; from < n; from = to) {
+            for (to = from + 1; to < n && !((entries[to].word ^ entries[from].word) >> ignored); to++)
+                ;
+            if (to - from > n / 2) {
+                large = from;
+                large_size = to - from;
+            } else if (to - from > 1) {
+                sort_group(data, entries + from, to - from, scratch, depth);
+            }
+        }
+        entries += large;
+        n = large_size;
+    }
+}
+
+void mr_bucket_sort(mr_bucket_sorter *sorter)
+{
+    sort_group(sorter->data, sorter->entries, sorter->count, sorter->scratch, 0);
+    sorter->next = 0;
+}
+
+/* Reads the number behind a key, which mr_bucket_load() has checked. */
+static inline const uint8_t *value_of(const mr_bucket_sorter *sorter, const entry *record, uint64_t *value)
+{
+    return number(sorter->data + record->at + record->len, sorter->data + sorter->used, value);
+}
+
+static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t **out,
+                              const uint8_t *end, size_t *next, uint64_t *records, size_t *want)
+{
+    const entry *entries = sorter->entries;
+    while (*next < sorter->count) {
+        const entry record = entries[*next];
+        if ((*want = (size_t)record.len + OVERHEAD) > (size_t)(end - *out))
+            return MR_NEED_FLUSH;
+        int64_t sum = 0;
+        do {
+            uint64_t count;
+            value_of(sorter, &entries[*next], &count);
+            if (!mr_int64_add(sum, mr_unzigzag(count), &sum))
+                return MR_OVERFLOW;
+        } while (++*next < sorter->count && !entries[*next].word);
+        if (sum < least)
+            continue;
+        ++*records;
+        if (emit == MR_EMIT_NOTHING)
+            continue;
+        uint8_t *at = emit == MR_EMIT_RECORDS ? mr_varint_put(*out, record.len) : *out;
+        if (record.len <= COPY)
+            memcpy(at, sorter->data + record.at, COPY);
+        else
+            mr_bytes_copy(at, sorter->data + record.at, record.len);
+        at += record.len;
+        if (emit == MR_EMIT_RECORDS) {
+            *out = mr_varint_put(at, mr_zigzag(sum));
+            continue;
+        }
+        at[0] = '\t';
+        at[1] = (uint8_t)('0' + (uint8_t)sum);
+        at += (uint64_t)sum < 10 ? 2 : 1 + mr_int64_format(sum, at + 1);
+        *at = '\n';
+        *out = at + 1;
+    }
+    return MR_OK;
+}
+
+static mr_status write_lines(const mr_bucket_sorter *sorter, mr_emit emit, uint8_t **out, const uint8_t *end,
+                             size_t *next, uint64_t *records, size_t *want)
+{
+    enum { AHEAD = 8 };
+    for (; *next < sorter->count; ++*next) {
+        const entry *record = &sorter->entries[*next];
+        if (*next + AHEAD < sorter->count) { /* for buckets beyond the cache */
+            __builtin_prefetch(sorter->data + record[AHEAD].at);
+            __builtin_prefetch(sorter->data + record[AHEAD].at + record[AHEAD].len);
+        }
+        if (sorter->unique && !record->word)
+            continue;
+        uint64_t value_len;
+        const uint8_t *key = sorter->data + record->at, *value = value_of(sorter, record, &value_len);
+        size_t size = (size_t)(value + value_len - key);
+        if ((*want = size + OVERHEAD) > (size_t)(end - *out))
+            return MR_NEED_FLUSH;
+        if (emit == MR_EMIT_RECORDS) {
+            *out = (uint8_t *)memcpy(mr_varint_put(*out, record->len), key, size) + size;
+        } else if (emit == MR_EMIT_LINES) {
+            uint8_t *after = mr_line_of_record(sorter->format, key, record->len, value, (size_t)value_len, *out);
+            if (!after)
+                return MR_CORRUPT;
+            *out = after;
+        }
+        ++*records;
+    }
+    return MR_OK;
+}
+
+mr_status mr_bucket_write(mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t *out, size_t room,
+                          size_t *written, size_t *want)
+{
+    const mr_bucket_sorter held = *sorter; /* copies, which the bytes that are written cannot alias */
+    size_t next = held.next, needed = 0;
+    uint64_t records = 0;
+    uint8_t *at = out;
+    mr_status status = held.format ? write_lines(&held, emit, &at, out + room, &next, &records, &needed)
+                                   : write_counts(&held, emit, least, &at, out + room, &next, &records, &needed);
+    sorter->next = next;
+    sorter->records_out += records;
+    *written = (size_t)(at - out);
+    *want = needed;
+    return status;
+}

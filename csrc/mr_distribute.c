@@ -1,0 +1,238 @@
+#include "mr_distribute.h"
+#include "mr_bytes.h"
+#include "mr_hash.h"
+
+#define COPY 16     /* bytes of a token that are copied at once; each chunk has so many spare bytes */
+#define COUNT_ONE 2 /* the zigzag form of 1                                                         */
+
+/* Stands before the records of a chunk. */
+typedef struct {
+    uint32_t next; /* the records of the next chunk; 0: this is the newest, which ends at the chain's `at` */
+    uint32_t size;
+} link;
+
+static link *link_of(const mr_distributor *to, uint32_t records) { return (link *)(void *)(to->pool + records) - 1; }
+
+void mr_distribute_clear(mr_distributor *to)
+{
+    size_t buckets = (size_t)to->hashed * (to->splitters.count + 1);
+    memset(to->chains, 0, buckets * sizeof *to->chains);
+    memset(to->sizes, 0, buckets * sizeof *to->sizes);
+    to->used = 0;
+    to->tokens = 0;
+}
+
+static __attribute__((noinline)) int open_chunk(mr_distributor *to, mr_chain *chain, size_t size)
+{
+    size_t bytes = (sizeof(link) + size + COPY + 63) & ~(size_t)63;
+    if (bytes < to->chunk_bytes)
+        bytes = to->chunk_bytes;
+    if (bytes > to->room - to->used) {
+        to->wanted = bytes;
+        return 0;
+    }
+    uint32_t records = (uint32_t)(to->used + sizeof(link));
+    if (chain->first)
+        *link_of(to, chain->last) = (link){records, chain->at - chain->last};
+    else
+        chain->first = records;
+    *link_of(to, records) = (link){0, 0};
+    to->used += bytes;
+    chain->at = chain->last = records;
+    chain->end = (uint32_t)(to->used - COPY);
+    return 1;
+}
+
+/* Returns the place for a record of `size` bytes, or NULL if the pool is full. */
+static inline uint8_t *reserve(mr_distributor *to, uint32_t bucket, size_t size)
+{
+    mr_chain *chain = &to->chains[bucket];
+    if (chain->end - chain->at < size && !open_chunk(to, chain, size))
+        return 0;
+    uint8_t *at = to->pool + chain->at;
+    chain->at += (uint32_t)size;
+    to->sizes[bucket].records++;
+    mr_bytes_prefetch(at + size + 64);
+    return at;
+}
+
+/* Replaces the ranges of the batch by buckets. */
+static void find_buckets(const mr_distributor *to, mr_key_batch *batch)
+{
+    const uint32_t hashed = to->hashed, ranges = to->splitters.count + 1;
+    mr_splitters_find_all(&to->splitters, batch);
+    for (size_t i = 0; hashed > 1 && i < batch->count; i++) {
+        uint64_t hash = mr_hash_xxh3(batch->key[i], batch->len[i], 0);
+        batch->range[i] += (uint32_t)(hashed & (hashed - 1) ? hash % hashed : hash & (hashed - 1)) * ranges;
+    }
+}
+
+/* Adds tokens, behind which COPY bytes are readable. Returns how many fitted. */
+static size_t add_tokens(mr_distributor *to, mr_key_batch *batch)
+{
+    size_t i = 0;
+    find_buckets(to, batch);
+    for (; i < batch->count; i++) {
+        size_t len = batch->len[i];
+        uint8_t *at = reserve(to, batch->range[i], len + 2 + (len > 0x7F));
+        if (!at)
+            break;
+        if (len <= COPY) {
+            *at++ = (uint8_t)len;
+            memcpy(at, batch->key[i], COPY);
+        } else {
+            at = mr_varint_put(at, len);
+            mr_bytes_copy(at, batch->key[i], len);
+        }
+        at[len] = COUNT_ONE;
+    }
+    to->tokens += i;
+    return i;
+}
+
+mr_status mr_distribute_tokens(mr_distributor *to, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final,
+                               int lower, size_t *consumed)
+{
+    mr_token_block block;
+    mr_key_batch batch = {0};
+    uint8_t copy[MR_TOKEN_BLOCK + COPY] = {0};
+    to->long_size = 0;
+    for (*consumed = 0; *consumed < len;) { /* a token that a block cuts begins the next block */
+        const size_t left = len - *consumed, size = left < MR_TOKEN_BLOCK ? left : MR_TOKEN_BLOCK;
+        const uint8_t *base = text + *consumed;
+        for (size_t i = 0; i < size; i++)
+            copy[i] = base[i] | (lower && (uint8_t)(base[i] - 'A') < 26 ? 0x20 : 0);
+        block.inside = 0;
+        tokenize(copy, size, &block);
+        if (final && size == left && block.starts > block.ends)
+            block.end[block.ends++] = (uint16_t)size;
+        for (size_t first = 0; first < block.ends; first += MR_KEY_BATCH) {
+            batch.count = block.ends - first < MR_KEY_BATCH ? block.ends - first : MR_KEY_BATCH;
+            for (size_t i = 0; i < batch.count; i++) {
+                batch.key[i] = copy + block.start[first + i];
+                batch.len[i] = (size_t)(block.end[first + i] - block.start[first + i]);
+            }
+            size_t added = add_tokens(to, &batch);
+            if (added < batch.count) {
+                *consumed += block.start[first + added];
+                return MR_NEED_ROOM;
+            }
+        }
+        size_t done = block.starts > block.ends ? block.start[block.ends] : size;
+        *consumed += done;
+        if (size == left)
+            break;
+        if (!done) {
+            to->long_size = size;
+            return MR_NEED_ROOM;
+        }
+    }
+    return MR_OK;
+}
+
+mr_status mr_distribute_table(mr_distributor *to, const mr_table *table, mr_table_cursor *cursor)
+{
+    mr_key_batch batch = {0};
+    uint8_t scratch[MR_KEY_BATCH][MR_TABLE_SCRATCH] = {{0}};
+    int64_t counts[MR_KEY_BATCH];
+    do {
+        mr_table_cursor before = *cursor;
+        size_t n = 0, i = 0;
+        while (n < MR_KEY_BATCH && (batch.key[n] = mr_table_next(table, cursor, scratch[n], &batch.len[n], &counts[n])))
+            n++;
+        batch.count = n;
+        find_buckets(to, &batch);
+        for (; i < n; i++) {
+            size_t len = batch.len[i];
+            uint64_t count = mr_zigzag(counts[i]);
+            uint8_t *at = reserve(to, batch.range[i], mr_varint_size(len) + len + mr_varint_size(count));
+            if (!at)
+                break;
+            at = mr_varint_put(at, len);
+            mr_key_copy(at, batch.key[i], len);
+            mr_varint_put(at + len, count);
+        }
+        if (i < n) {
+            for (*cursor = before; i; i--)
+                mr_table_next(table, cursor, scratch[0], &batch.len[0], &counts[0]);
+            return MR_NEED_ROOM;
+        }
+    } while (batch.count == MR_KEY_BATCH);
+    return MR_OK;
+}
+
+/* Finds the line at text[at, len). Returns its size with the terminator, or 0 if it is not complete. */
+static size_t next_line(const mr_line_order *order, const uint8_t *text, size_t len, int final, size_t *line_len)
+{
+    if (order->record_size)
+        return len < order->record_size ? 0 : (*line_len = order->record_size);
+    const uint8_t *end = memchr(text, order->terminator, len);
+    *line_len = end ? (size_t)(end - text) : len;
+    return end ? *line_len + 1 : final ? len : 0;
+}
+
+mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, const uint8_t *text, size_t len, int final,
+                              size_t *consumed)
+{
+    enum { BATCH_BYTES = 16 << 10, SHORT_LINE = 1 << 10 };
+    const mr_line_order *order = feed->format.order;
+    const size_t short_room = mr_line_key_bound(order, SHORT_LINE);
+    mr_key_batch batch = {.document = feed->document};
+    size_t sizes[MR_KEY_BATCH], lines[MR_KEY_BATCH];
+    to->long_size = 0;
+    for (*consumed = 0; *consumed < len;) {
+        size_t n = 0, filled = 0, at = *consumed, step;
+        while (n < MR_KEY_BATCH && filled < BATCH_BYTES &&
+               (step = next_line(order, text + at, len - at, final, &lines[n]))) {
+            size_t key_room = lines[n] <= SHORT_LINE ? short_room : mr_line_key_room(order, text + at, lines[n]);
+            size_t room = key_room + lines[n] + MR_LINE_RECORD_OVERHEAD;
+            if (room > feed->room - filled) {
+                to->long_size = n ? 0 : room;
+                break;
+            }
+            __builtin_prefetch(text + at + 2048);
+            batch.key[n] = feed->scratch + filled;
+            batch.offset[n] = feed->offset + at;
+            sizes[n] = mr_line_record(&feed->format, text + at, lines[n], feed->scratch + filled, &batch.len[n]);
+            filled += sizes[n++];
+            at += step;
+        }
+        if (!n)
+            return to->long_size ? MR_NEED_ROOM : MR_OK;
+        batch.count = n;
+        find_buckets(to, &batch);
+        for (size_t i = 0; i < n; i++) {
+            uint8_t *record = reserve(to, batch.range[i], mr_varint_size(batch.len[i]) + sizes[i]);
+            if (!record) {
+                *consumed = (size_t)(batch.offset[i] - feed->offset);
+                return MR_NEED_ROOM;
+            }
+            mr_bytes_copy(mr_varint_put(record, batch.len[i]), batch.key[i], sizes[i]);
+            to->sizes[batch.range[i]].text_bytes += lines[i] + !order->record_size;
+            to->tokens++;
+        }
+        *consumed = at;
+    }
+    return MR_OK;
+}
+
+size_t mr_distribute_block(mr_distributor *to, uint32_t *bucket, uint32_t stop, uint8_t *out, size_t room, size_t *want)
+{
+    size_t filled = 0;
+    for (; *bucket < stop; ++*bucket) {
+        mr_chain *chain = &to->chains[*bucket];
+        while (chain->first) {
+            link chunk = *link_of(to, chain->first);
+            uint32_t size = chunk.next ? chunk.size : chain->at - chain->first;
+            *want = MR_CHUNK_HEAD + (size_t)size;
+            if (*want > room - filled)
+                return filled;
+            __builtin_prefetch(to->pool + chunk.next);
+            mr_double_put(out + filled, (uint64_t)size << 32 | *bucket % (to->splitters.count + 1));
+            memcpy(out + filled + MR_CHUNK_HEAD, to->pool + chain->first, size);
+            filled += *want;
+            chain->first = chunk.next;
+        }
+    }
+    return filled;
+}
