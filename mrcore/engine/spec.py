@@ -163,8 +163,8 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
 
     Attributes:
         columns: which to read.
-        inside: the first span begins inside quotes. It is an assumption, unless ``certain``.
-        first_row: offset of the first row of the first span; 0: it is not known.
+        certain: no span of CSV begins inside quotes. Otherwise the task guesses where its first row is.
+        inside, first_row: unused; stored streams have the fields by their positions.
         skips: how many faulty rows the task may leave out.
         whole: rows of JSON are wanted with the keys that no column has, too.
         steps: what native code does with the rows before it groups them.
@@ -231,6 +231,12 @@ class CallFunctions(msgspec.Struct, frozen=True, array_like=True, tag="functions
     """Calls users' functions: those that ``code`` has for map tasks, or with a :class:`RunSource` for reduce tasks."""
 
     code: Code
+
+
+class FindRows(msgspec.Struct, frozen=True, array_like=True, tag="find rows"):
+    """Finds where the rows of spans of CSV end. The first span begins with a row, unless the task ``guesses``."""
+
+    guesses: bool = False
 
 
 class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
@@ -318,7 +324,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 
 
 Source = TextSource | ElementSource | RowSource | RunSource
-Operator = CountKeys | IndexKeys | GroupRows | FindSessions | CallFunctions | CopyText
+Operator = CountKeys | IndexKeys | GroupRows | FindSessions | FindRows | CallFunctions | CopyText
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 
 
@@ -352,6 +358,12 @@ class TaskSpec(msgspec.Struct, frozen=True):
         return self.source.spans if isinstance(self.source, TextSource | RowSource) else ()
 
     @property
+    def unaligned_rows(self) -> RowSource | None:
+        """The rows that the task reads, if its spans may begin inside quotes."""
+        rows = self.source.rows if isinstance(self.source, TextSource) else self.source
+        return rows if isinstance(rows, RowSource) and rows.form.quote and not rows.certain else None
+
+    @property
     def keys(self) -> KeyRange | None:
         """The key range that a reduce task reads; None if it reads the partition with its number, or is a map task."""
         return self.source.keys if isinstance(self.source, RunSource) else None
@@ -365,6 +377,13 @@ class TaskSpec(msgspec.Struct, frozen=True):
     def code(self) -> Code | None:
         """The users' functions that the task calls; None if it calls none."""
         return self.operator.code if isinstance(self.operator, CallFunctions) else None
+
+
+class RowRange(msgspec.Struct, frozen=True, array_like=True):
+    """The offsets of a span's first row, or 0 at the start of the file, and of the first row behind the span."""
+
+    first: int
+    end: int
 
 
 class TaskResult(msgspec.Struct, frozen=True):
@@ -389,9 +408,8 @@ class TaskResult(msgspec.Struct, frozen=True):
     payload: int = 0  # uncompressed bytes of the elements in a run file; a stage has the same sum for any splits
     skipped: int = 0  # number of records, elements or groups that were skipped
     left_out: SkipReport | None = None  # which rows and records they were
-    inside: bool = False  # of a map task that reads rows: it took its first span to begin inside quotes
-    odd_quotes: bool = False  # its last span has an odd number of quotes
-    doubt: str = ""  # its error, if it was right about that
+    row_ranges: tuple[RowRange, ...] = ()  # of the spans of text rows that are only parts of their files
+    doubt: str = ""  # why the task has stopped, if a wrong guess of its first row may be the cause
     folder: str = ""  # of the job's output in which the file belongs; only the driver sets it
     pruned: int = 0  # row groups that it did not read, because no row in them could be wanted
     raw_bytes: int = 0  # bytes of shuffled pairs before they were compressed

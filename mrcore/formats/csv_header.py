@@ -17,7 +17,7 @@ from mrcore.errors import BadRecordError, shown
 from mrcore.formats.json_text import json_encoder, text_in_json
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.csv import CsvReader
-from mrcore.storage.remote_files import count_byte, read_at
+from mrcore.storage.remote_files import read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -289,16 +289,12 @@ def text_of(value: Any) -> str:
     return format(value, "f") if type(value) is Decimal else str(value)
 
 
-def row_end(text: bytes, at: int, quote: bytes, *, inside: bool = False) -> int:
+def row_end(text: bytes, at: int, quote: bytes) -> int:
     """Returns the offset behind the first line end that is not inside quotes, or 0."""
+    inside = False
     while end := text.find(b"\n", at) + 1:
         inside ^= bool(quote) and text.count(quote, at, end) % 2 == 1
         if not inside:
             return end
         at = end
     return 0
-
-
-def count_odd(fd: int, quote: bytes, start: int, stop: int) -> bool:
-    """Whether the number of quotes in these bytes of a file is odd."""
-    return count_byte(fd, quote, start, stop) % 2 == 1

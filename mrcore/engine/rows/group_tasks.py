@@ -17,7 +17,7 @@ from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import NO_DOCUMENT, GroupRows, NumberOnly, PartWrite, RowSource, ShuffleWrite, TaskResult
 from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.findings import now_reading
-from mrcore.formats import parquet
+from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.gather import GroupReader
@@ -57,7 +57,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env, together=windows != (0, 0))
     pipeline.begin_task(spec.task)
     pipeline.hold_ids(ids, os.path.dirname(env.output))
-    doubt, last, bytes_in = "", source.spans[-1], 0
+    doubt, bytes_in = "", 0
     sound = SoundRows(source, env.left_out)
     with RunWriter(
         env.output, partitions, kind="states", sync=spec.sync, disk=env.disk, samples=target.samples, seed=spec.task
@@ -74,17 +74,17 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                     for columns in sound.of(reader, text, span.path):
                         for made in pipeline.run(columns):
                             grouper.add(made)
-        except Doubt as error:
-            doubt = str(error)
+        except Doubt:
+            doubt = "row"
         except OverflowError as error:
-            raise MrcoreError(f"{error}: {shown(source.spans[0].path)}") from error
+            if spec.unaligned_rows is None or not source.spans[0].start:
+                raise MrcoreError(f"{error}: {shown(source.spans[0].path)}") from error
+            doubt = "overflow"
         grouper.finish()
-    is_doubtful = bool(doubt or reader.skipped or source.certain)
-    odd = last.stop < last.size and reader.has_odd_quotes(last, all_of_it=is_doubtful)
     result = TaskResult(
         spec.task, env.output, bytes_in, run.size, reader.rows - sound.skipped, run.records,
         run.check, spills=grouper.spills, memory=grouper.memory_peak, skipped=reader.skipped + sound.skipped,
-        inside=source.inside, odd_quotes=odd, doubt=doubt, pruned=reader.pruned, counters=pipeline.counters(),
+        row_ranges=tuple(reader.ranges), doubt=doubt, pruned=reader.pruned, counters=pipeline.counters(),
         samples=run.samples,
     )  # fmt: skip
     env.give(grouper)
@@ -109,12 +109,12 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a reduce task that makes lines of groups; see :func:`mrcore.engine.task.run_task`."""
     env.drop()
     operator, target = spec.operator, spec.target
-    if isinstance(target, NumberOnly):  # the map tasks run again, because they were wrong about quotes
+    if isinstance(target, NumberOnly):  # the map tasks run again, because they guessed wrong where their rows begin
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
     assert isinstance(operator, GroupRows) and isinstance(target, PartWrite)
     grouping, layout = operator.grouping, layout_of(operator.grouping)
     states = States(layout.states)
-    memory = spec.memory - (parquet.MEMORY if target.table else 0)
+    memory = spec.memory - (ARROW_MEMORY if target.table else 0)
     list_max = memory // LIST_SHARE
     if layout.has_lists:  # a list is held several times while it grows and is written
         memory //= 2

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.row_reader import RowReader
-    from mrcore.engine.spec import RowSource, Span
+    from mrcore.engine.spec import RowRange, RowSource, Span
     from mrcore.kernels.columns import Columns
 
 _SOME = {"int": Lit(0), "float": Lit(0.0), "string": Lit(""), "bool": Lit(False)}
@@ -98,9 +98,10 @@ class FolderReader:
         """See :attr:`mrcore.engine.scan.row_reader.RowReader.begin`."""
         return self._reader.begin
 
-    def has_odd_quotes(self, span: Span, *, all_of_it: bool = False) -> bool:
-        """See :meth:`mrcore.engine.scan.row_reader.RowReader.has_odd_quotes`."""
-        return self._reader.has_odd_quotes(span, all_of_it=all_of_it)
+    @property
+    def ranges(self) -> Sequence[RowRange]:
+        """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
+        return self._reader.ranges
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """See :meth:`mrcore.engine.scan.row_reader.RowReader.rows_at`."""

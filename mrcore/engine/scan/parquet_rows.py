@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.expr.pruning import may_be_true
-from mrcore.engine.spec import RowSource, Span
+from mrcore.engine.spec import RowRange, RowSource, Span
 from mrcore.errors import InputError, shown
 from mrcore.formats.arrow_arrays import native_type
 from mrcore.formats.arrow_library import import_pyarrow
@@ -86,6 +86,7 @@ class ParquetReader:
         self._first_row = 0  # of the batch, in its file
         self._numbers: Sequence[int] = ()  # of the rows of the batch, in their file
         self.skipped = self.rows = self.pruned = 0
+        self.ranges: Sequence[RowRange] = ()  # a row group begins with a row
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """Returns the rows of the last batch, and the number of each in the file."""
@@ -115,10 +116,6 @@ class ParquetReader:
     def begin(self) -> int:
         """The number of the first row of the last batch."""
         return self._first_row
-
-    def has_odd_quotes(self, span: Span, *, all_of_it: bool = False) -> bool:
-        """Returns False: a row group begins with a row."""
-        return False
 
     def batches(self, span: Span) -> Iterator[Columns]:
         """Yields :attr:`columns` for each batch of a span's rows, or :meth:`rows_at` has them if whole rows are wanted.

@@ -1,10 +1,9 @@
 """Reads the rows of spans of files, in batches of columns.
 
-A span owns the rows that begin in it. Where a span of CSV begins behind the header, its reader must know whether its
-first byte is inside quotes, and only the bytes before it can say that. So the reader *assumes* that it is not. It also
-finds out whether the span has an odd number of quotes. When all spans are read, the driver knows from these numbers
-which assumptions were false, and has those spans read again (:mod:`mrcore.runtime.stages.quote_chain`). Until then, a
-faulty row may come from a false assumption, so it is reported as a doubt and no error.
+A span owns the rows that begin in it. A span of CSV may begin inside quotes, so unless its source is ``certain``, the
+reader guesses its first row, and the driver verifies that afterwards (:mod:`mrcore.runtime.stages.csv_splits`). Until
+then a faulty row may be the result of a wrong guess, so it is reported as a doubt. That also saves the pass over the
+file that finds the number of the row for the error.
 """
 
 from __future__ import annotations
@@ -16,12 +15,14 @@ import msgspec
 
 from mrcore.engine.scan.csv_rows import WINDOW, CsvRows, fault_end
 from mrcore.engine.scan.json_rows import JsonRows
+from mrcore.engine.scan.row_boundaries import LOOK_AHEAD, RowFinder, is_cut, next_line
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkipLog, SkippedRow
-from mrcore.engine.spec import RowSource, Span
-from mrcore.errors import BadRecordError, BudgetError, InputError, shown
-from mrcore.formats import parquet
-from mrcore.formats.csv_header import count_odd, read_header, row_end
+from mrcore.engine.spec import RowRange, RowSource, Span
+from mrcore.errors import BudgetError, InputError, shown
+from mrcore.formats.csv_header import row_end
+from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Column, Columnar, Csv, JsonLines, Pairs
+from mrcore.kernels.csv import CsvReader
 from mrcore.kernels.hash import drawn
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import changed, open_input
@@ -42,7 +43,7 @@ ROW_SHARE = 8  # a row may take an eighth of the memory
 
 
 class Doubt(Exception):
-    """A row is faulty, if the span does not begin inside quotes. The argument is the :class:`BadRecordError`."""
+    """A row is faulty or too long, unless the first row of the span was guessed wrong."""
 
 
 class RowReader:
@@ -56,6 +57,7 @@ class RowReader:
     Attributes:
         skipped: number of rows that were left out.
         rows: number of rows that were read.
+        ranges: for each span that is only a part of its file, where its rows begin and end.
         pruned: 0, because text says nothing of its rows; see :class:`mrcore.engine.scan.parquet_rows.ParquetReader`.
     """
 
@@ -68,13 +70,15 @@ class RowReader:
         self._memory, self._progress = memory, progress
         self._log = log if source.skips else None
         self.skipped = self.rows = self.pruned = 0
+        self.ranges: list[RowRange] = []
+        self._is_guess = False  # whether the first row of the span was guessed
         self._passed = 0  # lines of JSON in the span before the buffer; of CSV, the rows that were read before the span
         self.batch = None  # as :class:`mrcore.engine.scan.parquet_rows.ParquetReader` has it
         self._files = JsonRows(source, memory) if isinstance(source.form, JsonLines) else CsvRows(source, source.form)
         self.columns: Columns = self._files.columns
         self._names = tuple([column.name for column in source.columns])
         self._buffer = bytearray(WINDOW)
-        self._base = self._end = 0
+        self._base = 0
         self._reader: TextReader
         self._open: tuple[int, Span]  # the file that is read
         self._sampled: list[int] = []  # offsets of the rows of the last batch, if a sample is wanted
@@ -142,13 +146,17 @@ class RowReader:
                 return
             opened = self._files.open(fd, span.path)
             if opened is None:
+                self._add_range(span, span.start, span.stop)
                 return
             reader, begin = opened
             self._reader, self._open, first = reader, (fd, span), begin
-            if self._source.first_row and span is self._source.spans[0]:
-                first = self._source.first_row
+            self._is_guess = span.start > begin and is_cut(span) and bool(self._form.quote) and not self._source.certain
+            if self._is_guess:
+                assert isinstance(reader, CsvReader)
+                first = RowFinder(fd, span, reader, self._form.quote, begin).guess_first()
             elif span.start > begin:
-                first = _first_row(fd, span.start, self._counted_quote, inside=self._source.inside)
+                first = next_line(fd, span.start, span.stop)
+            self._add_range(span, first, span.stop)
             self._passed = 0 if isinstance(self._files, JsonRows) else self.rows + self._others + self.skipped
             if self._log is not None:
                 self._log.begin(span.path, goes_on=span.start > begin)
@@ -156,38 +164,16 @@ class RowReader:
                 yield from self._read(fd, span, reader, first)
                 if self._log is not None:
                     self._log.end(self._rows_before(0))
-            except BadRecordError as error:
-                if self._source.certain or span.start <= begin or not self._form.quote:
-                    raise
-                raise Doubt(error) from error
             finally:
                 reader.end()
+
+    def _add_range(self, span: Span, first: int, end: int) -> None:
+        if is_cut(span):
+            self.ranges.append(RowRange(first if span.start else 0, end))
 
     def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
         """Yields nothing, because text has no index; see :class:`mrcore.engine.scan.parquet_rows.ParquetReader`."""
         yield from ()
-
-    def has_odd_quotes(self, span: Span, *, all_of_it: bool = False) -> bool:
-        """Whether a span that was read has an odd number of quotes.
-
-        Args:
-            all_of_it: the span was not read to its end, or it is not certain how it begins.
-        """
-        quote = self._form.quote.encode()
-        if not quote:
-            return False
-        assert isinstance(self._form, Csv)
-        with open_input(span.place, span.state) as fd, reading(span.path):
-            if self._form.is_irregular:  # whether a row goes on behind the line end at which the next span begins
-                return not all_of_it and self._has_row_over(fd, span.stop)
-            first = read_header(fd, span.path, self._form).end  # the lines above it may have any quotes
-            if all_of_it or span.stop < first:
-                return count_odd(fd, quote, max(span.start, first), span.stop)
-            # The last row ends outside quotes, so what is behind the span says the same as the span itself.
-            return count_odd(fd, quote, span.stop, self._end)
-
-    def _has_row_over(self, fd: int, at: int) -> bool:
-        return self._end > _first_row(fd, at, b"", inside=False)
 
     @property
     def _counted_quote(self) -> bytes:
@@ -204,7 +190,7 @@ class RowReader:
         while base < span.stop:
             self._base = base
             with memoryview(self._buffer) as view:
-                count = read_into(fd, view[held:], base + held)
+                count = read_into(fd, view[held : max(span.stop - base + LOOK_AHEAD, 2 * held)], base + held)
             held += count
             is_end = base + held >= span.size
             if not count and not is_end:
@@ -221,12 +207,13 @@ class RowReader:
             if is_end:
                 base += done
                 break
-            if not done:
+            if not done and held == len(self._buffer):
                 self._grow(span, base)
             held -= done
             self._buffer[:held] = self._buffer[done : done + held]
             base += done
-        self._end = base
+        if is_cut(span):
+            self.ranges[-1] = RowRange(self.ranges[-1].first, min(base, span.size))
 
     def _read_buffer(
         self, fd: int, span: Span, reader: TextReader, held: int, *, final: bool, may_mend: bool = True
@@ -298,17 +285,13 @@ class RowReader:
 
     def _grow(self, span: Span, at: int) -> None:
         if len(self._buffer) > self._memory // ROW_SHARE:
-            raise BudgetError(
-                f"a row of {len(self._buffer):,} bytes or more: {shown(span.path)}, byte {at}: a task has "
-                f"{self._memory:,} bytes of memory, and rows are only guaranteed to fit up to 1/{ROW_SHARE} of it: "
-                "raise --memory, or lower -j"
-            )
+            raise Doubt if self._is_guess else row_too_long(span.path, at, len(self._buffer), self._memory)
         self._buffer += bytes(len(self._buffer))
 
     def _skip(self, fd: int, span: Span, reader: TextReader, base: int, held: int, *, final: bool) -> bool:
         """Goes on behind a faulty row if it may be left out; returns False if its end is not in the buffer yet."""
         if self.skipped >= self._source.skips:
-            raise self._files.error(fd, span, reader, base)
+            raise Doubt if self._is_guess else self._files.error(fd, span, reader, base)
         behind = fault_end(reader, self._buffer, held, final=final)
         if behind:
             column, reason = self._files.fault_of(reader)
@@ -361,19 +344,15 @@ def mended(files: CsvRows | JsonRows, reader: TextReader, row: bytearray) -> byt
 
 def held_by_reader(form: RowForm, memory: int) -> int:
     """Returns how many of a task's bytes of memory its reader may hold."""
-    return parquet.MEMORY if isinstance(form, Columnar) else memory // ROW_SHARE
+    return ARROW_MEMORY if isinstance(form, Columnar) else memory // ROW_SHARE
 
 
-def _first_row(fd: int, at: int, quote: bytes, *, inside: bool) -> int:
-    """Returns the offset of the first row that begins at an offset or behind it."""
-    if not inside and read_at(fd, 1, at - 1) == b"\n":
-        return at
-    while piece := read_at(fd, WINDOW, at):
-        if end := row_end(piece, 0, quote, inside=inside):
-            return at + end
-        inside ^= bool(quote) and piece.count(quote) % 2 == 1
-        at += len(piece)
-    return at
+def row_too_long(path: bytes, at: int, size: int, memory: int) -> BudgetError:
+    """Returns the error for a row of at least ``size`` bytes at an offset, in a task with so many bytes of memory."""
+    return BudgetError(
+        f"a row of {size:,} bytes or more: {shown(path)}, byte {at}: a task has {memory:,} bytes of memory, and rows "
+        f"are only guaranteed to fit up to 1/{ROW_SHARE} of it: raise --memory, or lower -j"
+    )
 
 
 def read_rows(path: bytes, columns: tuple[Column, ...], delimiter: str = ",") -> Iterator[dict[str, Any]]:

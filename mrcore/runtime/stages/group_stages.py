@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 
+from msgspec.structs import replace
+
 from mrcore.engine.row_spec import Pieces
 from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
 from mrcore.engine.spec import (
@@ -22,8 +24,8 @@ from mrcore.executors.local.asking import find_splitters
 from mrcore.plan.physical.native_rows import conditions_on
 from mrcore.plan.physical.partitions import shuffle_of
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
+from mrcore.runtime.stages.csv_splits import confirmed, count_verified
 from mrcore.runtime.stages.left_parts import LeftPart, side_sources, span_of
-from mrcore.runtime.stages.quote_chain import Beginning, beginnings, were_right
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -69,33 +71,36 @@ class GroupStages:
         return len(parts)
 
     def _shuffle_and_merge(self, index: int, take: Take | None) -> tuple[list[TaskResult], list[TaskResult]]:
-        read, tasks = self._graph.stages[index].sources[0].read, self._tasks(index)
-        assert isinstance(read, Rows | LeftRows)
+        steps, read = self._steps, self._graph.stages[index].sources[0].read
         partitions, splitters = self._partitions(index)
+        specs = self._map_specs(index, ShuffleWrite(partitions, splitters))
 
-        def run(begins: Sequence[Beginning] | None) -> tuple[list[TaskResult], list[TaskResult]]:
+        def run(*, may_guess: bool) -> tuple[list[TaskResult], list[TaskResult]]:
             def reduce_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
-                is_wanted = begins is not None or were_right(tasks, maps)
+                is_wanted = not may_guess or (count_verified(specs, maps) == len(maps) and not maps[-1].doubt)
                 if is_wanted:
-                    self._steps.check_skipped(maps)
+                    steps.check_skipped(maps)
                 return self._reduce_specs(index, partitions, is_wanted=is_wanted)
 
             def take_wanted(part: TaskResult) -> None:
                 if take is not None and not part.doubt:
                     take(part)
 
-            specs = self._map_specs(index, ShuffleWrite(partitions, splitters), begins)
             merge = Merge(
                 "reduce", partitions, reduce_specs, guess=lambda maps: self._reduce_specs(index, partitions),
             )  # fmt: skip
-            return self._steps.run(index, Step("map", specs, merge, reads_input=isinstance(read, Rows)), take_wanted)
+            step = Step("map", specs, merge, reads_input=isinstance(read, Rows))
+            return steps.run(index, step, take_wanted, may_guess=may_guess)
 
-        if len(self._graph.stages) == 1:
-            maps, parts = run(None)
+        # The rows of a wrong guess would count against the limit of skipped rows.
+        if specs and specs[0].unaligned_rows is not None and not steps.options.retries.skip_bad:
+            maps, parts = run(may_guess=True)
             if not parts[0].doubt:
                 return maps, parts
-        # With several stages there may be no second step, because a resumed job finds steps by the number of the stage.
-        return run(beginnings(tasks, read.form, skips=self._steps.options.retries.skip_bad > 0))
+            count = count_verified(specs, maps) if len(maps) == len(specs) else 0  # a journal may know only some
+            if count and maps[count - 1].doubt:
+                steps.run(index, Step("map", [confirmed(specs[count - 1], maps[count - 1])]))
+        return run(may_guess=False)
 
     def _tasks(self, index: int) -> Sequence[tuple[Span, ...]]:
         """Returns what each map task reads: spans of files, or a part that an earlier stage left."""
@@ -125,21 +130,20 @@ class GroupStages:
         )
         return len(splitters) + 1, splitters
 
-    def _map_specs(self, index: int, target: ShuffleWrite, begins: Sequence[Beginning] | None) -> list[TaskSpec]:
+    def _map_specs(self, index: int, target: ShuffleWrite) -> list[TaskSpec]:
         stage, steps = self._graph.stages[index], self._steps
         read, grouping, grant = stage.sources[0].read, stage.grouping, steps.grant
         assert isinstance(read, Rows | LeftRows) and grouping is not None
         skips, operator = steps.options.retries.skip_bad, GroupRows(grouping)
         sides, where = side_sources(steps.left, index, stage.sources[0].sides), conditions_on(stage.sources[0])
-        specs = []
-        for task, spans in enumerate(self._tasks(index)):
-            inside, first_row = Beginning() if begins is None else begins[task]
-            source = RowSource(
-                spans, read.form, read.columns, inside, begins is not None, skips, first_row=first_row,
-                steps=read.steps, sides=sides, where=where, sample=read.sample if isinstance(read, Rows) else None,
-            )  # fmt: skip
-            specs.append(TaskSpec(task, source, (operator,), target, grant.memory, grant.survives))
-        return specs
+        rows = RowSource(
+            (), read.form, read.columns, skips=skips, steps=read.steps, sides=sides, where=where,
+            sample=read.sample if isinstance(read, Rows) else None,
+        )  # fmt: skip
+        return [
+            TaskSpec(task, replace(rows, spans=spans), (operator,), target, grant.memory, grant.survives)
+            for task, spans in enumerate(self._tasks(index))
+        ]
 
     def _reduce_specs(
         self, index: int, partitions: int, *, is_wanted: bool = True, names: tuple[bytes, ...] = ()

@@ -11,6 +11,7 @@ from mrcore.engine.spec import (
     IndexKeys,
     NumberOnly,
     PartWrite,
+    RowSource,
     RunSource,
     ShuffleWrite,
     SketchWrite,
@@ -26,9 +27,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.spec import Operator, Target
+    from mrcore.engine.spec import Operator, Span, Target
     from mrcore.plan.physical.input_splits import Splits
-    from mrcore.plan.physical.stages import Stage
+    from mrcore.plan.physical.stages import Stage, Text
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.storage.workdir import WorkDir
 
@@ -80,16 +81,8 @@ class NativeTasks:
         grant = self._grant
         return [
             TaskSpec(task, source, (operator,), target, grant.memory, grant.survives)
-            for task, source in enumerate(self._sources())
+            for task, source in enumerate(text_sources(self._splits.tasks, self._stage.text, grant.skips))
         ]
-
-    def _sources(self) -> list[TextSource]:
-        text = self._stage.text
-        if text.column is None:
-            return [TextSource(spans, self.keys) for spans in self._splits.tasks]
-        from mrcore.runtime.stages.quote_chain import text_sources  # not for text alone, which has to begin quickly
-
-        return text_sources(self._splits.tasks, text, self._grant.skips)
 
     def reduce_specs(self, partitions: int, runs: Sequence[LeftPart] = (), *, is_whole: bool = False) -> list[TaskSpec]:
         """Returns the specs of the reduce tasks, one for each partition.
@@ -120,3 +113,12 @@ class NativeTasks:
             os.unlink(path)
         write_documents(path, (shown_name(source.path) for source in self._splits.inputs))
         return os.path.basename(path)
+
+
+def text_sources(tasks: Sequence[tuple[Span, ...]], read: Text, skips: int) -> list[TextSource]:
+    """Returns the text that each task reads: of files, or of a column in their rows."""
+    if read.column is None:
+        return [TextSource(spans, read.keys) for spans in tasks]
+    assert read.form is not None
+    form, columns = read.form, (read.column,)
+    return [TextSource(spans, read.keys, RowSource(spans[:1], form, columns, skips=skips)) for spans in tasks]

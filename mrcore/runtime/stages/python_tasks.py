@@ -37,7 +37,7 @@ from mrcore.plan.physical.partitions import python_partitions, shuffle_of
 from mrcore.plan.physical.programs import calls_users_code, programs_of
 from mrcore.plan.physical.stages import LeftRows, Lines, Objects, Output, Rows, Runs, Shuffled, Stored, Text
 from mrcore.runtime.stages.left_parts import side_sources, span_of
-from mrcore.runtime.stages.quote_chain import row_sources, text_sources
+from mrcore.runtime.stages.native_tasks import text_sources
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 
 TYPE_CHECKING = False
@@ -271,10 +271,11 @@ class PythonTasks:
                         whole = False
                     columns = columns if feeding is None else (*columns, *feeding.hidden)
                     where, sides = conditions_on(source), side_sources(self._left, index, source.sides)
-                    made = row_sources(tasks, read, columns, self._skips, whole=whole, where=where)
-                    self._files[index, number] = [
-                        msgspec.structs.replace(one, sides=sides, sample=read.sample, steps=read.steps) for one in made
-                    ]
+                    rows = RowSource(
+                        (), read.form, columns, skips=self._skips, whole=whole, steps=read.steps, sides=sides,
+                        where=where, sample=read.sample,
+                    )  # fmt: skip
+                    self._files[index, number] = [msgspec.structs.replace(rows, spans=spans) for spans in tasks]
             yield from self._files[index, number]
         elif isinstance(source.read, Objects):
             for elements in self._items[index, number]:
@@ -282,8 +283,9 @@ class PythonTasks:
         elif isinstance(source.read, LeftRows):
             columns, _ = columns_read(source)
             for part in self._left.read_by(index, source.read.stage):
-                for one in row_sources([(span_of(part),)] if part.size else [], source.read, columns, 0):
-                    yield msgspec.structs.replace(one, sides=side_sources(self._left, index, source.sides))
+                if part.size:
+                    sides = side_sources(self._left, index, source.sides)
+                    yield RowSource((span_of(part),), source.read.form, columns, certain=True, sides=sides)
         elif isinstance(source.read, Output):
             is_text = self._graph.stages[source.read.stage].is_native
             for part in self._left.read_by(index, source.read.stage):

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.job_scope import JobScope
     from mrcore.runtime.results import Clock
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.stages.csv_splits import SplitAligner
     from mrcore.runtime.stages.unpacker import Unpacker
 
 
@@ -72,6 +73,7 @@ class StageSteps:
         self.tokens: dict[int, int] = {}
         self.executor: Executor
         self.numbers: StepNumbers
+        self._aligners: dict[int, SplitAligner] = {}  # of the running stage
         self._interim: list[bytes] = []  # outputs that only the next step reads
 
     def enter(self, executor: Executor) -> None:
@@ -94,8 +96,9 @@ class StageSteps:
             self.numbers.end(stage)
 
     def run(
-        self, stage: int, step: Step, take: Callable[[TaskResult], None] | None = None, *, is_resumed: bool = True
-    ) -> tuple[list[TaskResult], list[TaskResult]]:
+        self, stage: int, step: Step, take: Callable[[TaskResult], None] | None = None, *, is_resumed: bool = True,
+        may_guess: bool = False,
+    ) -> tuple[list[TaskResult], list[TaskResult]]:  # fmt: skip
         """Runs a step; returns the results of both halves, in task order.
 
         A stage may have any number of steps, but the same ones in every run. The output of an interim step is removed
@@ -104,7 +107,10 @@ class StageSteps:
         Args:
             take: called with each result of the last half, in task order and as early as possible.
             is_resumed: False: a resumed run repeats the whole step, which is among the last ones of its stage.
+            may_guess: the caller verifies where the rows of CSV begin. Otherwise steps before this one find that.
         """
+        if not may_guess and any(spec.unaligned_rows is not None for spec in step.tasks):
+            step = step._replace(tasks=self._aligner(stage).aligned(step.tasks))
         reads = [number for read in (*self.graph.stages[stage].reads, stage) for number in self.numbers.of(read)]
         delivery = self.deliveries.get(stage)
         stays = step.stays or step.is_interim or delivery is None or delivery.leave(self.executor.fetch)
@@ -135,6 +141,16 @@ class StageSteps:
         self.executor.remove(self._interim)
         self._interim = [result.output for result in halves[step.merge is not None]] if step.is_interim else []
         return halves
+
+    def _aligner(self, stage: int) -> SplitAligner:
+        """Returns that of a stage. Stages share none, because a resumed run may repeat one stage and reuse another."""
+        from mrcore.runtime.stages.csv_splits import SplitAligner
+
+        if stage not in self._aligners:
+            self._aligners = {
+                stage: SplitAligner(lambda step: self.run(stage, step, may_guess=True)[0], self.grant.memory)
+            }
+        return self._aligners[stage]
 
     def _is_consumed(self, stage: int) -> bool:
         """Whether an earlier run has completed the step that reads the stage's last one, or the whole stage."""

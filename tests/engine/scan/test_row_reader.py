@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from mrcore.engine.scan import row_reader
+from mrcore.engine.scan import row_boundaries, row_reader
 from mrcore.engine.scan.row_reader import Doubt, RowReader, read_rows
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import BadRecordError, BudgetError, InputError
@@ -36,34 +36,23 @@ def rows_of(source: RowSource, path: bytes, start: int, stop: int, **more) -> tu
     return found, reader
 
 
-def odd_before(path: bytes, at: int) -> bool:
-    with open(path, "rb") as file:
-        return file.read(at).count(b'"') % 2 == 1
-
-
-def test_each_cut_gives_each_row_once(quoted):
+@pytest.mark.parametrize("look_behind", [0, 7, 1000])
+def test_each_cut_gives_each_row_once_or_ranges_that_do_not_meet(quoted, monkeypatch, look_behind):
+    monkeypatch.setattr(row_boundaries, "LOOK_BEHIND", look_behind)
     path, rows = quoted
-    size = os.path.getsize(path)
-    for cut in range(size + 1):
-        inside = odd_before(path, cut)
-        first, reader = rows_of(RowSource((), Csv(), COLUMNS), path, 0, cut)
-        last, _ = rows_of(RowSource((), Csv(), COLUMNS, inside=inside, certain=True), path, cut, size)
-        assert first + last == rows, cut
-        assert reader.has_odd_quotes(Span(path, 0, cut, size)) == inside
-
-
-def test_a_false_assumption_is_a_doubt_or_is_seen_by_the_number_of_quotes(quoted):
-    path, _ = quoted
-    size = os.path.getsize(path)
-    doubts = 0
-    for cut in range(10, size):
-        if odd_before(path, cut):
-            try:
-                rows_of(RowSource((), Csv(), COLUMNS), path, cut, size)
-            except Doubt as doubt:
-                doubts += 1
-                assert isinstance(doubt.args[0], BadRecordError)
-    assert doubts > 50
+    size, wrong = os.path.getsize(path), 0
+    for cut in range(1, size):
+        first, before = rows_of(RowSource((), Csv(), COLUMNS), path, 0, cut)
+        end = before.ranges[0].end
+        assert first + rows_of(RowSource((), Csv(), COLUMNS, certain=True), path, end, size)[0] == rows, cut
+        reader = RowReader(RowSource((), Csv(), COLUMNS), MEMORY)
+        try:
+            count = sum(batch.rows for batch in reader.batches(Span(path, cut, size, size)))
+        except Doubt:
+            count = -1
+        assert (reader.ranges[0].first == end) == (count == len(rows) - len(first)), cut
+        wrong += reader.ranges[0].first != end
+    assert (wrong == 0) == (look_behind > size)
 
 
 def test_long_rows_and_small_windows(tmp_path, monkeypatch):

@@ -1,0 +1,42 @@
+"""A task that finds where the rows of spans of CSV begin and end; see :mod:`mrcore.runtime.stages.csv_splits`."""
+
+from __future__ import annotations
+
+from mrcore.engine.scan.row_boundaries import RowFinder, RowTooLong
+from mrcore.engine.scan.row_reader import ROW_SHARE, row_too_long
+from mrcore.engine.spec import FindRows, RowRange, RowSource, TaskResult
+from mrcore.formats.csv_header import read_header, reader_of
+from mrcore.formats.row_form import Csv
+from mrcore.kernels.columns import Columns
+from mrcore.storage.files import reading
+from mrcore.storage.mapped import open_input
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskSpec
+
+
+def run_find_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Reports a range of rows for each span; see :func:`mrcore.engine.task.run_task`.
+
+    The spans are consecutive parts of one file, and each continues where the rows of the one before it end.
+    """
+    source, operator = spec.source, spec.operator
+    assert isinstance(source, RowSource) and isinstance(source.form, Csv) and isinstance(operator, FindRows)
+    form, ranges, at = source.form, list[RowRange](), source.spans[0].start
+    for span in source.spans:
+        with open_input(span.place, span.state) as fd, reading(span.path):
+            header = read_header(fd, span.path, form)
+            finder = RowFinder(fd, span, reader_of(form, header, Columns(()), ()), form.quote, header.end)
+            first = finder.guess_first() if at and operator.guesses and not ranges else at
+            try:
+                at = finder.find(max(first, header.end), span.stop, spec.memory // ROW_SHARE)
+            except RowTooLong as error:
+                if source.certain:
+                    raise row_too_long(span.path, error.args[0], error.args[1], spec.memory) from None
+                break
+        ranges.append(RowRange(first, at))
+        env.progress(0)
+    size = sum(span.stop - span.start for span in source.spans)
+    return TaskResult(spec.task, env.output, size, 0, 0, 0, row_ranges=tuple(ranges))
