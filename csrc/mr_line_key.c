@@ -86,11 +86,12 @@ static inline const uint8_t *skip_chars(const uint8_t *at, const uint8_t *end, i
     return count < (size_t)(end - at) ? at + count : end;
 }
 
-static inline span locate(const mr_key_field *field, int separator, const uint8_t *line, const uint8_t *end)
+static inline span locate(const mr_key_field *field, int separator, const uint8_t *line, const uint8_t *end,
+                          int needs_end)
 {
     const uint8_t *first = skip_fields(separator, line, end, field->start_field - 1);
     span text = {skip_chars(first, end, field->skip_start_blanks, field->start_char - 1), end};
-    if (!field->end_field)
+    if (!field->end_field || !needs_end)
         return text;
     const uint8_t *last = field->end_field >= field->start_field
                               ? skip_fields(separator, first, end, field->end_field - field->start_field)
@@ -202,7 +203,8 @@ static inline uint8_t *put_decimal(const decimal *number, uint8_t *out)
     return out;
 }
 
-/* 80 plus the rank of the unit, or minus it for a negative number, then the number. Zero has no unit. */
+/* 80 plus the rank of the unit, or minus it for a negative number, then the number. Neither zero nor a number with a
+ * separator has a unit. */
 static uint8_t *put_human(const mr_key_field *field, span text, uint8_t *out)
 {
     static const uint8_t RANKS[256] = {['k'] = 1, ['K'] = 1, ['M'] = 2, ['G'] = 3, ['T'] = 4,
@@ -211,14 +213,15 @@ static uint8_t *put_human(const mr_key_field *field, span text, uint8_t *out)
     int rank = 0;
     if (!is_zero(&number) && number.after < text.end)
         rank = RANKS[field->ignore_case ? upper(*number.after) : *number.after];
+    if (rank && memchr(text.at, THOUSANDS, (size_t)(number.after - text.at)))
+        rank = 0;
     *out = number.is_negative ? 0x80 - rank : 0x80 + rank;
     return put_decimal(&number, out + 1);
 }
 
 /* -g */
 
-#define MANTISSA_BYTES ((LDBL_MANT_DIG + 7) / 8)
-#define GENERAL_BYTES_MAX (3 + MANTISSA_BYTES)
+#define GENERAL_BYTES_MAX 11
 #define DIGITS_MAX 11600 /* more than any value halfway between two long doubles has, also at 113 bits */
 
 static inline int starts_with(span text, const char *lower)
@@ -314,8 +317,8 @@ static uint8_t *put_nan(span after, int is_negative, uint8_t *out)
 }
 
 /* 00 is text that is no number, 01 starts a NaN, and 80 is zero. A positive number starts with its binary exponent: 81
- * and 2 bytes below -128, 82 and 1 byte up to 127, or 83 and 2 bytes. Its mantissa follows. 84 is infinity. A negative
- * number is the inverse. */
+ * and 2 bytes below -128, 82 and 1 byte up to 127, or 83 and 2 bytes. 64 bits of mantissa follow. 84 is infinity. A
+ * negative number is the inverse. */
 static uint8_t *put_general(span text, uint8_t *out)
 {
     uint8_t *start = out;
@@ -338,15 +341,14 @@ static uint8_t *put_general(span text, uint8_t *out)
         *out++ = 0x84;
     } else {
         int exponent;
-        number = frexpl(number, &exponent);
+        number = frexpl(number, &exponent) * 0x1p64L;
+        if (LDBL_MANT_DIG > 64 && (number = rintl(number)) == 0x1p64L) { /* to the precision of x86-64 */
+            number = 0x1p63L;
+            exponent++;
+        }
         *out = exponent < -128 ? 0x81 : exponent < 128 ? 0x82 : 0x83;
         out = *out == 0x82 ? put_big_endian(out + 1, exponent + 128, 1) : put_big_endian(out + 1, exponent + 0x8000, 2);
-        for (int left = MANTISSA_BYTES; left > 0; left -= 8) {
-            int size = left < 8 ? left : 8;
-            uint64_t bits = (uint64_t)(number *= 0x1p64L);
-            out = put_big_endian(out, bits >> (64 - 8 * size), size);
-            number -= bits;
-        }
+        out = put_big_endian(out, (uint64_t)number, 8);
     }
     if (is_negative)
         invert(start, out);
@@ -482,7 +484,7 @@ size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t 
 {
     size_t room = 0;
     for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++)
-        room += field_bound(field, size_of(locate(field, order->separator, line, line + len)));
+        room += field_bound(field, size_of(locate(field, order->separator, line, line + len, 1)));
     return room;
 }
 
@@ -490,7 +492,10 @@ size_t mr_line_key(const mr_line_order *order, const uint8_t *line, size_t len, 
 {
     uint8_t *at = out;
     for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++) {
-        span text = locate(field, order->separator, line, line + len);
+        /* A number that starts with a field ends at the next blank at the latest, so it needs no search for that. */
+        int ends_itself = field->ordering == MR_ORDERING_NUMERIC && order->separator < 0 && field->start_char == 1 &&
+                          !field->end_char && field->end_field >= field->start_field;
+        span text = locate(field, order->separator, line, line + len, !ends_itself);
         uint8_t *start = at;
         switch (field->ordering) {
         case MR_ORDERING_TEXT:

@@ -20,7 +20,7 @@ ASCENDING = {  # by the argument of -k; "<" separates lines that differ, and "="
     "1.2,1.3": b"z=<y a=x ab<wab",
     "2,1": b"a b=c d",
     "1n": b"-1%s<-%s<-10<-9.5<-.5<=-=-0=0.00=+1=x<.05<.5=0.50<1=1e5=1,000= 01<1.01<10<%s<1%s<10%s" % ((NINES,) * 5),
-    "1h": b"-1G<-2000K<-1K<-5<0=0K=K<1=1R=1m<2000<1K=1k=1Ki<2000K<.5M<1M<1Y",
+    "1h": b"-1G<-2000K<-1K<-5<0=0K=K<1=1R=1m<2000=2\x80000K<1K=1k=1Ki<2000K<.5M<1M<1Y",
     "1g": b"=x=-=.<nan=NaN<-nan<nan(1)<-inf=-1e9999<-1<0=-0=0x=1e-9999<1e-4940<1e-40<1=+1=1e"
     b"=1.%s1<1.000000000000000001<16=0x10=0x.8p5<1e40<1e4000<inf=INFINITY" % (b"0" * 40),
     "1M": b"=ja=x<JAN=january= Jan<feb<Dec",

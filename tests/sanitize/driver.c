@@ -31,6 +31,7 @@ int main(void)
         {"windows", check_windows},
         {"seen", check_seen},
         {"sessions", check_sessions},
+        {"line_key", check_line_key},
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

@@ -112,5 +112,6 @@ void check_convert(void);
 void check_windows(void);
 void check_seen(void);
 void check_sessions(void);
+void check_line_key(void);
 
 #endif
