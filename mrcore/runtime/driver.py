@@ -22,7 +22,7 @@ from mrcore.formats.growing import IncompleteLineError, Snapshots
 from mrcore.formats.inputs import Found
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders
-from mrcore.plan.physical.sizing import LEGACY, size_graph
+from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
 from mrcore.plan.physical.stages import Files, Runs, Shuffled, Stored, Text
 from mrcore.runtime.finished import find_finished
 from mrcore.runtime.job_control import JobControl
@@ -284,14 +284,17 @@ class _Driver:
 
     def run(self) -> None:
         """Runs all stages."""
-        stages, sizing, python = self._graph.stages, self.steps.sizing, None
+        stages, python, is_local = self._graph.stages, None, self.steps.options.cluster is None
+        if not is_local:
+            self._enter_cluster()
         if not all(stage.is_native for stage in stages):
             from mrcore.runtime.stages.python_stages import PythonStages
 
             python = PythonStages(self.steps)
-        places = None if python is None else python.tasks.places
-        most = self._tasks_most(python)
-        self.steps.enter(self._execution.executor(sizing.workers, most, streams=sizing.has_streams, places=places))
+        if is_local:
+            sizing, most = self.steps.sizing, self._tasks_most(python)
+            places = None if python is None else python.tasks.places
+            self.steps.enter(self._execution.executor(sizing.workers, most, streams=sizing.has_streams, places=places))
         self.steps.clock.lap("plan")
         if self._execution.is_resumed:
             self.steps.read = self._read_later()
@@ -307,6 +310,15 @@ class _Driver:
             self.steps.clock.lap("reduce")
         for delivery in self.steps.deliveries.values():
             delivery.finish()
+
+    def _enter_cluster(self) -> None:
+        """Opens the job on its cluster, and plans the tasks for the slots there, unless an earlier run has done so."""
+        steps, scope = self.steps, self._execution
+        executor = scope.cluster_executor(streams=steps.sizing.has_streams)
+        if not scope.has_earlier_plan:
+            steps.sizing = size_for_cluster(self._graph, steps.options, steps.sizing, executor.slots)
+            scope.record_slots(steps.sizing.slots)
+        steps.enter(executor)
 
     @staticmethod
     def _runner(

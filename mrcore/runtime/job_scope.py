@@ -33,6 +33,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from mrcore.distributed.driver.executor import ClusterExecutor
     from mrcore.executors.base import Executor
     from mrcore.executors.local.executor import JobFiles
     from mrcore.formats.growing import Snapshots
@@ -92,6 +93,11 @@ class JobScope:
     def is_resumed(self) -> bool:
         """Whether this run resumes what an earlier one left."""
         return self._sinks.resumed
+
+    @property
+    def has_earlier_plan(self) -> bool:
+        """Whether a run that this one resumes has decided about the tasks."""
+        return self._kept is not None
 
     @property
     def is_resumable(self) -> bool:
@@ -184,7 +190,7 @@ class JobScope:
     def executor(
         self, workers: int, tasks: int, *, streams: bool = False, places: tuple[bytes, ...] | None = None
     ) -> Executor:
-        """Returns an executor with at most ``workers`` processes, and no more than there are tasks.
+        """Returns a local executor with at most ``workers`` processes, and no more than there are tasks.
 
         Args:
             workers: 0: tasks run in this process, unless the job is resumed.
@@ -193,8 +199,6 @@ class JobScope:
             places: where users' modules come from; None: the job calls no user function.
         """
         options = self._options
-        if options.cluster is not None:
-            return self._cluster_executor(options.cluster, streams=streams)
         if workers == 0 and not self._sinks.resumed:
             from mrcore.executors.inline import Inline
 
@@ -225,8 +229,10 @@ class JobScope:
             )
         )  # fmt: skip
 
-    def _cluster_executor(self, cluster: ClusterPlace | EnginePlace, *, streams: bool) -> Executor:
+    def cluster_executor(self, *, streams: bool) -> ClusterExecutor:
         """Returns an executor whose workers are on other machines."""
+        cluster = self._options.cluster
+        assert cluster is not None
         if streams:
             raise UsageError("cluster workers cannot read a pipe: save the input to a file first")
         if isinstance(cluster, EnginePlace):
@@ -248,7 +254,7 @@ class JobScope:
             self._replaced = ""
         return begun
 
-    def _foreign_executor(self, engine: EnginePlace) -> Executor:
+    def _foreign_executor(self, engine: EnginePlace) -> ClusterExecutor:
         """Returns an executor whose workers are those of another engine."""
         from mrcore.distributed.dask_ray.cluster import ForeignCluster
         from mrcore.distributed.dask_ray.engines import pool_of
@@ -264,19 +270,30 @@ class JobScope:
         """Returns where the files are of a run that begins now. They last if the job can be resumed."""
         from mrcore.executors.local.executor import JobFiles
 
-        is_durable = False
-        if self._identity is not None and not streams:  # a stream cannot be read again
-            import msgspec
-
-            from mrcore.runtime.identity import write_identity
-
-            identity = msgspec.structs.replace(self._identity, snapshots=tuple(self._snapshots))
-            write_identity(self.work.file(_IDENTITY), identity)
-            is_durable = True
+        is_durable = self._identity is not None and not streams  # a stream cannot be read again
+        if is_durable:
+            self._write_identity()
         self._begin_record(workers)
         self._durable = is_durable
         adopt = functools.partial(self._sinks.adopt, 1 if self._identity is None else len(self._identity.stages))
         return JobFiles(self.work.path, self.tmp, self.disk, is_durable, adopt, self._kept, self._options.attachments)
+
+    def record_slots(self, slots: int) -> None:
+        """Records for later runs that the job was planned again, for so many slots. Call it before the first step."""
+        if self._identity is not None and self._identity.slots != slots:
+            import msgspec
+
+            self._identity = msgspec.structs.replace(self._identity, slots=slots)
+            self._write_identity()
+
+    def _write_identity(self) -> None:
+        import msgspec
+
+        from mrcore.runtime.identity import write_identity
+
+        assert self._identity is not None
+        identity = msgspec.structs.replace(self._identity, snapshots=tuple(self._snapshots))
+        write_identity(self.work.file(_IDENTITY), identity)
 
     def _begin_record(self, workers: int) -> None:
         """Begins the job's record in the history, unless an earlier executor has."""

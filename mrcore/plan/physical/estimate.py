@@ -24,7 +24,8 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
         if stage.is_native:
             lines += _show_native(stage, index, sizing)
     here = f"{sizing.workers or 'none: in this process'}"
-    lines.append(f"workers    {'those of the cluster' if is_elsewhere else here}")
+    there = f"those of the cluster; the tasks above assume {sizing.slots}"
+    lines.append(f"workers    {there if is_elsewhere else here}")
     beside = "" if sizing.tmp_estimate is not None else " plus what user functions hold"
     lines.append(
         f"memory     at most {show_size(sizing.memory)}{beside}, {show_size(sizing.share)} per task; the minimum is "
@@ -51,7 +52,8 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
     for (index, number), splits in sizing.splits.items():
         read = graph.stages[index].sources[number].read
         assert isinstance(read, Files)
-        size = f"at most {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
+        bound = "about" if splits.is_equal else "at most"
+        size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         made = _show_made(graph.stages[index])
         lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {_show_files(read)}{made}")
     return lines

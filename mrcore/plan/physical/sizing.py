@@ -37,6 +37,8 @@ from mrcore.storage.runfile import BLOCK_SIZE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.growing import Snapshots
     from mrcore.plan.options import Options
@@ -44,6 +46,7 @@ if TYPE_CHECKING:
 
 COUNT_MAX = (1 << 63) - 1
 LEGACY = 0  # the slots in the identity of a job that mrcore 0.9.0 or older began
+CLUSTER_SLOTS = 8  # assumed of a cluster that has not been asked, or has no worker yet
 
 INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
 PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
@@ -92,8 +95,7 @@ def size_graph(
 
     Args:
         snapshots: gets those of the inputs, or has them already.
-        slots: the number of tasks that run at a time, if it does not follow from this machine: that of a cluster, or
-            of the run that is resumed. ``LEGACY``: that run recorded none.
+        slots: the number of tasks that run at a time, in the run that is resumed; ``LEGACY``: that run recorded none.
 
     Raises:
         UsageError, InputError: see :func:`mrcore.plan.options.check_options`, :func:`check_graph` and
@@ -102,21 +104,25 @@ def size_graph(
     """
     check_graph(graph)
     check_options(options)
-    reads = {
-        (index, number): (stage, source, source.read)
-        for index, stage in enumerate(graph.stages)
-        for number, source in enumerate(stage.sources)
-        if isinstance(source.read, Files)
-    }
     splits = {
         at: find_source(read, options, is_index=is_index(stage), where=_conditions_on(source), snapshots=snapshots)
-        for at, (stage, source, read) in reads.items()
+        for at, stage, source, read in _file_sources(graph)
     }
     _check_streams(splits)
-    small = _is_small(splits)
-    if slots is None:
-        slots = _local_slots(graph, options, is_small=small)
-    for at, (stage, source, read) in reads.items():
+    if slots is None and options.cluster is None:
+        slots = _local_slots(graph, options, is_small=_is_small(splits))
+    return _plan_tasks(graph, options, splits, CLUSTER_SLOTS if slots is None else slots)
+
+
+def size_for_cluster(graph: StageGraph, options: Options, sizing: Sizing, cluster_slots: int) -> Sizing:
+    """Returns the sizing with the same inputs for a cluster that has reported its slots; 0: it has no worker yet."""
+    slots = max(1, int(cluster_slots / max(1, options.task.cpu))) if cluster_slots else sizing.slots
+    return sizing if slots == sizing.slots else _plan_tasks(graph, options, sizing.splits, slots)
+
+
+def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int], Splits], slots: int) -> Sizing:
+    splits, small = dict(inputs), _is_small(inputs)
+    for at, stage, source, read in _file_sources(graph):
         splits[at] = split_inputs(
             splits[at], read, options.split, None if slots == LEGACY or _has_visible_splits(graph, at[0]) else slots,
             is_native=_is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
@@ -173,6 +179,13 @@ def size_reduce(
 
 
 # ---- splits and partitions ------------------------------------------------------------------
+
+
+def _file_sources(graph: StageGraph) -> Iterator[tuple[tuple[int, int], Stage, Source, Text | Rows]]:
+    for index, stage in enumerate(graph.stages):
+        for number, source in enumerate(stage.sources):
+            if isinstance(source.read, Files):
+                yield (index, number), stage, source, source.read
 
 
 def _check_streams(splits: dict[tuple[int, int], Splits]) -> None:

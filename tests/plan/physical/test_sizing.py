@@ -290,7 +290,7 @@ def test_it_says_what_will_be_done(source):
 def test_it_says_that_the_workers_are_those_of_a_cluster(source):
     graph = graph_for(counts((source,)))
     lines = show_sizing(graph, size_graph(graph, Options(1)), is_elsewhere=True).splitlines()
-    assert "workers    those of the cluster" in lines
+    assert "workers    those of the cluster; the tasks above assume 1" in lines
 
 
 @pytest.mark.parametrize(("job", "said"), [
