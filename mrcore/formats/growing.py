@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import heapq
 import os
+import re
 import time
 from typing import NamedTuple
 
@@ -206,7 +207,7 @@ def _counted_quote(form: object) -> bytes:
 
 
 def _end_of_rows(fd: int, path: bytes, size: int, form: object) -> int:
-    """Returns where the last complete row ends in the first ``size`` bytes. Cost: of CSV, it reads all of them."""
+    """Returns where the last complete row ends in the first ``size`` bytes."""
     end = size
     while end and not (found := os.pread(fd, min(end, _BLOCK), max(0, end - _BLOCK)).rfind(b"\n") + 1):
         end = max(0, end - _BLOCK)
@@ -216,11 +217,15 @@ def _end_of_rows(fd: int, path: bytes, size: int, form: object) -> int:
     from mrcore.formats.csv_header import read_header
 
     start = min(end, read_header(fd, path, form, may_grow=True).end)
-    if count_byte(fd, quote, start, end) % 2 == 0:
-        return end
-    base, is_quoted = max(start, end - _BLOCK), True
+    base = max(start, end - _BLOCK)
     text = os.pread(fd, end - base, base)
-    at = len(text)
+    if quote not in text:
+        return end
+    # No closing quote has text behind it. Only if the last block has no such quote are all quotes of the file counted.
+    inside = re.search(b"%b[^%b\r\n]" % (re.escape(quote), re.escape(quote + form.delimiter.encode())), text)
+    if (1 + text.count(quote, inside.end()) if inside else count_byte(fd, quote, start, end)) % 2 == 0:
+        return end
+    at, is_quoted = len(text), True
     while at and is_quoted:
         before = text.rfind(b"\n", 0, at - 1) + 1
         is_quoted ^= text.count(quote, before, at) % 2 == 1

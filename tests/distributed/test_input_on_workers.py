@@ -14,6 +14,7 @@ from mrcore.dataflow.executors import options_of
 from mrcore.distributed.worker import job_here
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.inputs import find_inputs
+from mrcore.runtime.stages import csv_splits
 from mrcore.storage import remote_files
 
 ROWS = [(number, f"town {number % 7}", 'said "so",\nand left' if number % 50 == 0 else "") for number in range(20_000)]
@@ -51,6 +52,7 @@ def ends_of(name, path):
     ("name", "is_near"), thinned(["words.txt", "words.txt.gz", "rows.csv", "rows.jsonl"], [True, False])
 )
 def test_input_on_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, name, is_near):
+    monkeypatch.setattr(csv_splits, "DRIVER_BYTES", 0)  # workers find the row boundaries, as of a large file
     if not is_near:  # as if the file were on another machine than the tasks
         monkeypatch.setattr(job_here, "state_here", lambda sent: None)
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")

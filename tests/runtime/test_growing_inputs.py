@@ -101,6 +101,13 @@ def test_a_row_of_csv_that_ends_inside_quotes_is_left_out(tmp_path):
     assert collect(dataset, once(Planned, lambda: append(path, b'c"\n'))) == expected
 
 
+@pytest.mark.parametrize("value", [b"a", b'"a\nb"', b'"""a"""'])
+def test_the_last_row_of_growing_csv_is_found_without_a_pass_over_the_file(tmp_path, monkeypatch, value):
+    monkeypatch.delattr(growing, "count_byte")
+    with held_by_writer(tmp_path / "in.csv", b"n,text\n" + b"1,%b\n" % value * 30_000 + b'2,"c\nd\n'):
+        assert mr.read_csv(tmp_path / "in.csv").size(mr.Inline()) == 30_000
+
+
 def test_stages_that_read_one_file_get_the_same_lines(tmp_path, monkeypatch):
     path, pin = tmp_path / "in", growing.Snapshots.pin
     path.write_bytes(b"a\n")
