@@ -84,7 +84,11 @@ def _get_ready(arguments: argparse.Namespace) -> None:
 
 
 def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
-    verbose = False
+    verbose, failure_status = False, 0
+
+    def fail(text: str, status: int, error: Exception) -> int:
+        return _fail(text, failure_status or status, error if verbose else None)
+
     try:
         closed = _open_standard_descriptors()
         words = sys.argv[1:] if argv is None else argv
@@ -98,25 +102,26 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
         arguments = parse(words)
         arguments.command, arguments.requests = ("mrcore", *words), requests
         verbose = getattr(arguments, "verbose", False)
+        failure_status = getattr(arguments, "failure_status", 0)  # of a command that has one for all errors
         return run(arguments, closed)
     except UserCodeError as error:
         if error.user_traceback:
             write_note(error.user_traceback)
-        return _fail(str(error), error.exit_code, error if verbose else None)
+        return fail(str(error), error.exit_code, error)
     except MrcoreError as error:
-        return _fail(str(error), error.exit_code, error if verbose else None)
+        return fail(str(error), error.exit_code, error)
     except BrokenPipeError:
         return 0  # the reader of our output has enough, as `head` does
     except MemoryError as error:
-        return _fail("out of memory: lower --memory or -j", BudgetError.exit_code, error if verbose else None)
+        return fail("out of memory: lower --memory or -j", BudgetError.exit_code, error)
     except Exception as error:
         if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
-            return _fail("too many open files: raise the limit (ulimit -n), or lower -j", 1, error if verbose else None)
+            return fail("too many open files: raise the limit (ulimit -n), or lower -j", 1, error)
         if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
             text = f"no space left: {error.filename or 'on a disk that the command writes to'}: free some space"
-            return _fail(text, DiskFullError.exit_code, error if verbose else None)
+            return fail(text, DiskFullError.exit_code, error)
         text = f"defect: {type(error).__name__}: {error}: run again with -v and report it"
-        return _fail(text, 1, error if verbose else None)
+        return fail(text, 1, error)
 
 
 def _open_standard_descriptors() -> set[int]:

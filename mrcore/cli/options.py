@@ -106,6 +106,11 @@ def add_common(parser: Parser, *, parts: bool = True, small: int = config.SMALL_
     add_output_format(where)
     where.add_argument("-R", "--reducers", type=int, metavar="N", help="part files to write (default: one per 256 MiB)")
     add_compression(parser.group("input"))
+    add_execution(parser)
+
+
+def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
+    """Adds the options that say how and where a job runs. Without ``may_skip``, the job has no malformed records."""
     how = parser.group("execution")
     how.add_argument("--split", metavar="SIZE|file", help="input bytes per map task, or one task per file")
     how.add_argument("--tmp", metavar="DIR", help="for intermediate files without -o DIR (default: $TMPDIR or /tmp)")
@@ -120,11 +125,14 @@ def add_common(parser: Parser, *, parts: bool = True, small: int = config.SMALL_
     how.add_argument("-v", "--verbose", action="store_true", help="print statistics, and internal tracebacks on errors")
     faults = parser.group("fault tolerance")
     faults.add_argument("--max-attempts", type=int, default=4, metavar="N", help="attempts per task (default: 4)")
-    faults.add_argument(
-        "--skip-bad", type=number_or_text, default=0, metavar="N",
-        help="skip up to N malformed or failing records; a count or a percentage",
-    )
-    faults.add_argument("--skipped", metavar="FILE", help="list of skipped records (default: _skipped.jsonl in -o DIR)")
+    if may_skip:
+        faults.add_argument(
+            "--skip-bad", type=number_or_text, default=0, metavar="N",
+            help="skip up to N malformed or failing records; a count or a percentage",
+        )
+        faults.add_argument(
+            "--skipped", metavar="FILE", help="list of skipped records (default: _skipped.jsonl in -o DIR)"
+        )
     faults.add_argument(
         "--speculation", choices=("auto", "off"), default="auto",
         help="speculative execution of slow tasks (default: auto)",

@@ -10,6 +10,7 @@ COMMANDS = {
         "ngrams": "count sequences of words",
         "distinct": "count distinct words or lines",
         "index": "build an inverted index",
+        "sort": "sort lines, like GNU sort",
     },
     "tables": {
         "head": "print the first rows",

@@ -10,12 +10,13 @@ from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from typing import Any, NoReturn, TypeAlias
 
 Commands: TypeAlias = "argparse._SubParsersAction[Parser]"
 WIDTH = 79
 """Of help pages, on any terminal."""
+_HELP = ("-h", "--help")
 
 
 class Parser(argparse.ArgumentParser):
@@ -25,15 +26,17 @@ class Parser(argparse.ArgumentParser):
         summary: one line, for the list of commands.
         examples: shell lines. By default, the first example of each subcommand.
         common: takes the options that are listed first.
+        parse_words: parses the words after the command's name, if argparse's rules do not apply to them.
     """
 
-    def __init__(self, *, is_grouped: bool = False, **settings: Any) -> None:
+    def __init__(self, *, is_grouped: bool = False, help_flags: Sequence[str] = _HELP, **settings: Any) -> None:
         formatter = functools.partial(argparse.RawDescriptionHelpFormatter, width=WIDTH, max_help_position=26)
         super().__init__(formatter_class=formatter, allow_abbrev=False, add_help=False, **settings)
         self.summary = self.examples = ""
+        self.parse_words: Callable[[Parser, Sequence[str]], argparse.Namespace] | None = None
         self._titled: dict[str, argparse._ArgumentGroup] = {}
         self.common: argparse._ActionsContainer = self.group("common") if is_grouped else self
-        self.common.add_argument("-h", "--help", action="help", help="show this help and exit")
+        self.common.add_argument(*help_flags, action="help", help="show this help and exit")
 
     def group(self, subject: str) -> argparse._ArgumentGroup:
         """Returns the option group of a subject. Groups are listed in the order of their first use."""
@@ -81,7 +84,7 @@ class Parser(argparse.ArgumentParser):
 
 def add_command(
     under: Commands, usage: str, summary: str, examples: str = "", notes: str = "", *, about: str = "",
-    is_grouped: bool = False,
+    is_grouped: bool = False, help_flags: Sequence[str] = _HELP,
 ) -> Parser:  # fmt: skip
     """Adds a subcommand and returns its parser.
 
@@ -90,11 +93,12 @@ def add_command(
         notes: paragraphs for the end of the help page.
         about: replaces the summary on its own help page.
         is_grouped: it has so many options that they are listed in titled groups.
+        help_flags: the options that print its help.
     """
     name, _, operands = usage.partition(" ")
     parser = under.add_parser(
         name, help=summary, usage=f"%(prog)s {operands}", description=about or f"{summary[0].upper()}{summary[1:]}.",
-        epilog=notes, is_grouped=is_grouped,
+        epilog=notes, is_grouped=is_grouped, help_flags=help_flags,
     )  # fmt: skip
     parser.summary, parser.examples = summary, examples
     return parser

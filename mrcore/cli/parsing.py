@@ -8,7 +8,7 @@ import sys
 
 from mrcore.cli.output import write_out
 from mrcore.cli.overview import ABOUT, COMMANDS, overview
-from mrcore.cli.parser import Parser, parser_of, print_help
+from mrcore.cli.parser import Parser, below, parser_of, print_help
 from mrcore.errors import did_you_mean
 from mrcore.version import __version__
 
@@ -51,6 +51,10 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
     cut = given.index("--") if "--" in given else len(given)
     parser = build_parser(given[0] if given and given[0] in _VERBS else None)
     try:
+        if given and (named := below(parser).get(given[0])) is not None and named.parse_words is not None:
+            arguments = named.parse_words(named, given[1:])
+            arguments.verb, arguments.parser = given[0], parser
+            return arguments
         # argparse puts all paths before the first option into `paths`, and does not recognise those after it.
         arguments, more = parser.parse_known_args(given[:cut])
         chosen = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))

@@ -111,7 +111,8 @@ def _show_reduce(stage: Stage) -> str:
     if isinstance(stage.emit, Number):
         return "merge, count keys"
     if stage.line_order is not None:
-        return "sort, drop duplicates" if stage.line_order.unique else "sort"
+        keys = " ".join([f"-k{key}" for key in stage.line_order.keys]) or "whole lines"
+        return f"sort by {keys}{', drop duplicates' * stage.line_order.unique}"
     if stage.grouping is not None:
         return "merge, find sessions" if stage.grouping.is_of_pieces else "merge, fold states"
     if isinstance(aggregate, Postings):

@@ -105,7 +105,10 @@ def size_graph(
     check_graph(graph)
     check_options(options)
     splits = {
-        at: find_source(read, options, is_index=is_index(stage), where=_conditions_on(source), snapshots=snapshots)
+        at: find_source(
+            read, options, is_index=is_index(stage), where=_conditions_on(source), snapshots=snapshots,
+            order=stage.line_order,
+        )
         for at, stage, source, read in _file_sources(graph)
     }
     _check_streams(splits)
@@ -126,6 +129,7 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
         splits[at] = split_inputs(
             splits[at], read, options.split, None if slots == LEGACY or _has_visible_splits(graph, at[0]) else slots,
             is_native=_is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
+            order=stage.line_order,
         )  # fmt: skip
     workers = _workers(graph, splits, options)
     partitions: dict[int, int] = {}

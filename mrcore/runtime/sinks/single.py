@@ -71,6 +71,7 @@ class FileSink(Unresumed):
 
     ordered, durable = True, True
     compression = ""  # of a result that is a number; for all others the plan says it
+    _mode = 0o666  # of the hidden file, before the umask
 
     def __init__(self, path: bytes, *, overwrite: bool = False, spelling: Spelling = COMMAND) -> None:
         self.path = os.path.realpath(path) if os.path.islink(path) else path
@@ -83,7 +84,16 @@ class FileSink(Unresumed):
         self._has_old = self._can_undo = False  # whether there is such a file, and a published result to take back
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Makes a hidden file beside the target, and locks it; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        """Makes the file and a work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        self.create()
+        try:
+            return temporary(tmp)
+        except BaseException:
+            self.abandon()
+            raise
+
+    def create(self) -> None:
+        """Makes a hidden file beside the target, and locks it. A writer that is no job needs only this."""
         from mrcore.storage.output_guard import claim_output
 
         self._check_target()
@@ -97,7 +107,6 @@ class FileSink(Unresumed):
                 self._fd = -1
                 raise self._taken()
             claim_output(self.path)
-            return temporary(tmp)
         except BaseException:
             self.abandon()
             raise
@@ -124,11 +133,11 @@ class FileSink(Unresumed):
 
     def _make(self) -> int:
         try:
-            return os.open(self._temporary, _MADE, 0o666)
+            return os.open(self._temporary, _MADE, self._mode)
         except FileExistsError:
             self._remove_left()
         try:
-            return os.open(self._temporary, _MADE, 0o666)
+            return os.open(self._temporary, _MADE, self._mode)
         except FileExistsError:
             raise self._taken() from None
 
@@ -264,6 +273,9 @@ class DescriptorSink(Unresumed):
         """Makes a work directory, and nothing else; see :class:`mrcore.runtime.sinks.base.Sink`."""
         return temporary(tmp)
 
+    def create(self) -> None:
+        """Does nothing, because the descriptor is open; see :meth:`FileSink.create`."""
+
     def take(self, part: TaskResult) -> None:
         """Writes the part.
 
@@ -344,18 +356,22 @@ class DeviceSink(DescriptorSink):
         return {}
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Opens the device, and makes a work directory. A named pipe waits for its reader, as with ``>``."""
+        """Opens the device, and makes a work directory."""
         work = temporary(tmp)
         try:
-            with writing(self._name):
-                self.fd = os.open(self._name, os.O_WRONLY | os.O_NOCTTY | os.O_CLOEXEC)
-                if not _is_device(os.fstat(self.fd)):
-                    raise FileExistsError(errno.EEXIST, "it is no longer a device")
+            self.create()
         except BaseException:
             self._close()
             work.remove()
             raise
         return work
+
+    def create(self) -> None:
+        """Opens the device. A named pipe waits for its reader, as with ``>``."""
+        with writing(self._name):
+            self.fd = os.open(self._name, os.O_WRONLY | os.O_NOCTTY | os.O_CLOEXEC)
+            if not _is_device(os.fstat(self.fd)):
+                raise FileExistsError(errno.EEXIST, "it is no longer a device")
 
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None

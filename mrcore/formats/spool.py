@@ -1,0 +1,149 @@
+"""Copies pipes to files, so that a sort can sample its input, divide it among workers and retry a task.
+
+A copy is an anonymous file, which other processes open through ``/proc``. The kernel frees it when this process ends,
+however it ends.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+
+from mrcore.config import MIB, show_size
+from mrcore.errors import BudgetError, shown
+from mrcore.formats.inputs import find_inputs
+from mrcore.storage import standard_input
+from mrcore.storage.files import reading, writing
+from mrcore.storage.mapped import STDIN, open_input
+from mrcore.storage.streams import memory_file
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    import io
+    from collections.abc import Sequence
+
+_PIECE_BYTES = MIB
+
+
+class Spool:
+    """Holds the copies of the pipes of one job; a context manager.
+
+    Args:
+        tmp: the directory for copies; None: the default. It need not exist while they fit into memory.
+        option: how the user names that directory.
+        memory_bytes_max: how much of all copies may stay in memory.
+        disk_bytes_max: how much may go to the directory; None: no limit.
+
+    Attributes:
+        memory_bytes, disk_bytes: the size of the copies in each place.
+    """
+
+    def __init__(self, tmp: bytes | None, option: str, memory_bytes_max: int, disk_bytes_max: int | None) -> None:
+        self._tmp, self._option = tmp, option
+        self._memory_bytes_max, self._disk_bytes_max = memory_bytes_max, disk_bytes_max
+        self._files = contextlib.ExitStack()
+        self.memory_bytes = self.disk_bytes = 0
+
+    def __enter__(self) -> Spool:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._files.close()
+
+    def replace(self, paths: tuple[str | bytes, ...], pipes: Sequence[bytes] | None = None) -> tuple[str | bytes, ...]:
+        """Reads each pipe to its end, and returns the paths with its copy in the place of its first mention.
+
+        Args:
+            pipes: the paths of those inputs that are streams, if the caller has found them already.
+
+        Raises:
+            InputError: a pipe cannot be read.
+            OutputExistsError, BudgetError: its copy cannot be written.
+        """
+        if pipes is None:
+            pipes = [source.path for source in find_inputs(paths, raw=True) if source.is_stream]
+        if not pipes:
+            return paths
+        found, copied = list[str | bytes](), set[bytes]()
+        for path in paths:
+            name = STDIN if standard_input.is_named(os.fsencode(path)) else os.fsencode(path)
+            if name not in pipes:
+                found.append(path)
+            elif name not in copied:
+                copied.add(name)
+                found.append(b"/proc/%d/fd/%d" % (os.getpid(), self._copy(name).fileno()))
+        made = type(paths)(found)
+        getattr(made, "__dict__", {}).update(getattr(paths, "__dict__", {}))
+        return made
+
+    def _copy(self, path: bytes) -> io.FileIO:
+        name = b"standard input" if path == STDIN else path
+        with open_input(path) as pipe:
+            _enlarge(pipe)
+            head, size = self._files.enter_context(memory_file()), 0
+            while self.memory_bytes + size <= self._memory_bytes_max:
+                with reading(name):
+                    if not (count := _transfer(pipe, head.fileno())):
+                        self.memory_bytes += size
+                        return head
+                size += count
+            from mrcore.storage.workdir import choose_tmp
+
+            tmp, _ = choose_tmp(self._tmp, small=False, option=self._option)
+            with writing(tmp):
+                file = self._files.enter_context(_anonymous_file(tmp))
+            head.seek(0)
+            self._append(head.fileno(), name, file, tmp)
+            head.close()
+            self._append(pipe, name, file, tmp)
+        return file
+
+    def _append(self, source: int, name: bytes, file: io.FileIO, tmp: bytes) -> None:
+        while True:
+            try:
+                count = _transfer(source, file.fileno())
+            except OSError as error:
+                with writing(tmp) if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG) else reading(name):
+                    raise
+            if not count:
+                return
+            self.disk_bytes += count
+            if self._disk_bytes_max is not None and self.disk_bytes > self._disk_bytes_max:
+                what = f"the copy of a pipe exceeds the disk budget of {show_size(self._disk_bytes_max)}"
+                raise BudgetError(f"{what}: {shown(name)}: raise --tmp-limit")
+
+
+def _anonymous_file(folder: bytes) -> io.FileIO:
+    import tempfile
+
+    return tempfile.TemporaryFile(buffering=0, dir=os.fsdecode(folder))
+
+
+def _enlarge(pipe: int) -> None:
+    """Lets the writer of a pipe get further ahead, so that fewer system calls move its bytes."""
+    import fcntl
+
+    with contextlib.suppress(OSError):  # it is no pipe, or the user's pipes have reached their limit
+        fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, _PIECE_BYTES)
+
+
+def _transfer(source: int, target: int) -> int:
+    """Moves some bytes, inside the kernel if the source is a pipe; returns how many, 0 at the end."""
+    while True:
+        try:
+            try:
+                return os.splice(source, target, _PIECE_BYTES)
+            except OSError as error:
+                if error.errno not in (errno.EINVAL, errno.ENOSYS, errno.EPERM):
+                    raise
+            data = os.read(source, _PIECE_BYTES)
+        except BlockingIOError:  # the process that shares the descriptor has made it non-blocking
+            import select
+
+            select.select([source], [], [])
+            continue
+        done = 0
+        while done < len(data):
+            done += os.write(target, data[done:])
+        return done
