@@ -337,6 +337,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
         sync: its output must be on the disk when it is done.
         folder: a :class:`mrcore.storage.marked_folder.MarkedFolder`, into which a worker on another machine moves the
             output if it can; None: the output stays in the job's folder.
+        sync_after_s: an output that is complete sooner than this after the task's start is not synced.
     """
 
     task: int
@@ -346,6 +347,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
     memory: int
     sync: bool = True
     folder: tuple[bytes, bytes, bytes] | None = None
+    sync_after_s: float = 0.0
 
     @property
     def operator(self) -> Operator:

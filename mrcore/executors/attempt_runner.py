@@ -29,7 +29,7 @@ from mrcore.errors import (
 )
 from mrcore.ids import FailureClass, LossReason, parse_attempt
 from mrcore.storage.budget import DiskBudget
-from mrcore.storage.files import open_standard, take_sync_times
+from mrcore.storage.files import open_standard, skip_syncs_for, take_sync_times
 from mrcore.storage.partfile import file_check
 from mrcore.storage.remote_files import set_reader
 from mrcore.storage.runfile import RunReader
@@ -109,6 +109,7 @@ class Runner:
         paths: dict[str, bytes] = {}  # of the inputs
         try:
             spec = decode_spec(start.spec)
+            skip_syncs_for(spec.sync_after_s)
             if self._quota is not None:
                 path, limit, remedy, is_machines = self._quota
                 env.disk = DiskBudget(path, limit, self._slot, remedy, is_machines=is_machines)

@@ -68,7 +68,7 @@ class Step(NamedTuple):
             enough, and lost files are not made again.
         stays: only tasks of later steps read the output, so it may stay on the machines that made it. The caller calls
             :meth:`Executor.fetch` before it opens a file of it.
-        is_interim: only the next step of the same stage reads the output. Executors ignore this.
+        is_interim: only the next step of the same stage reads the output.
         number: identifies the step in all runs of the job; None: the number of steps that were run before it.
     """
 

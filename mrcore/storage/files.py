@@ -32,16 +32,29 @@ _NO_LINKS = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.EOPNOTSUPP, errno.EM
 
 
 class _Syncs(threading.local):
-    """When a thread began its first sync and ended its last one. Writers lie too deep in tasks to be given a clock."""
+    """The syncs of a thread's task. Writers lie too deep in tasks to be given a clock."""
 
-    times: tuple[int, int] | None = None
+    times: tuple[int, int] | None = None  # when it began its first sync and ended its last one
+    due_s = 0.0  # by the monotonic clock; outputs that are complete earlier are not synced
 
 
 _syncs = _Syncs()
 
 
+def skip_syncs_for(seconds: float) -> None:
+    """Leaves the outputs unsynced that this thread completes within ``seconds`` from now."""
+    _syncs.due_s = time.monotonic() + seconds
+
+
+def is_sync_due() -> bool:
+    """Whether an output that this thread completes now is synced; see :func:`skip_syncs_for`."""
+    return time.monotonic() >= _syncs.due_s
+
+
 def sync_output(fd: int) -> None:
-    """Waits until the output of a task is on the disk, and notes how long that took. Raises OSError."""
+    """Waits until the output of a task is on the disk, if that is due, and notes how long that took. Raises OSError."""
+    if not is_sync_due():
+        return
     began_ns = _syncs.times[0] if _syncs.times else time.monotonic_ns()
     os.fsync(fd)
     _syncs.times = began_ns, time.monotonic_ns()

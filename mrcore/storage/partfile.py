@@ -9,7 +9,7 @@ from xxhash import xxh3_64
 
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.process import finish_writeback, start_writeback
-from mrcore.storage.files import WRITEBACK_BYTES, open_apart, reading, sync_output, write_error, writing
+from mrcore.storage.files import WRITEBACK_BYTES, is_sync_due, open_apart, reading, sync_output, write_error, writing
 from mrcore.storage.ownership import own_opener
 
 TYPE_CHECKING = False
@@ -60,7 +60,7 @@ class PartWriter:
                 view = view[self._file.write(view) :]
         except OSError as error:
             raise write_error(self.path, error) from error
-        if self._sync and self.size - self._sent >= WRITEBACK_BYTES:
+        if self._sync and self.size - self._sent >= WRITEBACK_BYTES and is_sync_due():
             start_writeback(self._file.fileno(), self._sent, self.size - self._sent)
             self._sent = self.size
 

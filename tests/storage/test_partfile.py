@@ -9,6 +9,7 @@ from descriptors import none_left_open
 from mrcore.errors import DiskFullError, InputError, OutputExistsError
 from mrcore.storage import partfile
 from mrcore.storage.budget import STEP, DiskBudget
+from mrcore.storage.files import skip_syncs_for
 from mrcore.storage.partfile import PartWriter, file_check
 
 
@@ -87,3 +88,21 @@ def test_what_cannot_be_read_has_no_check(tmp_path):
         for name, said in (("nowhere", "no such file"), (".", "is a directory")):
             with pytest.raises(InputError, match=said):
                 file_check(os.fsencode(tmp_path / name))
+
+
+def test_a_part_is_synced_if_it_is_complete_after_the_period_without_syncs(tmp_path, monkeypatch):
+    calls = []
+    monkeypatch.setattr(partfile, "WRITEBACK_BYTES", 10)
+    monkeypatch.setattr(partfile, "start_writeback", lambda fd, start, size: calls.append((start, size)))
+    monkeypatch.setattr(os, "fsync", lambda fd: calls.append("fsync"))
+    with PartWriter(os.fsencode(tmp_path / "late")) as late:
+        skip_syncs_for(3600)
+        try:
+            with PartWriter(os.fsencode(tmp_path / "early")) as early:
+                early.write(b"x" * 20)
+                late.write(b"x" * 20)
+        finally:
+            skip_syncs_for(0)
+        assert calls == []
+        late.write(b"x")
+    assert calls == [(0, 21), "fsync"]

@@ -45,6 +45,11 @@ if TYPE_CHECKING:
 
 
 TICK_S = 0.25
+UNSYNCED_S = 2.0
+"""A new job does not sync the shuffle files of its first seconds, so a power failure can cost this much more work.
+
+A short job removes them before the kernel writes them. A resumed job verifies every file against the journal.
+"""
 
 
 class LocalJob(Observer):
@@ -79,6 +84,8 @@ class LocalJob(Observer):
         now_ns = time.monotonic_ns()
         self.coordinator = Coordinator(log, control, self, now_ns, self)
         self._ledger = self.coordinator.scheduler.ledger
+        # The outputs of a resumed job replace inputs that may have taken any time to compute.
+        self._syncs_due_s = time.monotonic() + (0 if self._ledger.jobs else UNSYNCED_S)
         for name, job in list(self._ledger.jobs.items()):
             found = parse_step(name)
             if job.outcome:
@@ -151,7 +158,8 @@ class LocalJob(Observer):
 
     def spec(self, job: str, stage: int, task: int) -> bytes:
         """Returns the spec of a task for a worker."""
-        return self._steps[job].spec(job, stage, task)
+        sync_after_s = None if self._journal is None else max(0.0, self._syncs_due_s - time.monotonic())
+        return self._steps[job].spec(job, stage, task, sync_after_s)
 
     def publish_output(self, attempt: AttemptId) -> None:
         """Gives an attempt's file its final name.

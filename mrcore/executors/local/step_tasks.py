@@ -79,8 +79,13 @@ class StepTasks:
 
     # ---- what the coordinator asks for --------------------------------------------------------
 
-    def spec(self, job: str, stage: int, task: int) -> bytes:
-        """Returns the spec of a task for a worker."""
+    def spec(self, job: str, stage: int, task: int, sync_after_s: float | None = None) -> bytes:
+        """Returns the spec of a task for a worker.
+
+        Args:
+            sync_after_s: for outputs that only this stage of the job reads; see :class:`mrcore.engine.spec.TaskSpec`.
+                None if the job cannot be resumed.
+        """
         if stage == 0:
             spec = self.step.tasks[task]
             if _reads_stream(spec):
@@ -90,6 +95,9 @@ class StepTasks:
                 assert self.step.merge is not None
                 self._merges = self.step.merge.specs([self.results[0, i] for i in range(len(self.step.tasks))])
             spec = self._merges[task]
+        if sync_after_s is not None and (stage != self.final or self.step.is_interim):
+            # Interim outputs are synced, too, because the files from which they were made are removed.
+            spec = msgspec.structs.replace(spec, sync=True, sync_after_s=sync_after_s)
         return encode_spec(spec)
 
     def _check_unread(self, task: int) -> None:

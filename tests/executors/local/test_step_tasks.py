@@ -4,7 +4,7 @@
 import msgspec
 import pytest
 
-from mrcore.engine.spec import Span, TextSource
+from mrcore.engine.spec import Span, TextSource, decode_spec
 from mrcore.errors import BudgetError, UserCodeError, WorkerLostError
 from mrcore.executors.base import Step
 from mrcore.executors.local.step_tasks import StepTasks
@@ -74,3 +74,13 @@ def test_the_first_error_counts(tasks):
     for text in ("first", "second"):
         tasks.end_job(text, SECOND)
     assert str(tasks.error).startswith("first, while it ran map task 2 (")
+
+
+@pytest.mark.parametrize(("is_interim", "merged"), [(False, (False, 0)), (True, (True, 1.5))])
+def test_only_outputs_that_stay_in_their_stage_may_skip_the_sync(tmp_path, is_interim, merged):
+    work = Work(tmp_path)
+    tasks = StepTasks("p0", work.count_step(1)._replace(is_interim=is_interim), work.folder)
+    tasks.results[0, 0] = None
+    specs = [decode_spec(tasks.spec("p0", stage, 0, 1.5)) for stage in (0, 1)]
+    assert [(spec.sync, spec.sync_after_s) for spec in specs] == [(True, 1.5), merged]
+    assert not decode_spec(tasks.spec("p0", 1, 0)).sync, "a job that cannot be resumed syncs nothing more"
