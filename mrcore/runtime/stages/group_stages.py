@@ -25,7 +25,8 @@ from mrcore.plan.physical.native_rows import conditions_on
 from mrcore.plan.physical.partitions import shuffle_of
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
 from mrcore.runtime.stages.csv_splits import confirmed, count_verified
-from mrcore.runtime.stages.left_parts import LeftPart, side_sources, span_of
+from mrcore.runtime.stages.left_parts import side_sources, span_of
+from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Operator, Target, TaskResult
     from mrcore.plan.physical.stages import Stage
+    from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.stage_steps import StageSteps
 
     Take = Callable[[TaskResult], None]
@@ -53,50 +55,51 @@ class GroupStages:
             runs = steps.left.read_by(index, read.stage)
             partitions, _ = self._partitions(index)
             names = tuple([os.path.basename(run.path) for run in runs])
-            parts, _ = steps.run(index, Step("reduce", self._reduce_specs(index, partitions, names=names)), take)
+            specs = self._reduce_specs(index, partitions, names=names)
+            _, tasks, parts = run_reduce_step(steps, index, Step("reduce", specs), specs[0].target, take, runs=runs)
         else:
-            maps, parts = self._shuffle_and_merge(index, take)
+            maps, tasks, parts = self._shuffle_and_merge(index, take)
             if isinstance(read, Rows):
                 steps.counters.add_row_maps(maps)
             else:
                 steps.counters.add_maps(maps, native=True, reads_input=False)
-        steps.counters.add_reduces(parts, native=True)
+        steps.counters.add_reduces(tasks, native=True)
         lines = self._graph.stages[index].lines
         if lines is not None and lines.grouped is not None:  # run files, which the next stage merges
-            steps.left.put(index, [LeftPart(one.output, one.bytes_out, 0) for one in parts if one.records_out])
+            steps.leave_runs(index, parts)
         elif delivery is not None:
             delivery.end_native(parts)
         else:
             steps.leave_text(index, parts)
         return len(parts)
 
-    def _shuffle_and_merge(self, index: int, take: Take | None) -> tuple[list[TaskResult], list[TaskResult]]:
+    def _shuffle_and_merge(self, index: int, take: Take | None) -> Reduced:
         steps, read = self._steps, self._graph.stages[index].sources[0].read
         partitions, splitters = self._partitions(index)
         specs = self._map_specs(index, ShuffleWrite(partitions, splitters))
+        reduces = self._reduce_specs(index, partitions)
 
-        def run(*, may_guess: bool) -> tuple[list[TaskResult], list[TaskResult]]:
+        def run(*, may_guess: bool) -> Reduced:
             def reduce_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
-                is_wanted = not may_guess or (count_verified(specs, maps) == len(maps) and not maps[-1].doubt)
-                if is_wanted:
+                if not may_guess or (count_verified(specs, maps) == len(maps) and not maps[-1].doubt):
                     steps.check_skipped(maps)
-                return self._reduce_specs(index, partitions, is_wanted=is_wanted)
+                    return reduces
+                return [replace(spec, target=NumberOnly()) for spec in reduces]  # without a target, tasks do nothing
 
             def take_wanted(part: TaskResult) -> None:
                 if take is not None and not part.doubt:
                     take(part)
 
-            merge = Merge(
-                "reduce", partitions, reduce_specs, guess=lambda maps: self._reduce_specs(index, partitions),
-            )  # fmt: skip
+            merge = Merge("reduce", partitions, reduce_specs, guess=lambda maps: reduces)
             step = Step("map", specs, merge, reads_input=isinstance(read, Rows))
-            return steps.run(index, step, take_wanted, may_guess=may_guess)
+            return run_reduce_step(steps, index, step, reduces[0].target, take_wanted, may_guess=may_guess)
 
         # The rows of a wrong guess would count against the limit of skipped rows.
         if specs and specs[0].unaligned_rows is not None and not steps.options.retries.skip_bad:
-            maps, parts = run(may_guess=True)
-            if not parts[0].doubt:
-                return maps, parts
+            reduced = run(may_guess=True)
+            if not reduced.parts[0].doubt:
+                return reduced
+            maps = reduced.maps
             count = count_verified(specs, maps) if len(maps) == len(specs) else 0  # a journal may know only some
             if count and maps[count - 1].doubt:
                 steps.run(index, Step("map", [confirmed(specs[count - 1], maps[count - 1])]))
@@ -145,9 +148,7 @@ class GroupStages:
             for task, spans in enumerate(self._tasks(index))
         ]
 
-    def _reduce_specs(
-        self, index: int, partitions: int, *, is_wanted: bool = True, names: tuple[bytes, ...] = ()
-    ) -> list[TaskSpec]:
+    def _reduce_specs(self, index: int, partitions: int, *, names: tuple[bytes, ...] = ()) -> list[TaskSpec]:
         stage, target = self._graph.stages[index], PartWrite("typed lines")
         grouping = stage.grouping
         assert grouping is not None
@@ -161,9 +162,9 @@ class GroupStages:
             (reader,) = self._graph.readers[index]
             to = ShuffleWrite(*shuffle_of(self._graph.stages[reader], self._steps.sizing.partitions[reader]))
             operators = (*operators, FindSessions(_gap_of(stage)))
-        to = to if is_wanted else NumberOnly()  # without a target, tasks do nothing
         source, memory = RunSource(names=names), self._steps.grant.memory - stage.writer_bytes
-        return [TaskSpec(task, source, operators, to, memory, target.is_result) for task in range(partitions)]
+        specs = [TaskSpec(task, source, operators, to, memory, target.is_result) for task in range(partitions)]
+        return with_samples(self._steps, specs)
 
 
 def _gap_of(stage: Stage) -> int:

@@ -12,6 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.engine.spec import KeySample
     from mrcore.executors.base import Executor
     from mrcore.plan.physical.stages import LeftRows, StageGraph
     from mrcore.storage.budget import DiskBudget
@@ -26,6 +27,7 @@ class LeftPart(NamedTuple):
         key_type: type of the keys in it, as in :mod:`mrcore.kernels.codec`, if they are shuffled pairs.
         pairs, raw_bytes: how many of these it has, and their bytes before they were compressed.
         is_cached: the file is that of a cached dataset, and not in the job's folder.
+        samples: of the keys in a run file, if it has indexes.
     """
 
     path: bytes
@@ -36,6 +38,7 @@ class LeftPart(NamedTuple):
     pairs: int = 0
     raw_bytes: int = 0
     is_cached: bool = False
+    samples: tuple[KeySample, ...] | None = None
 
 
 class LeftParts:

@@ -9,13 +9,14 @@ from mrcore.runtime.stages.first_parts import first_parts
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file
 from mrcore.runtime.stages.merged_parts import PartMerger
 from mrcore.runtime.stages.python_tasks import PythonTasks
+from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 from mrcore.runtime.stages.typed_delivery import TypedDelivery
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.spec import TaskResult
+    from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -47,25 +48,16 @@ class PythonStages:
             parts, by_key = self._run_maps(index, stage, reads_input=reads_input), False
         else:
             partitions = self.tasks.partitions(index)
-            specs, merge = self.tasks.map_specs(index, partitions), None
-            if not isinstance(stage.emit, Runs):
-                merge = Merge(
-                    "reduce", partitions, lambda maps: self.tasks.reduce_specs(index, partitions, maps),
-                    guess=lambda maps: self.tasks.guess_reduces(index, partitions, maps),
-                )  # fmt: skip
-            maps, parts = steps.run(index, Step("map", specs, merge, reads_input=reads_input))
-            steps.check_skipped(maps)
-            steps.counters.add_maps(maps, native=False, reads_input=reads_input)
-            if merge is None:  # later stages merge these run files
-                found = [result for result in maps if result.records_out]
-                steps.left.put(index, [
-                    LeftPart(one.output, one.bytes_out, 0, partitions, one.key_type, one.tokens, one.raw_bytes)
-                    for one in found
-                ])  # fmt: skip
+            if isinstance(stage.emit, Runs):  # later stages merge these run files
+                specs = with_samples(steps, self.tasks.map_specs(index, partitions))
+                maps, _ = steps.run(index, Step("map", specs, reads_input=reads_input))
+                self._count_maps(maps, reads_input=reads_input)
+                steps.leave_runs(index, maps, partitions)
                 return 0
-            steps.counters.add_reduces(parts, native=False)
+            parts = self._shuffle_and_reduce(index, partitions, reads_input=reads_input)
             if stage.lines is not None and stage.lines.grouped is not None:
-                return self._leave_groups(index, parts)
+                steps.leave_runs(index, parts)
+                return len(parts)
             by_key = partitions > 1 and stage.ordered  # a single part is in order already
         work, disk = steps.execution.work, steps.execution.disk
         merger = PartMerger(work, disk, steps.sizing.share)
@@ -74,6 +66,25 @@ class PythonStages:
         else:
             self._leave(index, parts, merger, by_key=by_key)
         return len(parts)
+
+    def _shuffle_and_reduce(self, index: int, partitions: int, *, reads_input: bool) -> list[TaskResult]:
+        """Runs both halves of a stage; returns its parts."""
+        steps, tasks = self._steps, self.tasks
+        template = with_samples(steps, tasks.reduce_specs(index, partitions))
+
+        def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:  # all keys have the type of the first
+            return tasks.with_key_type(index, template, maps) if tasks.has_key_type(index, maps) else None
+
+        merge = Merge("reduce", partitions, lambda maps: tasks.with_key_type(index, template, maps), guess=guess)
+        step = Step("map", tasks.map_specs(index, partitions), merge, reads_input=reads_input)
+        reduced = run_reduce_step(steps, index, step, template[0].target, runs=tasks.shuffled(index))
+        self._count_maps(reduced.maps, reads_input=reads_input)
+        steps.counters.add_reduces(reduced.tasks, native=False)
+        return reduced.parts
+
+    def _count_maps(self, maps: Sequence[TaskResult], *, reads_input: bool) -> None:
+        self._steps.check_skipped(maps)
+        self._steps.counters.add_maps(maps, native=False, reads_input=reads_input)
 
     def _is_map_join(self, index: int) -> bool:
         """Whether the stage is a join whose first side has so few rows that map tasks can hold them."""
@@ -85,18 +96,13 @@ class PythonStages:
         return table_bytes(rows, raw_bytes, join.held) <= join.most
 
     def _run_map_join(self, index: int, stage: Stage, *, reads_input: bool) -> int:
-        parts, _ = self._steps.run(index, Step("map", self.tasks.map_join_specs(index), reads_input=reads_input))
-        self._steps.check_skipped(parts)
-        self._steps.counters.add_maps(parts, native=False, reads_input=reads_input)
+        specs = with_samples(self._steps, self.tasks.map_join_specs(index))
+        parts, _ = self._steps.run(index, Step("map", specs, reads_input=reads_input))
+        self._count_maps(parts, reads_input=reads_input)
         if stage.lines is not None and stage.lines.grouped is not None:
-            return self._leave_groups(index, parts)
-        self._steps.left.put(index, [LeftPart(part.output, part.bytes_out, part.payload) for part in parts])
-        return len(parts)
-
-    def _leave_groups(self, index: int, parts: Sequence[TaskResult]) -> int:
-        """Keeps run files of groups, which the next stage merges."""
-        found = [part for part in parts if part.records_out]
-        self._steps.left.put(index, [LeftPart(one.output, one.bytes_out, 0) for one in found])
+            self._steps.leave_runs(index, parts)
+        else:
+            self._steps.left.put(index, [LeftPart(part.output, part.bytes_out, part.payload) for part in parts])
         return len(parts)
 
     def _run_maps(self, index: int, stage: Stage, *, reads_input: bool) -> list[TaskResult]:

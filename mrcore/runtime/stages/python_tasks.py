@@ -208,16 +208,12 @@ class PythonTasks:
             for task, (code, read) in enumerate(reads)
         ]
 
-    def reduce_specs(self, index: int, partitions: int, maps: Sequence[TaskResult]) -> list[TaskSpec]:
-        """Returns a spec for each partition of what these map tasks wrote, and of what an earlier stage shuffled.
-
-        Raises:
-            UserCodeError: the keys have two types.
-        """
+    def reduce_specs(self, index: int, partitions: int) -> list[TaskSpec]:
+        """Returns a spec for each partition of this shuffle and of an earlier stage's, without the type of the keys."""
         stage, files = self._graph.stages[index], self._writes_files(index)
         shuffled = self.shuffled(index)
         names = tuple([os.path.basename(part.path) for part in shuffled])
-        source, form = RunSource(_key_type(shuffled, maps), names), "elements"
+        source, form = RunSource(names=names), "elements"
         if not isinstance(stage.sources[0].read, Shuffled):
             source = msgspec.structs.replace(source, names=(), behind=names)
         if isinstance(stage.emit, Lines):
@@ -234,14 +230,19 @@ class PythonTasks:
         memory = self._grant.memory - stage.writer_bytes
         return [TaskSpec(task, source, operators, target, memory, files) for task in range(partitions)]
 
-    def guess_reduces(self, index: int, partitions: int, maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
-        """Returns the same from the first result with a key, because all keys are of one type; None: there is none yet.
+    def with_key_type(self, index: int, specs: Sequence[TaskSpec], maps: Sequence[TaskResult]) -> list[TaskSpec]:
+        """Returns the specs of reduce tasks with the type of the keys that these map tasks wrote.
 
         Raises:
             UserCodeError: the keys have two types.
         """
-        is_typed = any(result.key_type for result in maps) or any(part.key_type for part in self.shuffled(index))
-        return self.reduce_specs(index, partitions, maps) if is_typed else None
+        assert isinstance(specs[0].source, RunSource)
+        source = msgspec.structs.replace(specs[0].source, key_type=_key_type(self.shuffled(index), maps))
+        return [msgspec.structs.replace(spec, source=source) for spec in specs]
+
+    def has_key_type(self, index: int, maps: Sequence[TaskResult]) -> bool:
+        """Whether these map tasks, or those of an earlier stage, have written a key."""
+        return any(result.key_type for result in maps) or any(part.key_type for part in self.shuffled(index))
 
     def _writes_files(self, index: int) -> bool:
         """Whether the stage's tasks write the job's part files."""

@@ -152,6 +152,10 @@ class StageSteps:
             }
         return self._aligners[stage]
 
+    def keep_interim(self) -> None:
+        """Keeps the output of the last step, an interim one that needs no further step after all."""
+        self._interim = []
+
     def _is_consumed(self, stage: int) -> bool:
         """Whether an earlier run has completed the step that reads the stage's last one, or the whole stage."""
         return stage not in self.read or self.numbers.is_next_done(stage)
@@ -183,6 +187,15 @@ class StageSteps:
         from mrcore.runtime.stages.joined_parts import join_parts
 
         return join_parts(self, stage, parts, target, take)
+
+    def leave_runs(self, stage: int, results: Sequence[TaskResult], partitions: int = 1) -> None:
+        """Keeps the run files that tasks wrote for the reduce tasks of later stages."""
+        self.left.put(stage, [
+            LeftPart(
+                one.output, one.bytes_out, 0, partitions, one.key_type, one.tokens, one.raw_bytes, samples=one.samples
+            )
+            for one in results if one.records_out
+        ])  # fmt: skip
 
     def leave_text(self, stage: int, parts: Sequence[TaskResult]) -> None:
         """Keeps the text that a native stage left for later ones: all of it, or the first lines if it has a limit."""

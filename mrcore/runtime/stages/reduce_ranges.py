@@ -1,0 +1,312 @@
+"""Divides the partitions of a shuffle into key ranges, so that the reduce phase has a task for every slot.
+
+Map tasks sample the keys of their sorted runs. The driver chooses splitters from the samples, and each reduce task
+merges one range of one partition. The ranges of a partition, in order, give the same records as the partition, so the
+splitters decide only the balance. A part file is joined from the pieces that its tasks wrote.
+
+The number of tasks has to be known before the map tasks run, and follows from the input size. If the shuffled data
+turns out to be small or to have few keys, the last tasks are idle.
+
+Samples depend on the spills of a map task, so a repeated attempt may report others. A resumable job therefore stores
+the ranges in its work directory, as ``ranges-STAGE``, before a reduce task begins.
+"""
+
+from __future__ import annotations
+
+import heapq
+import itertools
+import math
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from mrcore import config
+from mrcore.engine.spec import NO_KEYS, KeyRange, PartWrite, RunSource, ShuffleWrite
+from mrcore.errors import CorruptionError, shown
+from mrcore.executors.base import Merge
+from mrcore.plan.physical.stages import Earlier, Files, Shuffled, Stored
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.engine.spec import KeySample, Target, TaskResult, TaskSpec
+    from mrcore.executors.base import Step
+    from mrcore.plan.physical.stages import Stage
+    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+    Take = Callable[[TaskResult], None]
+
+INPUT_BYTES_MIN = 4 * config.MIB  # of a stage's input, for each reduce task
+RANGE_BYTES_MIN = 512 * config.KIB  # of records in a range: a task also has to open every run file
+SHUFFLE_BYTES_MIN = 4 * config.MIB  # of all records: with fewer, joining pieces costs more than dividing saves
+SAMPLES_MIN, SAMPLES_MAX = 32, 1024  # of a run file
+ALL_COLUMNS = -1
+
+
+class Reduced(NamedTuple):
+    """The results of a step with reduce tasks.
+
+    Attributes:
+        maps: of its map tasks, if it has any.
+        tasks: of the reduce tasks that were not idle, for the counters.
+        parts: the stage's output, in order: one for each partition, or the pieces if nobody can tell the difference.
+    """
+
+    maps: list[TaskResult]
+    tasks: list[TaskResult]
+    parts: list[TaskResult]
+
+
+def run_reduce_step(
+    steps: StageSteps, index: int, step: Step, target: Target, take: Take | None = None, *,
+    runs: Sequence[LeftPart] = (), may_guess: bool = False,
+) -> Reduced:  # fmt: skip
+    """Runs a step whose last half has a reduce task for each partition, with more tasks if there are more slots.
+
+    Args:
+        index: of the stage.
+        target: of the reduce tasks.
+        take: gets each of the parts, in order.
+        runs: the run files of earlier stages that the reduce tasks read.
+        may_guess: see :meth:`mrcore.runtime.stages.stage_steps.StageSteps.run`.
+
+    Raises:
+        CorruptionError: the job is resumed, and the file with its ranges is damaged or missing.
+    """
+    partitions = len(step.tasks) if step.merge is None else step.merge.tasks
+    tasks = partitions * -(-_tasks_wanted(steps, _input_bytes(steps, index)) // partitions)
+    if tasks > partitions and all(run.samples is not None for run in runs):
+        from mrcore.plan.physical.task_bounds import has_visible_parts, reducers_see_tasks
+
+        is_joined = isinstance(target, PartWrite) and (target.is_result or has_visible_parts(steps.graph, index))
+        if not reducers_see_tasks(steps.graph.stages[index]) and _can_divide(steps, target, is_joined=is_joined):
+            ranges = _Ranges(steps, index, partitions, tasks, runs, target, is_joined=is_joined)
+            return ranges.run(step, take, may_guess=may_guess)
+    first, second = steps.run(index, step, take, may_guess=may_guess)
+    return Reduced([], first, first) if step.merge is None else Reduced(first, second, second)
+
+
+def with_samples(steps: StageSteps, specs: Sequence[TaskSpec]) -> list[TaskSpec]:
+    """Returns the specs, which sample the keys of their run files if a later stage may divide the partitions."""
+    return _sampled(specs, _tasks_wanted(steps, _job_bytes(steps)))
+
+
+def _sampled(specs: Sequence[TaskSpec], tasks: int) -> list[TaskSpec]:
+    # The error of a splitter grows with the square root of the number of files. This keeps it near 4 % of a range.
+    samples = min(SAMPLES_MAX, max(SAMPLES_MIN, 8 * tasks // math.isqrt(len(specs) or 1)))
+    return [
+        replace(spec, target=replace(spec.target, samples=samples))
+        if isinstance(spec.target, ShuffleWrite) and spec.target.partitions < tasks else spec
+        for spec in specs
+    ]  # fmt: skip
+
+
+def _can_divide(steps: StageSteps, target: Target, *, is_joined: bool) -> bool:
+    if not isinstance(target, PartWrite):
+        return True
+    return steps.can_join(target) if is_joined else target.limit is None and target.top is None
+
+
+def _tasks_wanted(steps: StageSteps, input_bytes: int | None) -> int:
+    """Returns how many reduce tasks an input of this size justifies; None is the size of a stream."""
+    if input_bytes is None:  # such a job is never resumed, so it may depend on the workers
+        return steps.sizing.slots if steps.executor.workers else 1
+    return max(1, min(steps.sizing.slots, input_bytes // INPUT_BYTES_MIN))
+
+
+def _job_bytes(steps: StageSteps) -> int | None:
+    if steps.sizing.has_streams:
+        return None
+    reads = [source.read for stage in steps.graph.stages for source in stage.sources]
+    cached = sum(part.payload or part.size for read in reads if isinstance(read, Stored) for part in read.parts)
+    return cached + sum(splits.text_bytes for splits in steps.sizing.splits.values())
+
+
+def _input_bytes(steps: StageSteps, index: int) -> int | None:
+    """Returns the bytes that a stage reads, in a measure that is the same in every run; None if it reads a stream."""
+    total = 0
+    for number, source in enumerate(steps.graph.stages[index].sources):
+        read = source.read
+        if isinstance(read, Shuffled):  # the size of run files depends on spills
+            return _job_bytes(steps)
+        if isinstance(read, Files):
+            if not steps.sizing.splits[index, number].is_known:
+                return None
+            total += steps.sizing.splits[index, number].text_bytes
+        elif isinstance(read, Earlier):
+            total += sum(part.payload or part.size for part in steps.left.read_by(index, read.stage))
+        elif isinstance(read, Stored):
+            total += sum(part.payload or part.size for part in read.parts)
+    return total
+
+
+class _StoredRanges(msgspec.Struct, frozen=True):
+    """The content of ``ranges-STAGE``. A stage with other code can use the ranges if ``scheme`` is the same."""
+
+    scheme: tuple[int, int, int]  # partitions, most tasks, columns of a group's key
+    ranges: tuple[KeyRange, ...]
+
+
+class _Ranges:
+    """One step whose partitions may be divided among at most ``tasks`` tasks."""
+
+    def __init__(
+        self, steps: StageSteps, index: int, partitions: int, tasks: int, runs: Sequence[LeftPart], target: Target, *,
+        is_joined: bool,
+    ) -> None:  # fmt: skip
+        self._steps, self._index, self._runs, self._is_joined = steps, index, runs, is_joined
+        self._partitions, self._tasks, self._target = partitions, tasks, target
+        self._path = steps.execution.work.file(f"ranges-{index}")
+        self._chosen: tuple[KeyRange, ...] | None = None
+
+    def run(self, step: Step, take: Take | None, *, may_guess: bool) -> Reduced:
+        steps, merge, target = self._steps, step.merge, self._target
+        if merge is None:
+            step = step._replace(tasks=self._specs(step.tasks, self._choose(())))
+        else:
+            step = step._replace(tasks=_sampled(step.tasks, self._tasks), merge=self._divided(merge))
+
+        def take_piece(piece: TaskResult) -> None:
+            if take is not None and not self._is_joined and piece.keys != NO_KEYS:
+                take(piece)
+
+        steps.executor.grow(min(steps.sizing.workers, self._tasks))
+        step = step._replace(is_interim=self._is_joined)
+        first, second = steps.run(self._index, step, take_piece, may_guess=may_guess)
+        maps, pieces = ([], first) if merge is None else (first, second)
+        pieces = [piece for piece in pieces if piece.keys != NO_KEYS]
+        parts = self._by_partition(pieces)
+        if not self._is_joined or pieces[0].doubt:
+            return Reduced(maps, pieces, pieces)
+        if self._writes_pieces(len(pieces)):
+            assert isinstance(target, PartWrite)
+            return Reduced(maps, pieces, steps.join(self._index, parts, target, take))
+        steps.keep_interim()
+        if take is not None:
+            for part in pieces:
+                take(part)
+        return Reduced(maps, pieces, pieces)
+
+    def _divided(self, merge: Merge) -> Merge:
+        whole, idle = tuple(map(KeyRange, range(self._partitions))), (NO_KEYS,) * self._tasks
+
+        def specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
+            made = merge.specs(maps)
+            is_void = made[0].target != self._target  # the map tasks have to run again
+            return self._specs(made, (*(whole if is_void else self._choose(maps)), *idle)[: self._tasks])
+
+        def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
+            made = (merge.specs if merge.is_known else merge.guess)(maps)
+            return None if made is None else self._specs(made, (*whole, *idle)[: self._tasks])
+
+        return Merge(merge.name, self._tasks, specs, guess=guess)
+
+    def _specs(self, specs: Sequence[TaskSpec], ranges: Sequence[KeyRange]) -> list[TaskSpec]:
+        """Returns a spec for each range, from those of the partitions."""
+        are_pieces, made = self._writes_pieces(sum(keys != NO_KEYS for keys in ranges)), []
+        for task, keys in enumerate(ranges):
+            spec = specs[keys.partition]
+            assert isinstance(spec.source, RunSource)
+            source = RunSource(keys=keys) if keys == NO_KEYS else replace(spec.source, keys=keys)
+            if are_pieces and isinstance(spec.target, PartWrite):
+                spec = replace(spec, target=PartWrite(spec.target.form), sync=False)
+            made.append(replace(spec, task=task, source=source))
+        return made
+
+    def _writes_pieces(self, ranges: int) -> bool:
+        """Whether a join follows. On a cluster it always does, because the step's outputs stay with the workers."""
+        return self._is_joined and (ranges > self._partitions or self._steps.options.cluster is not None)
+
+    def _choose(self, maps: Sequence[TaskResult]) -> tuple[KeyRange, ...]:
+        """Returns the ranges, which are the same whenever the step is repeated or resumed."""
+        if self._chosen is not None:
+            return self._chosen
+        from mrcore.storage.sealed import read_sealed, write_sealed
+
+        scope = self._steps.execution
+        scheme = self._partitions, self._tasks, _group_columns(self._steps.graph.stages[self._index])
+        if scope.is_resumed and (data := read_sealed(self._path)) is not None:
+            stored = msgspec.msgpack.decode(data, type=_StoredRanges)
+            self._chosen = stored.ranges if stored.scheme == scheme else None
+        if self._chosen is None:
+            samples = [sample for file in (*self._runs, *maps) for sample in file.samples or ()]
+            self._chosen = choose_ranges(samples, *scheme)
+            if scope.is_resumable:
+                write_sealed(self._path, msgspec.msgpack.encode(_StoredRanges(scheme, self._chosen)))
+        return self._chosen
+
+    def _by_partition(self, pieces: Sequence[TaskResult]) -> list[list[TaskResult]]:
+        """Returns the pieces of each partition, after checking that they cover every key exactly once."""
+        parts: list[list[TaskResult]] = [[]]
+        start = b""
+        for piece in pieces:
+            if piece.keys is None or (piece.keys.partition, piece.keys.start) != (len(parts) - 1, start):
+                break
+            parts[-1].append(piece)
+            start = piece.keys.stop or b""
+            if piece.keys.stop is None:
+                parts.append([])
+        if len(parts) - 1 != self._partitions or sum(map(len, parts[:-1])) != len(pieces):
+            raise CorruptionError(
+                f"the key ranges of the interrupted run are lost: {shown(self._path)}: remove the output directory, "
+                "and run the job again"
+            )
+        return parts[:-1]
+
+
+def _group_columns(stage: Stage) -> int:
+    """Returns how many leading columns the keys have in common that one task must merge, or ``ALL_COLUMNS``."""
+    grouping = stage.grouping
+    if grouping is None:
+        return ALL_COLUMNS
+    from mrcore.engine.row_spec import PIECE_KEY
+    from mrcore.engine.rows.group_layout import layout_of
+
+    if grouping.is_of_pieces:
+        return len(grouping.by) - len(PIECE_KEY)
+    return len(grouping.by) if layout_of(grouping).series else ALL_COLUMNS
+
+
+def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, columns: int) -> tuple[KeyRange, ...]:
+    """Returns at most ``tasks`` ranges of similar size that cover all partitions, in order.
+
+    Args:
+        columns: keys that share so many leading columns stay in one range; ``ALL_COLUMNS``: equal keys do.
+    """
+    from mrcore.kernels.merge import first_columns
+
+    weights: list[dict[bytes, int]] = [{} for _ in range(partitions)]
+    for partition, key, weight in samples:
+        group = key if columns == ALL_COLUMNS else first_columns(key, columns)
+        weights[partition][group] = weights[partition].get(group, 0) + weight
+    sizes, counts = [sum(one.values()) for one in weights], [1] * partitions
+    # Each further task goes to the partition whose ranges are the largest.
+    largest = sorted([(-size, at) for at, size in enumerate(sizes)]) if sum(sizes) >= SHUFFLE_BYTES_MIN else []
+    spare = tasks - partitions
+    while spare and largest:
+        _, at = heapq.heappop(largest)
+        if counts[at] < min(len(weights[at]), sizes[at] // RANGE_BYTES_MIN):
+            counts[at], spare = counts[at] + 1, spare - 1
+            heapq.heappush(largest, (-sizes[at] // counts[at], at))
+    return tuple([
+        KeyRange(at, start or b"", stop)
+        for at in range(partitions)
+        for start, stop in itertools.pairwise([None, *_splitters(weights[at], counts[at]), None])
+    ])  # fmt: skip
+
+
+def _splitters(weights: dict[bytes, int], ranges: int) -> list[bytes]:
+    """Returns the first key of each range but the first. A heavy key gets a range, and the others share the rest."""
+    found: list[bytes] = []
+    left, size = sum(weights.values()), 0  # of this range and the later ones; of this range so far
+    for number, (key, weight) in enumerate(sorted(weights.items())):
+        later = ranges - 1 - len(found)
+        is_full = (2 * size + weight) * (later + 1) > 2 * left  # this key would take it further from the mean
+        if size and later and (is_full or len(weights) - number <= later):
+            found.append(key)
+            left, size = left - size, 0
+        size += weight
+    return found
