@@ -27,7 +27,16 @@ from mrcore.plan import nodes
 from mrcore.plan.clocks import clocked
 from mrcore.plan.key_checks import check_keys, check_words
 from mrcore.plan.options import parse_split
-from mrcore.plan.properties import columns_of, element_type, fields_of, has_numbers, part_types, schema_of, was_text
+from mrcore.plan.properties import (
+    columns_of,
+    element_type,
+    fields_of,
+    has_numbers,
+    is_native,
+    part_types,
+    schema_of,
+    was_text,
+)
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.terminal import discard_output
 
@@ -308,6 +317,59 @@ class Dataset(Generic[T_co]):
             lower: fold ``A-Z`` to ``a-z``.
         """
         return self._tokens("lines", KeyExtraction("lines", bool(lower)))
+
+    def sort(
+        self: Dataset[TextT], *keys: str, separator: str | bytes | None = None, reverse: bool = False,
+        unique: bool = False, stable: bool = False, numeric: bool = False, general_numeric: bool = False,
+        human_numeric: bool = False, month: bool = False, version: bool = False, ignore_case: bool = False,
+        ignore_leading_blanks: bool = False, dictionary_order: bool = False, ignore_nonprinting: bool = False,
+    ) -> Dataset[TextT]:  # fmt: skip
+        """Sorts the elements, which must be text, as ``mrcore sort`` and ``LC_ALL=C sort`` sort lines.
+
+        The order is total, also across part files. Directly after :func:`mrcore.read_text` the sort is native. After
+        other steps it computes keys in Python, and has one part file. For rows, see :meth:`sort_by`.
+
+        >>> mr.read_text("sales.txt").sort("3,3nr", "1,1", separator=",").write_text("sorted.txt")
+
+        Args:
+            keys: as the arguments of ``-k``, most significant first; by default the whole line. A key with letters of
+                its own, such as ``"2,2n"``, ignores ``reverse`` and the arguments from ``numeric`` on.
+            separator: the byte between fields (``-t``); by default a field is blanks and the non-blanks after them.
+            reverse: descending order (``-r``).
+            unique: keep only the first of the elements with equal keys (``-u``).
+            stable: keep elements with equal keys in their order, instead of comparing all of their bytes (``-s``).
+            numeric: compare as decimal numbers (``-n``).
+            general_numeric: compare as floating-point numbers (``-g``).
+            human_numeric: compare as sizes, such as ``2K`` (``-h``).
+            month: compare as names of months (``-M``).
+            version: compare as version numbers (``-V``).
+            ignore_case: compare ``a-z`` as ``A-Z`` (``-f``).
+            ignore_leading_blanks: skip blanks at the start of a key (``-b``).
+            dictionary_order: compare only letters, digits and blanks (``-d``).
+            ignore_nonprinting: compare only printable ASCII characters (``-i``).
+
+        Raises:
+            UsageError: a key is invalid, orderings are incompatible, or the dataset is a stream or has no text.
+        """
+        from mrcore.formats.sort_options import line_order
+
+        if columns_of(self._plan) is not None:
+            raise UsageError("sort() needs text, got rows: call sort_by() with the names of columns")
+        if element_type(self._plan) == "pairs":
+            raise UsageError("sort() needs text, got pairs: make lines of them with map(), or call top()")
+        if not self._plan.is_bounded:
+            raise UsageError("a dataset that follows files is unbounded, so it cannot be sorted: remove follow=True")
+        if wrong := [key for key in keys if not isinstance(key, str)]:
+            raise UsageError(f"a key of sort() must be a str such as '2,2n', got {wrong[0]!r}")
+        if not isinstance(separator, str | bytes | None):
+            raise UsageError(f"the separator of sort() must be one character, got {separator!r}")
+        flags = {
+            "r": reverse, "n": numeric, "g": general_numeric, "h": human_numeric, "M": month, "V": version,
+            "f": ignore_case, "b": ignore_leading_blanks, "d": dictionary_order, "i": ignore_nonprinting,
+        }  # fmt: skip
+        letters = "".join([letter for letter, is_set in flags.items() if is_set])
+        order = line_order(keys, letters, separator=separator, stable=bool(stable), unique=bool(unique))
+        return self._transform(nodes.SortLines, order)
 
     @overload
     def index(self: Dataset[TextT], *, counts: Literal[False] = False) -> Dataset[tuple[TextT, list[bytes]]]: ...
@@ -1446,6 +1508,9 @@ class Dataset(Generic[T_co]):
             self._require_pairs(name)
         elif columns is None and (by or form not in ("text", "jsonl")):
             raise self._no_columns(name)
+        if how.reducers not in (None, 1) and not how.single and _is_python_sort(self._plan):
+            remedy = "remove reducers, or write the lines to files and sort those"
+            raise UsageError(f"sort() has one part file unless it directly follows read_text(): {remedy}")
         if by and how.single:
             raise UsageError("partition_by cannot be combined with single=True: it writes a directory of files")
         target = target_of(
@@ -1486,6 +1551,13 @@ def _check_bounded(plan: nodes.Node) -> None:
             "a dataset that follows files is unbounded: write it with write_csv(PATH, state=DIR) or write_jsonl(), or "
             "remove follow=True to read the current contents"
         )
+
+
+def _is_python_sort(plan: nodes.Node) -> bool:
+    """Whether the last shuffle of a chain of functions is a sort of lines that native code does not run."""
+    while isinstance(plan, nodes.Apply | nodes.Batches):
+        plan = plan.input
+    return isinstance(plan, nodes.SortLines) and not is_native(plan)
 
 
 def _extract_rows(text: nodes.Node, code: Any) -> nodes.Node:

@@ -12,7 +12,6 @@ import os
 
 from mrcore.config import MIB, show_size
 from mrcore.errors import BudgetError, shown
-from mrcore.formats.inputs import find_inputs
 from mrcore.storage import standard_input
 from mrcore.storage.files import reading, writing
 from mrcore.storage.mapped import STDIN, open_input
@@ -21,7 +20,7 @@ from mrcore.storage.streams import memory_file
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import io
-    from collections.abc import Sequence
+    from collections.abc import Collection
 
 _PIECE_BYTES = MIB
 
@@ -43,6 +42,7 @@ class Spool:
         self._tmp, self._option = tmp, option
         self._memory_bytes_max, self._disk_bytes_max = memory_bytes_max, disk_bytes_max
         self._files = contextlib.ExitStack()
+        self._copies: dict[bytes, bytes] = {}  # their paths, by that of the pipe
         self.memory_bytes = self.disk_bytes = 0
 
     def __enter__(self) -> Spool:
@@ -51,28 +51,27 @@ class Spool:
     def __exit__(self, *error: object) -> None:
         self._files.close()
 
-    def replace(self, paths: tuple[str | bytes, ...], pipes: Sequence[bytes] | None = None) -> tuple[str | bytes, ...]:
-        """Reads each pipe to its end, and returns the paths with its copy in the place of its first mention.
+    def replace(self, paths: tuple[str | bytes, ...], pipes: Collection[bytes]) -> tuple[str | bytes, ...]:
+        """Returns the paths with a copy in the place of each pipe's first mention. A pipe is read only once.
 
         Args:
-            pipes: the paths of those inputs that are streams, if the caller has found them already.
+            pipes: the paths of those inputs that are streams.
 
         Raises:
             InputError: a pipe cannot be read.
             OutputExistsError, BudgetError: its copy cannot be written.
         """
-        if pipes is None:
-            pipes = [source.path for source in find_inputs(paths, raw=True) if source.is_stream]
         if not pipes:
             return paths
-        found, copied = list[str | bytes](), set[bytes]()
+        found = list[str | bytes]()
         for path in paths:
-            name = STDIN if standard_input.is_named(os.fsencode(path)) else os.fsencode(path)
-            if name not in pipes:
+            if (name := name_of(path)) not in pipes:
                 found.append(path)
-            elif name not in copied:
-                copied.add(name)
-                found.append(b"/proc/%d/fd/%d" % (os.getpid(), self._copy(name).fileno()))
+                continue
+            if name not in self._copies:
+                self._copies[name] = b"/proc/%d/fd/%d" % (os.getpid(), self._copy(name).fileno())
+            if self._copies[name] not in found:
+                found.append(self._copies[name])
         made = type(paths)(found)
         getattr(made, "__dict__", {}).update(getattr(paths, "__dict__", {}))
         return made
@@ -112,6 +111,11 @@ class Spool:
             if self._disk_bytes_max is not None and self.disk_bytes > self._disk_bytes_max:
                 what = f"the copy of a pipe exceeds the disk budget of {show_size(self._disk_bytes_max)}"
                 raise BudgetError(f"{what}: {shown(name)}: raise --tmp-limit")
+
+
+def name_of(path: str | bytes) -> bytes:
+    """Returns the path of the input that a user's path names, if that is a pipe."""
+    return STDIN if standard_input.is_named(os.fsencode(path)) else os.fsencode(path)
 
 
 def _anonymous_file(folder: bytes) -> io.FileIO:

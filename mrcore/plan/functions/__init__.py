@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.engine.context import Context
+    from mrcore.formats.line_order import LineOrder
 
 _ASCII_WORDS = re.compile(rb"[A-Za-z0-9_]+").findall
 
@@ -134,6 +135,26 @@ class _Expanded:
         """Takes whole lines."""
         self._lines.append(bytes(memoryview(data)[start:stop]))
         return stop
+
+
+class KeyOfLine:
+    """Returns the bytes by which an element sorts as a line. A str sorts as its UTF-8."""
+
+    def __init__(self, order: LineOrder) -> None:
+        from mrcore.kernels.line_key import LineKeys
+
+        self.order = order
+        self._key = LineKeys(order).full_key
+
+    def __reduce__(self) -> tuple[type[KeyOfLine], tuple[LineOrder]]:
+        return KeyOfLine, (self.order,)
+
+    def __call__(self, element: Any) -> bytes:
+        if isinstance(element, str):
+            return self._key(element.encode("utf-8", "surrogatepass"))
+        if isinstance(element, bytes):
+            return self._key(element)
+        raise TypeError(f"sort() needs text, got {type(element).__name__}: convert it to str, or use sort_by() on rows")
 
 
 class Largest(Several):

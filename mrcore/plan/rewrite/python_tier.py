@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine import row_spec
-from mrcore.engine.aggregates import Count
+from mrcore.engine.aggregates import Count, First
 from mrcore.engine.rows.group_layout import has_series
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.plan import functions
@@ -18,17 +18,19 @@ from mrcore.plan.nodes import (
     GroupBy,
     Node,
     Postings,
+    Repartition,
     Scan,
     Select,
     Size,
     Sort,
+    SortLines,
     Table,
     Tokens,
     Total,
     Where,
 )
 
-_COUNT = Count()
+_COUNT, _FIRST = Count(), First()
 
 
 def in_python(node: Node) -> Node:
@@ -51,6 +53,10 @@ def in_python(node: Node) -> Node:
         return Apply(Group(_keyed(node.input), _COUNT, early=True), "map", functions.key_of)
     if isinstance(node, Sort):
         return Apply(_whole(node.input, functions.Largest(node.limit)), "flat_map", functions.value_of)
+    if isinstance(node, SortLines):  # in one partition, because those of a hash have no order among them
+        keyed = Apply(node.input, "key_by", functions.KeyOfLine(node.order))
+        pairs = Group(keyed, _FIRST, partitions=1, early=True) if node.order.unique else Repartition(keyed, 1)
+        return Apply(pairs, "map", functions.value_of)
     if isinstance(node, Size) and isinstance(node.input, Distinct):  # an estimate: others are replaced by now
         return _total(node, _whole(node.input.input, functions.Estimate()))
     if isinstance(node, Size):

@@ -21,11 +21,14 @@ from mrcore.plan.nodes import (
     Select,
     Size,
     Sort,
+    SortLines,
     Tokens,
     Where,
     rebuild,
 )
 from mrcore.plan.properties import is_native
+
+_OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size
 
 
 def choose_tiers(plan: Node, *, native: bool = True) -> Node:
@@ -52,7 +55,7 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
             from mrcore.plan.rewrite.python_tier import row_step
 
             return row_step(node)
-        if (native and is_native(node)) or not isinstance(node, Tokens | Group | GroupBy | Distinct | Sort | Size):
+        if (native and is_native(node)) or not isinstance(node, _OF_BOTH_TIERS):
             return node
         from mrcore.plan.rewrite.python_tier import in_python
 

@@ -1,0 +1,49 @@
+"""Gives the sorts of a job files in the place of pipes; see :mod:`mrcore.formats.spool`."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from msgspec.structs import replace
+
+from mrcore.config import MIB
+from mrcore.formats.inputs import find_inputs
+from mrcore.formats.spool import Spool, name_of
+from mrcore.plan.physical.stages import Files, Source
+from mrcore.runtime.sinks.spelling import PYTHON
+from mrcore.storage.mapped import STDIN
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.plan.options import Options
+    from mrcore.plan.physical.stages import StageGraph
+
+
+@contextlib.contextmanager
+def spooled(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, Options]]:
+    """Yields the graph that reads copies of its sorts' pipes, and the options with the disk budget that is left.
+
+    A pipe that another stage reads too is left alone, so that planning refuses the job.
+    """
+    sorted_names, other_names = set[bytes](), set[bytes]()
+    for stage in graph.stages:
+        for source in stage.sources:
+            if isinstance(source.read, Files):
+                (other_names if stage.line_order is None else sorted_names).update(map(name_of, source.read.paths))
+    candidates = [name for name in sorted_names - other_names if name == STDIN or _is_file_or_pipe(name)]
+    pipes = [source.path for source in find_inputs(sorted(candidates), raw=True) if source.is_stream]
+    with Spool(options.tmp, PYTHON.tmp, MIB, options.tmp_limit) as spool:
+        stages = [
+            stage if stage.line_order is None
+            else replace(stage, sources=(Source(replace(stage.text, paths=spool.replace(stage.text.paths, pipes))),))
+            for stage in graph.stages
+        ]  # fmt: skip
+        limit = None if options.tmp_limit is None else options.tmp_limit - spool.disk_bytes
+        yield replace(graph, stages=tuple(stages)), options._replace(tmp_limit=limit)
+
+
+def _is_file_or_pipe(path: bytes) -> bool:
+    return os.path.exists(path) and not os.path.isdir(path)
