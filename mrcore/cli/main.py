@@ -70,10 +70,6 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _get_ready(arguments: argparse.Namespace) -> None:
-    if getattr(arguments, "small", 0):
-        from mrcore.cli.early_workers import start_workers
-
-        start_workers(arguments)
     if getattr(arguments, "executor", "") == "cluster":
         from mrcore.cli.options import place_of
         from mrcore.distributed.driver.input_finder import look_through

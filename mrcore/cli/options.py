@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore import config
 from mrcore.cli.input_options import add_all_files, add_hive_partitioning
 from mrcore.cli.output_options import add_output_format
 from mrcore.cli.parser import Commands, Parser, add_command
@@ -85,15 +84,12 @@ def add_selection(what: argparse._ActionsContainer) -> None:
     what.add_argument("--top", type=int, metavar="K", help="keep the K most frequent, sorted by count, then word")
 
 
-def add_common(parser: Parser, *, parts: bool = True, small: int = config.SMALL_INPUT) -> None:
+def add_common(parser: Parser, *, parts: bool = True) -> None:
     """Adds the options that say where the result goes and how the job runs.
 
     Args:
         parts: without them, the result is a number or a short list.
-        small: up to so many bytes of input, the job needs no worker unless the user asks for some. 0: it always does,
-            and the verb starts them itself.
     """
-    parser.set_defaults(small=small)
     common, where = parser.common, parser.group("output")
     what = "a file such as out.csv.gz, a directory of part files, or cluster:NAME" if parts else "output file"
     common.add_argument("-o", "--output", metavar="PATH", help=f"{what} (default: standard output)")

@@ -9,7 +9,6 @@ import os
 import sys
 from typing import NamedTuple
 
-from mrcore.cli.early_workers import start_workers
 from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import add_common, add_verb, check_streams, options_of, settle_output
 from mrcore.cli.output import check_open
@@ -53,7 +52,7 @@ def add_parser(verbs: Commands) -> None:
     code.add_argument("--file", action="append", metavar="FILE", help="send a file along, for mrcore.data_file(NAME)")
     code.add_argument("--verify", action="store_true", help="check on the data that combiners are associative")
     code.add_argument("--combiner", choices=("on", "off"), default="on", help="off: shuffle all values uncombined")
-    add_common(parser, small=0)
+    add_common(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -62,7 +61,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     check_streams(arguments, closed)
     if arguments.requests.is_installed:
         own_process(arguments)
-    start_workers(arguments)
+    _start_workers(arguments)
     from mrcore.cli.graph_run import graph_for, perform, report, sink_of
     from mrcore.plan.reader_flags import naming_arguments
     from mrcore.storage.attachments import attachments_of, variables_set
@@ -82,6 +81,17 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     with naming_arguments():
         report(graph, options, arguments, result)
     return 0
+
+
+def _start_workers(arguments: argparse.Namespace) -> None:
+    """Starts workers if the job will surely need some, so that they load while this process loads the job."""
+    if arguments.dry_run or arguments.executor != "local":
+        return
+    if arguments.resume and arguments.output and os.path.lexists(os.path.join(arguments.output, "_SUCCESS")):
+        return  # most probably the job is done already
+    from mrcore.executors.local.early import start_for_functions
+
+    start_for_functions(arguments.paths, arguments.workers)
 
 
 def own_process(arguments: argparse.Namespace) -> None:

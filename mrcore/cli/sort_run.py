@@ -261,12 +261,7 @@ def _run_job(
     order: LineOrder, paths: Operands, arguments: argparse.Namespace, held_bytes: int, spooled_bytes: int
 ) -> None:
     """Sorts by a job. Copies of pipes have taken ``held_bytes`` of its memory, and ``spooled_bytes`` of its disk."""
-    from mrcore.cli.early_workers import start_workers
-
     arguments.paths, arguments.single = list(paths), not _has_parts(arguments)
-    arguments.small = config.SMALL_INPUT
-    if arguments.buffer_size is None and arguments.parallel is None:  # else their number is not known yet
-        start_workers(arguments)
     from mrcore.cli.graph_run import perform, report
     from mrcore.cli.options import options_of
     from mrcore.formats.text_options import TextOptions

@@ -6,14 +6,12 @@ Where workers start early, they do so before this process loads what makes a dat
 from __future__ import annotations
 
 import functools
-import sys
 from collections.abc import Mapping
 from typing import Any, TypeVar, overload
 
-from mrcore import config
 from mrcore.dataflow.arguments import Path, paths_of, types_of
 from mrcore.errors import UsageError
-from mrcore.executors.local.early import start_early, start_for
+from mrcore.executors.local.early import start_for_rows
 from mrcore.formats.paths import table_paths, text_paths
 
 TYPE_CHECKING = False
@@ -120,7 +118,7 @@ def read_csv(
         InputError: a file cannot be read, is empty, or has other columns.
     """
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    start_for(found, config.SMALL_INPUT, rows=True)
+    start_for_rows(found)
     from mrcore.formats.compressed import is_raw
     from mrcore.formats.csv_dialect import CsvOptions
     from mrcore.plan.tables import csv_table
@@ -169,7 +167,7 @@ def read_jsonl(
         InputError: a file cannot be read.
     """
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    start_for(found, config.SMALL_INPUT, rows=True)
+    start_for_rows(found)
     from mrcore.formats.compressed import is_raw
     from mrcore.plan.tables import json_table
 
@@ -239,8 +237,6 @@ def read_files(
 
 
 def _columnar(paths: Paths, name: str, schema: Schema | None) -> Dataset[Any]:
-    if "pyarrow" not in sys.modules:
-        start_early(1)  # it will say which columns there are
     from mrcore.executors.local.asking import find_columns
     from mrcore.formats.row_form import columnar_form
     from mrcore.plan.tables import columnar_table

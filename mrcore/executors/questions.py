@@ -26,7 +26,7 @@ class Question(msgspec.Struct, frozen=True):
         form: of the files whose columns are wanted; None: they are not.
         files: path, size and state of each.
         keys: an encoded :class:`mrcore.engine.shuffle.row_sampling.RowKeys`; empty: none are wanted.
-        modules: of mrcore, which the job will need; they are loaded before the clones are made.
+        modules: to load before the clones are made; see :mod:`mrcore.executors.job_modules`.
         clones: for each clone that the worker should make, the mark in its environment. Two descriptors for each come
             with the message: the clone's end of a socket pair, and the page for the record at work.
         stated: the columns of the user's schema, if there is one.

@@ -2,7 +2,7 @@
 
 :mod:`mrcore.executors.worker_process` starts it as ``python -m mrcore.executors.worker CONTROL PAGE PARENT STREAM``.
 The arguments are descriptors of the socket pair with the parent and of a shared page, the parent's process id, and
-whether the process's standard input is a job's stream.
+whether the process's standard input is a job's stream. :mod:`mrcore.executors.program_fork` calls :func:`run` instead.
 
 The process ends with its parent, of whose end it learns by the end of file on the socket pair and by a signal from the
 kernel. Everything that users' functions have started here ends with it, so that no process is left behind. It takes no
@@ -34,6 +34,7 @@ from mrcore.executors.attach import FREE, Attach, decode_attach
 from mrcore.executors.beginning import bind_to, take_no_requests
 from mrcore.executors.departure import depart
 from mrcore.executors.forked import SignalsGivenBack
+from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, PYARROW
 from mrcore.executors.process_state import process_state
 from mrcore.executors.questions import CLONES_MAX, MARK, answer, decode_question, encode_clones
 from mrcore.executors.task_log import TaskLog
@@ -47,11 +48,6 @@ from mrcore.storage import standard_input
 from mrcore.storage.budget import DiskQuota
 from mrcore.wire.frames import FrameDecoder, encode_frame
 
-_LATER = (
-    "executors.attempt_runner", "executors.worker_client", "engine.rows.group_tasks", "engine.scan.parquet_rows",
-    "engine.python.python_map", "engine.rows.row_output",
-)  # fmt: skip
-"""Modules that a job needs whose rows pyarrow reads, and that an answer does not need."""
 _PAUSE_MS = 2  # within which the next question comes, if there is one
 
 
@@ -80,17 +76,13 @@ class Worker:
         """Works for jobs until the parent closes its end of the socket pair."""
         frames = FrameDecoder()
         while data := self._receive():
-            asked = False
             for payload in frames.feed(data):
-                asked = payload.startswith(MARK)
-                if not asked:
+                if not payload.startswith(MARK):
                     self._work_for(decode_attach(payload))
                     self._control.sendall(FREE)
                 elif not self._answer(payload):
                     frames = FrameDecoder()  # what else was received is not for this process
                     break
-            if asked and "pyarrow" in sys.modules:
-                self._load_more()
 
     def _receive(self) -> bytes:
         data, fds, _, _ = socket.recv_fds(self._control, 1 << 16, 2 * CLONES_MAX, socket.MSG_CMSG_CLOEXEC)
@@ -101,13 +93,8 @@ class Worker:
         """Answers a question. Before that, it makes the clones that are wanted. Returns False in a clone."""
         question = decode_question(payload)
         passed, self._passed = self._passed, []
-        if question.is_asked:
-            NumPy.is_wanted = self._modules.is_prepared
-            with contextlib.suppress(MrcoreError):  # the answer will be the same error
-                import_pyarrow()
-        with contextlib.suppress(MrcoreError):  # the first task will report it
-            for name in question.modules:
-                importlib.import_module(f"mrcore.{name}")
+        for name in (PYARROW,) if question.is_asked else question.modules:
+            self._load(name)
         lines = list(zip(question.clones, passed[::2], passed[1::2], strict=True))
         if not self._modules.is_prepared:  # else users' functions have run here
             gc.freeze()
@@ -128,7 +115,16 @@ class Worker:
         self._control.sendall(encode_frame(encode_clones([])))
         if question.is_asked:
             self._control.sendall(encode_frame(answer(question)))
+            self._load_more()
         return True
+
+    def _load(self, name: str) -> None:
+        with contextlib.suppress(MrcoreError):  # the answer or the first task will report it
+            if name == PYARROW:
+                NumPy.is_wanted = self._modules.is_prepared
+                import_pyarrow()
+            else:
+                importlib.import_module(f"mrcore.{name}")
 
     def _become_clone(self, mark: str, control: int, page: int) -> None:
         """Takes up the line with the parent that was made for this process, and leaves that of its clone."""
@@ -147,10 +143,10 @@ class Worker:
         """Loads what the job will need, until the parent says something."""
         poll = select.poll()
         poll.register(self._control, select.POLLIN)
-        for name in _LATER:
+        for name in (*EVERY_JOB, *COLUMNAR):
             if poll.poll(_PAUSE_MS):
                 return
-            importlib.import_module(f"mrcore.{name}")
+            self._load(name)
 
     def _work_for(self, attach: Attach) -> None:
         from mrcore.executors.attempt_runner import Runner  # not to answer a question, which has to be quick
@@ -230,9 +226,14 @@ def _map_page(fd: int) -> RecordPage:
 
 
 def main() -> None:
-    """Runs the worker process."""
-    gc.disable()  # until a job comes: what is loaded stays, so there is no need to look at it again and again
+    """Runs a spawned worker process."""
     control, page_fd, parent, has_stream = (int(word) for word in sys.argv[1:5])
+    run(control, page_fd, parent, has_stream=bool(has_stream))
+
+
+def run(control: int, page_fd: int, parent: int, *, has_stream: bool) -> None:
+    """Serves the parent until it closes the socket pair. The module's documentation describes the arguments."""
+    gc.disable()  # until a job comes: what is loaded stays, so there is no need to look at it again and again
     take_no_requests()
     if not bind_to(parent):
         return

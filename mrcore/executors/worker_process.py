@@ -1,8 +1,8 @@
 """A worker process as its parent sees it: started, given jobs, found dead, and killed with all that it started.
 
-Each worker is a fresh interpreter, not a fork, so that it starts clean whatever threads and state the caller has. The
-thread that starts a worker must outlive it, because the kernel takes the end of that thread for the end of the parent
-(prctl(2), PR_SET_PDEATHSIG).
+A worker is spawned as a fresh interpreter, forked from the program (:mod:`mrcore.executors.program_fork`), or cloned
+by another worker. The thread that starts a worker must outlive it, because the kernel takes the end of that thread for
+the end of the parent (prctl(2), PR_SET_PDEATHSIG).
 """
 
 from __future__ import annotations
@@ -91,13 +91,15 @@ class WorkerProcess:
     Args:
         module: what it runs.
         has_stream: whether it reads this process's standard input; only one worker may.
-        clone: the line and the process id of a worker that another one has made of itself; None: start a new one.
+        clone: the line and the process id of a worker that was forked or cloned; None: spawn a new one.
         variables: of a new process, beside those of this one.
 
     Attributes:
         pid: of the process.
         control: our end of the socket pair; readable when the worker is free again, or dead.
         jobs: how often it was told to work for a job, or asked something; of a clone, what was asked before counts.
+        refuses_user_code: whether it is a fork of the program, has loaded pyarrow without NumPy for a question, or is
+            a clone of such a process.
         pidfd: readable once the process has ended; -1 where the system has no such descriptors. The end of file on
             ``control`` is not enough, because a process that a user's function forked may hold the other end open.
 
@@ -110,7 +112,7 @@ class WorkerProcess:
         variables: Mapping[str, str] | None = None,
     ) -> None:  # fmt: skip
         self._status: int | None = None
-        self.jobs = 0
+        self.jobs, self.refuses_user_code = 0, False
         if clone is not None:
             self._line, self.pid = clone
             self.jobs = 1
@@ -131,7 +133,7 @@ class WorkerProcess:
             sys.executable,
             # -P: the current directory is not searched, so no file in it can pose as a module of ours
             [sys.executable, "-P", "-m", module, *map(str, (*theirs, os.getpid(), int(has_stream)))],
-            _environment(variables) | {MARK_VARIABLE: self._line.mark},
+            worker_variables(variables) | {MARK_VARIABLE: self._line.mark},
             # Each descriptor is copied onto itself, which clears close-on-exec. Another number could be that of
             # an input such as /dev/fd/3, which the worker inherits.
             file_actions=[
@@ -175,6 +177,11 @@ class WorkerProcess:
             if pid:
                 self._status = status
         return self._status is None
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether :meth:`close` was called."""
+        return self.control.fileno() < 0
 
     def is_stopped(self) -> bool:
         """Whether somebody has stopped the process (SIGSTOP), so that none of its threads runs."""
@@ -332,7 +339,7 @@ def _standard_descriptors(has_stream: bool) -> list[tuple[int, ...] | tuple[int,
     return [stdin, (os.POSIX_SPAWN_DUP2, 2, 1)]
 
 
-def _environment(more: Mapping[str, str]) -> dict[str, str]:
+def worker_variables(more: Mapping[str, str]) -> dict[str, str]:
     """Returns our variables and some more, and adds the place of mrcore if it is not where every interpreter looks."""
     variables = {**os.environ, **more}
     variables.pop("MRCORE_TOKEN", None)  # a user's function may print its environment, and needs no token of a cluster

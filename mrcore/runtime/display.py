@@ -7,9 +7,11 @@ the line runs on while nothing else happens.
 from __future__ import annotations
 
 import contextlib
+import os
 import queue
 import sys
 import threading
+import time
 
 from mrcore.errors import shown
 from mrcore.executors.job_events import Noted, StageBegan
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.progress.meter import Progress
 
 INTERVAL_S = 0.1
+_EXIT_MS = 50
 STATUS_MAX = 40  # characters of a function's status that are shown
 
 
@@ -42,7 +45,9 @@ class Display:
         self._meter, self._after_s = control.meter, after_s
         self._notes: queue.SimpleQueue[str | threading.Event | None] = queue.SimpleQueue()
         self._stack = contextlib.ExitStack()
+        self._thread: threading.Thread | None = None
         control.add(self._read)
+        control.without_threads = self._paused
 
     def _read(self, event: JobEvent) -> None:
         if isinstance(event, Noted) and event.kind in ("log", "evicted"):
@@ -51,16 +56,38 @@ class Display:
             self._notes.put("")  # draws the line at once
 
     def __enter__(self) -> Display:
-        thread = threading.Thread(target=self._show, name="mrcore-display", daemon=True)
         if self.line is not None:
             self._stack.enter_context(self.line.watched())
-        thread.start()
-        self._stack.callback(thread.join)
-        self._stack.callback(self._notes.put, None)
+        self._start()
+        self._stack.callback(self._stop)
         return self
 
     def __exit__(self, *error: object) -> None:
         self._stack.close()
+
+    def _start(self) -> None:
+        thread = threading.Thread(target=self._show, name="mrcore-display", daemon=True)
+        thread.start()
+        self._thread = thread
+
+    def _stop(self) -> None:
+        if self._thread is not None:
+            self._notes.put(None)
+            self._thread.join()
+            self._thread = None
+
+    @contextlib.contextmanager
+    def _paused(self) -> Iterator[None]:
+        task = f"/proc/self/task/{self._thread and self._thread.native_id}"
+        self._stop()
+        for _ in range(_EXIT_MS):  # join() returns a moment before the system's thread is gone
+            if not os.path.exists(task):
+                break
+            time.sleep(0.001)
+        try:
+            yield
+        finally:
+            self._start()
 
     def settle(self) -> None:
         """Waits until all logged text is printed, and removes the line for good, because results may follow it."""

@@ -294,15 +294,17 @@ class _Driver:
         if is_local:
             sizing, most = self.steps.sizing, self._tasks_most(python)
             places = None if python is None else python.tasks.places
-            self.steps.enter(self._execution.executor(sizing.workers, most, streams=sizing.has_streams, places=places))
-        self.steps.clock.lap("plan")
-        if self._execution.is_resumed:
-            self.steps.read = self._read_later()
-        native, groups = NativeStages(self.steps), None
-        if any(stage.grouping is not None for stage in stages):
+            native, groups = NativeStages(self.steps), None
+        if any(stage.grouping is not None for stage in stages):  # before workers are forked, which need its modules too
             from mrcore.runtime.stages.group_stages import GroupStages
 
             groups = GroupStages(self.steps)
+        self.steps.enter(
+            self._execution.executor(sizing.workers, most, streams=sizing.has_streams, places=places, graph=self._graph)
+        )
+        self.steps.clock.lap("plan")
+        if self._execution.is_resumed:
+            self.steps.read = self._read_later()
         for index, stage in enumerate(stages):
             with self.steps.running(index):
                 self.parts.append(self._runner(stage, native, groups, python).run(index))

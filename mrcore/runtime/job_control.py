@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
 import threading
 
@@ -12,6 +13,7 @@ from mrcore.runtime.trace.context import current_parent
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from contextlib import AbstractContextManager
 
     from mrcore.executors.job_events import JobEvent
     from mrcore.storage.history_served import ServedRecord
@@ -32,6 +34,7 @@ class JobControl(Watcher):
         job_id: the job's name in the history; empty while it has none.
         command: the words of the command that runs the job, for the history; empty: those are ``sys.argv``.
         record: in the history, if the job has one before it is planned: the service has accepted it.
+        without_threads: returns a context in which the threads of readers have ended, so that the job can fork.
     """
 
     def __init__(self, *readers: Callable[[JobEvent], None]) -> None:
@@ -42,6 +45,7 @@ class JobControl(Watcher):
         self.job_id = ""
         self.command: Sequence[str] = ()
         self.record: ServedRecord | None = None
+        self.without_threads: Callable[[], AbstractContextManager[object]] = contextlib.nullcontext
         self._stop: BaseException | None = None
 
     def add(self, reader: Callable[[JobEvent], None]) -> None:

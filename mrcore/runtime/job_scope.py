@@ -15,7 +15,6 @@ from mrcore.config import SMALL_INPUT
 from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import InputError, JobCancelledError, MrcoreError, UsageError, shown
 from mrcore.formats.inputs import OUTPUT_WORK
-from mrcore.net.process_clock import process_clock
 from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
@@ -40,6 +39,7 @@ if TYPE_CHECKING:
     from mrcore.formats.inputs import Input
     from mrcore.ids import Trace
     from mrcore.plan.options import Options
+    from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.progress.history_writer import HistoryWriter
@@ -188,8 +188,9 @@ class JobScope:
         return self.work.size()
 
     def executor(
-        self, workers: int, tasks: int, *, streams: bool = False, places: tuple[bytes, ...] | None = None
-    ) -> Executor:
+        self, workers: int, tasks: int, *, streams: bool = False, places: tuple[bytes, ...] | None = None,
+        graph: StageGraph | None = None,
+    ) -> Executor:  # fmt: skip
         """Returns a local executor with at most ``workers`` processes, and no more than there are tasks.
 
         Args:
@@ -197,6 +198,7 @@ class JobScope:
             tasks: how many can run at a time.
             streams: whether some tasks read a stream, which only a process that is started for them can do.
             places: where users' modules come from; None: the job calls no user function.
+            graph: the job's stages, whose modules the workers load before their first tasks.
         """
         options = self._options
         if workers == 0 and not self._sinks.resumed:
@@ -211,14 +213,12 @@ class JobScope:
             ))  # fmt: skip
         if (remote := next((one.path for one in self._inputs if find_remote(one.path) is not None), None)) is not None:
             raise InputError(f"input on another machine: {shown(remote)}: run the job there with --executor cluster")
-        from mrcore.executors.local.pool import worker_pool
         from mrcore.executors.worker_process import check_not_worker
 
         check_not_worker()
         processes = max(1, min(workers, tasks))
         if not streams and options.attachments is None:  # else they would have the wrong variables
-            pool = worker_pool()
-            pool.loop.soon(lambda: pool.prepare(processes, places))  # they start while this one loads the rest
+            self._start_workers(processes, places, graph)
         from mrcore.executors.local.executor import LocalExecutor
 
         place = self._place(workers, streams=streams)
@@ -228,6 +228,19 @@ class JobScope:
                 processes, place, options.retries, self._history, memory_bytes=task.memory or 0, cpu=task.cpu,
             )
         )  # fmt: skip
+
+    def _start_workers(self, processes: int, places: tuple[bytes, ...] | None, graph: StageGraph | None) -> None:
+        """Starts workers, which load their modules while this process loads the coordinator."""
+        from mrcore.executors.job_modules import EVERY_JOB, modules_of
+        from mrcore.executors.local.pool import forking_pool, worker_pool
+
+        if places is None:
+            with self.control.without_threads():
+                pool = forking_pool(self.disk.close)
+        else:
+            pool = worker_pool()
+        modules = EVERY_JOB if graph is None else modules_of(graph, has_user_code=places is not None)
+        pool.loop.soon(lambda: pool.prepare(processes, places, modules))
 
     def cluster_executor(self, *, streams: bool) -> ClusterExecutor:
         """Returns an executor whose workers are on other machines."""
@@ -373,6 +386,8 @@ class JobScope:
     def done(self, counters: Mapping[str, int]) -> None:
         """Writes into the history that the job has succeeded."""
         if self._record is not None and self._history is not None:
+            from mrcore.net.process_clock import process_clock
+
             self._history.tick()  # the progress of a short job is written only here
             self._record.say("counters", at=process_clock().stamp(), counters=dict(counters))
             self._end_events(None)

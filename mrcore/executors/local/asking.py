@@ -1,22 +1,19 @@
 """Looks at files that pyarrow reads, without loading pyarrow in this process.
 
-Loading it takes as long as a small job. The workers of the job that will follow need it all the same. So they are
-started when the columns of files are wanted, and one of them looks at the files.
+Loading it takes as long as a small job. The workers of the job that will follow need it all the same. So the first
+of them is started when the columns of files are wanted, and looks at the files while this process loads the planner.
 """
 
 from __future__ import annotations
 
 import importlib
-import queue
 import sys
 
 import msgspec
 
-from mrcore import resources
+from mrcore.config import SMALL_INPUT
 from mrcore.errors import MrcoreError
-from mrcore.executors.local.pool import worker_pool
-from mrcore.executors.questions import Question, decode_answer, encode_question
-from mrcore.executors.worker_process import is_worker
+from mrcore.formats.arrow_library import NumPy
 from mrcore.formats.row_form import Columnar, file_format
 
 TYPE_CHECKING = False
@@ -24,34 +21,36 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.shuffle.row_sampling import RowKeys
-    from mrcore.executors.questions import Answer
+    from mrcore.executors.questions import Answer, Question
     from mrcore.formats.inputs import Input
     from mrcore.formats.row_form import Column, ColumnarForm
 
-WORKER_BYTES = 8 << 20  # of files for each process that is started
 QUESTION_BYTES = 64 << 10
 """The limit for a question. The thread that sends it cannot wait, and a socket has room for so many bytes at once."""
 _LOOK_S = 1.0
 _LATER = (
-    "runtime.driver", "executors.local.executor", "plan.physical.lower", "runtime.sinks.places", "runtime.handle",
-    "runtime.program_memory", "runtime.identity", "runtime.progress.history_writer", "runtime.stages.python_stages",
-    "storage.history", "engine.udf.fingerprint", "engine.shuffle.collector", "engine.rows.grouped_merge",
-    "plan.rewrite.python_tier", "plan.physical.operators",
-    "plan.functions.row_makers", "plan.functions.sampled", "plan.explain", "engine.aggregates.column_aggregates",
+    "plan.tables", "dataflow.dataset", "runtime.driver", "runtime.stages.group_stages", "executors.local.executor",
+    "plan.physical.lower", "runtime.sinks.places", "runtime.progress.history_writer", "storage.history",
+    "engine.aggregates.column_aggregates", "plan.rewrite.early_conditions", "plan.rewrite.wanted_columns",
 )  # fmt: skip
 """Modules that a job needs. They are loaded until the answer is there."""
 
 
-def find_columns(inputs: Sequence[Input], form: ColumnarForm, stated: tuple[Column, ...] = ()) -> tuple[Column, ...]:
+def find_columns(
+    inputs: Sequence[Input], form: ColumnarForm, stated: tuple[Column, ...] = (), *, has_workers: bool = True
+) -> tuple[Column, ...]:
     """Returns the columns of files; see :func:`mrcore.formats.table_columns.find_table_columns`.
 
-    This process looks itself if it has pyarrow already, or if it is a worker.
+    This process looks itself if it has pyarrow already, if it is a worker, or if no job with workers will follow. So
+    does a process that can load pyarrow without NumPy, if the files are so small that it can run the job itself.
     """
-    if _may_ask():
-        processes = min(resources.cores(), 1 + sum(source.size or 0 for source in inputs) // WORKER_BYTES)
+    is_small = not NumPy.is_wanted and sum(source.size or 0 for source in inputs) <= SMALL_INPUT
+    if has_workers and not is_small and _may_ask():
+        from mrcore.executors.questions import Question
+
         files = tuple([(source.path, source.size, source.state) for source in inputs])
         question = Question(form, files, stated=stated)
-        if found := _ask(processes, question, _LATER):
+        if found := _ask(question, may_start=True):
             return found.columns
     from mrcore.formats.table_columns import find_table_columns
 
@@ -65,7 +64,9 @@ def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
     This process looks at the files itself if it need not load pyarrow for it, or if no worker is idle.
     """
     if isinstance(wanted.rows.form, Columnar) and _may_ask():
-        found = _ask(0, Question(keys=msgspec.msgpack.encode(wanted)))
+        from mrcore.executors.questions import Question
+
+        found = _ask(Question(keys=msgspec.msgpack.encode(wanted)), may_start=False)
         if found:
             return found.keys
     from mrcore.engine.shuffle.row_sampling import plan_row_splitters
@@ -74,28 +75,36 @@ def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
 
 
 def _may_ask() -> bool:
-    return "pyarrow" not in sys.modules and not is_worker()
+    if "pyarrow" in sys.modules:
+        return False
+    from mrcore.executors.worker_process import is_worker
+
+    return not is_worker()
 
 
-def _ask(processes: int, question: Question, modules: Sequence[str] = ()) -> Answer | None:
+def _ask(question: Question, *, may_start: bool) -> Answer | None:
     """Returns the answer of a worker; None: there is none, as none is idle or can be started, or there are many files.
 
     Args:
-        processes: how many should be idle then; 0: none is started.
-        modules: of mrcore, which this process loads until the answer is there.
+        may_start: whether to start a worker if none is idle.
 
     Raises:
         MrcoreError: the answer is an error.
     """
+    import queue
+
+    from mrcore.executors.local.pool import forking_pool, worker_pool
+    from mrcore.executors.questions import decode_answer, encode_question
+
     if len(encode_question(question)) > QUESTION_BYTES:
         return None
     try:
-        pool = worker_pool()
+        pool = forking_pool() if may_start else worker_pool()
     except MrcoreError:
         return None
     answers = queue.SimpleQueue[bytes]()
-    pool.loop.soon(lambda: pool.ask(processes, question, answers.put))
-    for name in modules:
+    pool.loop.soon(lambda: pool.ask(question, answers.put, may_start=may_start))
+    for name in _LATER if may_start else ():
         if not answers.empty():
             break
         importlib.import_module(f"mrcore.{name}")

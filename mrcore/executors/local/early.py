@@ -1,6 +1,7 @@
-"""Starts worker processes before a job needs them, while the program loads what plans the job.
+"""Spawns worker processes before a job needs them, while the program loads what plans the job.
 
-To start a process and load the engine there takes as long as a small job.
+That is for workers that cannot be forked from the program: to spawn one and load the engine there takes as long as a
+small job.
 """
 
 from __future__ import annotations
@@ -9,48 +10,48 @@ import os
 import stat
 
 from mrcore import resources
-from mrcore.config import SPLIT_MIN
+from mrcore.config import EQUAL_SPLIT_MIN, SMALL_INPUT
 from mrcore.errors import MrcoreError
+from mrcore.executors.job_modules import EVERY_JOB, FUNCTIONS, ROWS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_ROW_MODULES = ("engine.rows.group_tasks", "engine.scan.row_reader")
 _LOOKS_MAX = 100  # most files whose size is looked at
 
 
-def start_for(paths: Sequence[str | bytes], small: int, workers: int | None = None, *, rows: bool = False) -> None:
-    """Does :func:`start_early` for a job that will read these files: as many processes as they keep busy.
+def start_for_rows(paths: Sequence[str | bytes]) -> None:
+    """Spawns workers for a native job on the rows of these files, if it will need some and cannot fork them."""
+    if (size := _size_of(paths)) > SMALL_INPUT:
+        from mrcore.executors.program_fork import can_fork
 
-    Where this is not clear at once, none is started: for a pattern, a path that does not exist, and a stream, whose
-    reader is started for it.
+        if not can_fork():
+            _start(size, None, (*EVERY_JOB, *ROWS))
+
+
+def start_for_functions(paths: Sequence[str | bytes], workers: int | None) -> None:
+    """Spawns workers for a job that runs user functions on these files.
 
     Args:
-        small: up to so many bytes, the job needs no worker unless ``workers`` says so.
         workers: most that the job will use; None: one for each core.
-        rows: native code will group the rows of the files, most probably.
     """
+    if workers != 0 and (size := _size_of(paths)):
+        _start(size, workers, (*EVERY_JOB, *FUNCTIONS))
+
+
+def _size_of(paths: Sequence[str | bytes]) -> int:
+    """Returns the size of files; 0 for a pattern, a path that does not exist, or a stream, which has its own worker."""
     try:
-        found = [os.stat(path) for path in paths[:_LOOKS_MAX]]
+        found = [os.stat(path) for path in paths[:_LOOKS_MAX] if path not in ("-", b"-")]
     except (OSError, ValueError):
-        return
-    cores, size = resources.cores(), sum(one.st_size for one in found)
-    if (workers or size > small) and all(stat.S_ISREG(one.st_mode) or stat.S_ISDIR(one.st_mode) for one in found):
-        from mrcore.executors.local.pool import JOB_MODULES
-
-        modules = (*JOB_MODULES, *_ROW_MODULES) if rows else JOB_MODULES
-        start_early(min(cores, workers or cores, 1 + size // SPLIT_MIN), modules)
+        return 0
+    files = [one for one in found if stat.S_ISREG(one.st_mode) or stat.S_ISDIR(one.st_mode)]
+    return sum(one.st_size for one in files) if len(files) == len(paths[:_LOOKS_MAX]) else 0
 
 
-def start_early(processes: int, modules: tuple[str, ...] = ()) -> None:
-    """Has worker processes started, unless there are enough idle ones, or this is a worker itself.
-
-    They end if no job needs them within half a minute. If they cannot be started, the job reports the error.
-
-    Args:
-        modules: of mrcore, which they load at once.
-    """
+def _start(size: int, workers: int | None, modules: tuple[str, ...]) -> None:
+    """Starts as many processes as the input keeps busy. If they cannot be started, the job reports the error."""
     from mrcore.executors.local.pool import worker_pool
     from mrcore.executors.worker_process import is_worker
 
@@ -60,4 +61,6 @@ def start_early(processes: int, modules: tuple[str, ...] = ()) -> None:
         pool = worker_pool()
     except MrcoreError:
         return
+    cores = resources.cores()
+    processes = min(cores, workers or cores, max(1, size // EQUAL_SPLIT_MIN))
     pool.loop.soon(lambda: pool.prepare(processes, None, modules))

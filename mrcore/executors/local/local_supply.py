@@ -98,6 +98,8 @@ class LocalSupply:
             wanted = environment._replace(places=environment.places or before.places)  # native code runs in any of ours
             if (fresh and not self._is_fresh) or not before.matches(wanted):
                 self._give_back(list(self.workers.values()))
+        if environment.places is not None:
+            self._give_back([slot for slot in self.workers.values() if slot.process.refuses_user_code])
         if before is None or environment.places is not None:
             self._environment = environment
         self._is_fresh |= fresh

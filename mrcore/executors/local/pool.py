@@ -3,18 +3,23 @@
 It takes far longer to start an interpreter and load the engine than to connect a running process to a new job. So a
 process that has done its work waits :data:`IDLE_S` seconds for another job in the same environment. If it has run
 users' functions, it takes only jobs whose functions come from the same places.
+
+A worker that was forked from the program is the *template*: it runs no tasks, but answers questions and makes clones,
+also as replacements. The program cannot be forked again, because it has the pool's thread from then on.
 """
 
 from __future__ import annotations
 
 import atexit
 import contextlib
+import functools
 import os
 import select
 import threading
 import time
 from typing import NamedTuple
 
+from mrcore.executors.job_modules import EVERY_JOB
 from mrcore.executors.worker_process import Line, WorkerProcess, environment
 from mrcore.net.event_loop import EventLoop
 from mrcore.wire.frames import FrameDecoder
@@ -25,8 +30,6 @@ if TYPE_CHECKING:
 
     from mrcore.executors.questions import Question
 
-JOB_MODULES = ("executors.attempt_runner", "executors.worker_client")
-"""What each worker of a job loads, of mrcore."""
 IDLE_S = 30.0
 CLONES_S = 1.0
 """How long a job waits for processes that are loading."""
@@ -53,6 +56,13 @@ class _Idle(NamedTuple):
     process: WorkerProcess
     environment: ProcessEnvironment
     until: float
+
+    def fits(self, wanted: ProcessEnvironment) -> bool:
+        return _fits(self.process, self.environment, wanted)
+
+
+def _fits(process: WorkerProcess, found: ProcessEnvironment, wanted: ProcessEnvironment) -> bool:
+    return found.matches(wanted) and (wanted.places is None or not process.refuses_user_code)
 
 
 class _Asked(NamedTuple):
@@ -83,51 +93,94 @@ class WorkerPool:
         self.loop = loop
         self._idle: list[_Idle] = []
         self._asked: dict[WorkerProcess, _Asked] = {}
+        self._template: _Idle | None = None
+        self._clones: list[WorkerProcess] = []  # of the template, which stays while one of them lives
         loop.soon(lambda: loop.add(self))
 
+    def adopt(self, template: WorkerProcess, variables: dict[str, str]) -> None:
+        """Takes a worker that was forked from the program as the template."""
+        self._template = _Idle(template, ProcessEnvironment(variables, None), 0.0)
+        self.give(template, self._template.environment, reusable=True)
+
     def prepare(
-        self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = JOB_MODULES
+        self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = EVERY_JOB
     ) -> None:  # fmt: skip
         """Starts processes until enough are idle, so that they load while a job is planned.
 
-        One is started, and makes the others of itself when it has loaded what the job needs.
+        One process loads what the job needs, and then makes the others of itself: the template, an idle worker that has
+        run no user function, or a new one.
 
         Args:
-            modules: of mrcore, which they load.
+            modules: which they load; see :mod:`mrcore.executors.job_modules`.
         """
         wanted = ProcessEnvironment(environment(), places)
-        idle = sum(one.environment.matches(wanted) for one in self._idle)
-        idle += sum(1 + len(one.lines) for one in self._asked.values() if one.environment.matches(wanted))
-        if idle >= processes:
+        missing = processes - sum(one.fits(wanted) for one in self._idle)
+        for process, asked in self._asked.items():
+            if _fits(process, asked.environment, wanted):
+                missing -= len(asked.lines) + (not self._is_template(process))
+        if missing <= 0:
             return
-        try:
-            process = WorkerProcess()
-        except OSError:  # take() will report the error
-            return
+        process = self._free_template(wanted)
+        if process is None:
+            process = self._take_idle(lambda one: one.fits(wanted) and one.environment.places is None)
+        if process is None:
+            try:
+                process, missing = WorkerProcess(), missing - 1
+            except OSError:  # take() will report the error
+                return
         from mrcore.executors.questions import Question  # while the process starts
 
-        self._ask(process, wanted._replace(places=None), processes - idle - 1, Question(modules=modules))
+        self._ask(process, wanted._replace(places=None), missing, Question(modules=modules))
 
-    def ask(self, processes: int, question: Question, answered: Callable[[bytes], None]) -> None:
-        """Has a process answer a question, and make clones of itself for the job that will follow.
+    def ask(self, question: Question, answered: Callable[[bytes], None], *, may_start: bool) -> None:
+        """Has a process answer a question.
 
         Args:
-            processes: how many should be idle then; 0: only an idle one is asked.
             question: without the marks of clones.
             answered: called with the answer; empty: there is none.
+            may_start: whether to start a process if none is idle.
         """
         wanted = ProcessEnvironment(environment(), None)
         self._await_clones(wanted)
-        idle = sum(one.environment.matches(wanted) for one in self._idle)
-        if not processes and not idle:
+        process = self._free_template(wanted) or self._take_idle(lambda one: one.fits(wanted))
+        if process is None and may_start:
+            with contextlib.suppress(OSError):
+                process = WorkerProcess()
+        if process is None:
             answered(b"")
             return
-        try:
-            process = self.take(wanted, fresh=False)
-        except OSError:
-            answered(b"")
-            return
-        self._ask(process, wanted, processes - max(idle, 1), question, answered)
+        process.refuses_user_code = True
+        self._ask(process, wanted, 0, question, answered)
+
+    def _is_template(self, process: WorkerProcess) -> bool:
+        return self._template is not None and process is self._template.process
+
+    def _free_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
+        """Returns the template, if its clones would be of use and it is not busy with a question."""
+        template = self._template
+        if template is None or not template.fits(wanted) or template.process in self._asked:
+            return None
+        if template.process.is_alive() and not template.process.is_stopped():
+            return template.process
+        self._end(template.process)
+        return None
+
+    def _take_idle(self, is_wanted: Callable[[_Idle], bool]) -> WorkerProcess | None:
+        while (idle := next(filter(is_wanted, self._idle), None)) is not None:
+            if idle.process.is_alive():
+                self._idle.remove(idle)
+                self._unwatch(idle.process)
+                return idle.process
+            self._end(idle.process)
+        return None
+
+    def _end(self, process: WorkerProcess) -> None:
+        """Ends an idle process, or the template."""
+        self._idle = [idle for idle in self._idle if idle.process is not process]
+        if self._is_template(process):
+            self._template, self._clones = None, []
+        self._unwatch(process)
+        process.close()
 
     def _ask(
         self, process: WorkerProcess, environment: ProcessEnvironment, clones: int, question: Question,
@@ -154,7 +207,11 @@ class WorkerPool:
             if names_clones(payload):
                 pids = decode_clones(payload)
                 for pid in pids:
-                    self.give(WorkerProcess(clone=(asked.lines.pop(0), pid)), asked.environment, reusable=True)
+                    clone = WorkerProcess(clone=(asked.lines.pop(0), pid))
+                    clone.refuses_user_code = process.refuses_user_code
+                    if self._is_template(process):
+                        self._clones = [*[one for one in self._clones if not one.is_closed], clone]
+                    self.give(clone, asked.environment, reusable=True)
                 is_over |= not pids and asked.answered is None
             elif payload:  # an empty one says that the process is free of its last job
                 told, is_over = payload, True
@@ -162,6 +219,8 @@ class WorkerPool:
             return
         del self._asked[process]
         self._unwatch(process)
+        if data and asked.lines and self._is_template(process):  # the system refuses clones: it works itself
+            self._template = None
         self.give(process, asked.environment, reusable=bool(data))
         asked.end(process, told)
 
@@ -171,7 +230,7 @@ class WorkerPool:
         for process, asked in list(self._asked.items()):
             poll = select.poll()
             poll.register(process.control.fileno(), select.POLLIN)
-            while asked.answered is None and asked.environment.matches(wanted) and process in self._asked:
+            while asked.answered is None and _fits(process, asked.environment, wanted) and process in self._asked:
                 if not poll.poll(max(0, int(1000 * (until - time.monotonic())))):
                     break
                 self._hear_answer(process, asked)
@@ -185,27 +244,34 @@ class WorkerPool:
             OSError: no process can be started.
         """
         for idle in [one for one in self._idle if one.environment.variables != wanted.variables]:
-            self._idle.remove(idle)
-            self._unwatch(idle.process)
-            idle.process.close()
-        if not fresh and not any(idle.environment.matches(wanted) for idle in self._idle):
+            self._end(idle.process)
+        process = None if fresh else self._take_idle(lambda one: one.fits(wanted))
+        if process is None and not fresh:
             self._await_clones(wanted)
-        for index, idle in enumerate(self._idle if not fresh else ()):
-            if idle.environment.matches(wanted):
-                del self._idle[index]
-                self._unwatch(idle.process)
-                if idle.process.is_alive():
-                    return idle.process
-                idle.process.close()
-                return self.take(wanted, fresh=fresh)
-        return WorkerProcess(has_stream=fresh, variables=wanted.variables)
+            process = self._take_idle(lambda one: one.fits(wanted)) or self._clone_template(wanted)
+        return process or WorkerProcess(has_stream=fresh, variables=wanted.variables)
+
+    def _clone_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
+        from mrcore.executors.questions import Question
+
+        if (template := self._free_template(wanted)) is None:
+            return None
+        self._ask(template, wanted, 1, Question())
+        self._await_clones(wanted)
+        if (process := self._take_idle(lambda one: one.fits(wanted))) is not None:
+            process.jobs = 0  # like a spawned one: if it ends before it registers, that is a failed start
+        return process
 
     def give(self, process: WorkerProcess, found: ProcessEnvironment, *, reusable: bool) -> None:
         """Takes back a process that has finished its job, or is about to."""
         if self.loop.is_closing or not reusable or not process.is_alive() or process.has_children():
-            process.close()
+            self._end(process)
             return
-        self._idle.append(_Idle(process, found, time.monotonic() + IDLE_S))
+        idle = _Idle(process, found, time.monotonic() + IDLE_S)
+        if self._is_template(process):
+            self._template = idle
+        else:
+            self._idle.append(idle)
         self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._hear(process))
 
     def _hear(self, process: WorkerProcess) -> None:
@@ -217,30 +283,37 @@ class WorkerPool:
         except OSError:
             alive = False
         if not alive:
-            self._idle = [idle for idle in self._idle if idle.process is not process]
-            self._unwatch(process)
-            process.close()
+            self._end(process)
 
     def _unwatch(self, process: WorkerProcess) -> None:
-        self.loop.watch(process.control.fileno(), 0)
+        if not process.is_closed:
+            self.loop.watch(process.control.fileno(), 0)
+
+    def _unused(self) -> list[_Idle]:
+        """Returns the idle processes, and the template if it is free and none of its clones is left."""
+        template = self._template
+        if template is None or template.process in self._asked or not all(one.is_closed for one in self._clones):
+            return self._idle
+        return [*self._idle, template]
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ----------------------------
 
     @property
     def timeout_s(self) -> float | None:
         """Seconds until the first idle process has waited long enough."""
-        return self._idle[0].until - time.monotonic() if self._idle else None
+        unused = self._unused()
+        return min(unused[0].until, unused[-1].until) - time.monotonic() if unused else None
 
     def work(self, now_ns: int) -> None:
         """Ends processes that have waited long enough."""
         now = time.monotonic()
-        while self._idle and self._idle[0].until <= now:
-            idle = self._idle.pop(0)
-            self._unwatch(idle.process)
-            idle.process.close()
+        for idle in [one for one in self._unused() if one.until <= now]:
+            self._end(idle.process)
 
     def leave(self, error: BaseException | None) -> None:
         """Ends all idle processes."""
+        if self._template is not None and self._template.process not in self._asked:
+            self._idle.append(self._template)
         for idle in self._idle:  # all at once, because large processes take long to die
             idle.process.begin_kill()
         for idle in self._idle:
@@ -270,6 +343,29 @@ def close_worker_pool() -> None:
     """Ends the event loop and all worker processes of this process, if it has any."""
     if _pool is not None:
         _pool.loop.close()
+
+
+def forking_pool(release: Callable[[], None] = lambda: None) -> WorkerPool:
+    """Returns the pool for a job without user functions. Where that is safe, it forks the pool's template first.
+
+    Args:
+        release: runs in the template, and unmaps files that it must not keep open.
+    """
+    from mrcore.executors.program_fork import can_fork, fork_worker
+
+    template, variables = None, environment()
+    if can_fork():
+        with contextlib.suppress(OSError, RuntimeError):  # no room, or an interpreter that cannot fork: spawn instead
+            template = fork_worker(release)
+    try:
+        pool = worker_pool()
+    except BaseException:
+        if template is not None:
+            template.close()
+        raise
+    if template is not None:
+        pool.loop.soon(functools.partial(pool.adopt, template, variables))
+    return pool
 
 
 _lock = threading.Lock()

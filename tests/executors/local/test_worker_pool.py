@@ -129,7 +129,7 @@ def test_a_process_that_just_ended_a_job_answers_questions(pool, tmp_path):
     def ask_at_once():
         process.attach(Attach(folder, folder, b"t" * 32, "w1", 1, 1 << 20, None, 1, b"", b""))  # of a job that is over
         pool.give(process, ProcessEnvironment(environment(), None), reusable=True)
-        pool.ask(1, question, answers.put)
+        pool.ask(question, answers.put, may_start=True)
 
     on(pool, ask_at_once)
     with pytest.raises(InputError, match="none"):
@@ -143,8 +143,10 @@ def test_a_process_that_looks_at_files_makes_clones_of_itself(pool, tmp_path):
     question, answers = Question(Parquet(), ((os.fsencode(tmp_path / "n.parquet"), 1, None),)), queue.SimpleQueue()
 
     def ask(processes):
-        on(pool, lambda: pool.ask(processes, question, answers.put))
-        return [column.name for column in decode_answer(answers.get(timeout=30)).columns]
+        on(pool, lambda: pool.ask(question, answers.put, may_start=True))
+        found = decode_answer(answers.get(timeout=30)).columns
+        on(pool, lambda: pool.prepare(processes, None))
+        return [column.name for column in found]
 
     assert ask(3) == ["n"]
     here = ProcessEnvironment(environment(), None)
@@ -170,10 +172,10 @@ def test_an_idle_process_finds_keys_that_divide_the_others(pool, tmp_path):
     rows, grouping = RowSource((), Parquet(), columns), Grouping(columns, ("n",), (RowAggregate("count", "count"),))
     wanted = RowKeys(((os.fsencode(path), path.stat().st_size, False, None, "", ""),), 3, rows, grouping)
     question, answers = Question(keys=msgspec.msgpack.encode(wanted)), queue.SimpleQueue()
-    on(pool, lambda: pool.ask(0, question, answers.put))
+    on(pool, lambda: pool.ask(question, answers.put, may_start=False))
     assert answers.get(timeout=30) == b"", "none is started for this"
     on(pool, lambda: pool.give(WorkerProcess(), ProcessEnvironment(environment(), None), reusable=True))
-    on(pool, lambda: pool.ask(0, question, answers.put))
+    on(pool, lambda: pool.ask(question, answers.put, may_start=False))
     found = decode_answer(answers.get(timeout=30)).keys
     assert found == plan_row_splitters(wanted) == (encode_key([800]), encode_key([1900])), "of every other row group"
 
@@ -184,7 +186,7 @@ def test_a_question_that_cannot_be_sent_has_no_answer(pool, monkeypatch):
 
     monkeypatch.setattr(socket, "send_fds", refuse)
     answers = queue.SimpleQueue()
-    on(pool, lambda: pool.ask(2, Question(Parquet()), answers.put))
+    on(pool, lambda: pool.ask(Question(Parquet()), answers.put, may_start=True))
     assert answers.get(timeout=30) == b""
 
 
@@ -207,8 +209,7 @@ def test_clones_end_with_their_parent(tmp_path):
     program = (
         "import sys, time, mrcore as mr\n"
         "from mrcore import resources\n"
-        "resources.cores = lambda: 2\n"
-        "mr.read_parquet(sys.argv[1])\n"
+        "mr.read_parquet(sys.argv[1]).agg(n=mr.sum('n')).collect(mr.Local(2), split='1MiB')\n"
         "print(*resources.children(__import__('os').getpid()), flush=True)\n"
         "time.sleep(60)\n"
     )
@@ -218,7 +219,7 @@ def test_clones_end_with_their_parent(tmp_path):
     workers = [int(pid) for pid in process.stdout.readline().split()]
     process.kill()
     process.communicate()
-    assert len(workers) == 2
+    assert len(workers) >= 2
     assert all(map(gone, workers))
 
 
