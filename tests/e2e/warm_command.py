@@ -240,7 +240,7 @@ def send_to_cluster(place: str) -> None:
     def executor(scope: JobScope, workers: int, tasks: int, *, streams: bool = False, **how: Any) -> Any:
         if streams or scope._options.cluster is not None:
             return choose(scope, workers, tasks, streams=streams, **how)
-        return scope._cluster_executor(cluster, streams=False)
+        return scope.cluster_executor(cluster, streams=False)
 
     JobScope.executor = executor  # type: ignore[method-assign]
 
