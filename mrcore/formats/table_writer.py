@@ -13,7 +13,7 @@ from mrcore.formats.stored_arrays import output_array
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from mrcore.formats.arrow_arrays import Batch
     from mrcore.formats.row_form import Column
@@ -64,17 +64,50 @@ class _Target:
         return False
 
 
+class FixedBatches:
+    """Copies rows into batches of ``STEP_ROWS`` rows, so that a file does not depend on the batches that they came in.
+
+    pyarrow ends pages where batches end, and copies what lies behind nulls.
+    """
+
+    def __init__(self) -> None:
+        self._arrow = import_pyarrow()
+        self._indices = self._arrow.array(range(STEP_ROWS), self._arrow.int32())
+        self._held: list[Batch] = []  # slices of batches, together fewer than STEP_ROWS rows
+        self._rows = 0
+
+    def add(self, batch: Batch, schema: Any = None) -> Iterator[Batch]:
+        """Takes rows, cast to ``schema`` if there is one, and yields the batches that they complete."""
+        start = 0
+        while start < batch.num_rows:
+            some = batch.slice(start, STEP_ROWS - self._rows)
+            self._held.append(some if schema is None else some.cast(schema))
+            start, self._rows = start + some.num_rows, self._rows + some.num_rows
+            if self._rows == STEP_ROWS:
+                yield from self.flush()
+
+    def flush(self) -> Iterator[Batch]:
+        """Yields a batch of the rows that are held, if there are any."""
+        held, rows, self._held, self._rows = self._held, self._rows, [], 0
+        if rows:
+            yield (held[0] if len(held) == 1 else self._arrow.concat_batches(held)).take(self._indices[:rows])
+
+
 class TableWriter:
     """Writes batches of rows, in groups of so many: the base of :class:`ParquetWriter` and of its like.
 
     Args:
         write: takes the bytes of the file.
 
+    Attributes:
+        fixed: may be set if the batches of :meth:`add` end at places that differ from run to run.
+
     Raises:
         UsageError: pyarrow is missing.
     """
 
     group_rows = GROUP_ROWS
+    fixed: FixedBatches | None = None
 
     def __init__(self, write: Callable[[bytes], None], columns: tuple[Column, ...]) -> None:
         self._arrow, self._target = import_pyarrow(), _Target(write)
@@ -94,6 +127,10 @@ class TableWriter:
             columns: their buffers, as :func:`mrcore.kernels.arrow.buffers_of` returns them, of :func:`cell_type`.
         """
         batch = batch_of(rows, columns, self._given)
+        for one in (batch,) if self.fixed is None else self.fixed.add(batch):
+            self._add_given(one)
+
+    def _add_given(self, batch: Batch) -> None:
         if self._is_plain:
             self._append(batch)
             return
@@ -153,6 +190,8 @@ class TableWriter:
 
     def close(self) -> None:
         """Writes what is left, and the end of the file."""
+        for batch in () if self.fixed is None else self.fixed.flush():
+            self._add_given(batch)
         self._convert()
         if self._rows:
             self._write(self._rows)

@@ -199,7 +199,8 @@ def _part(
         return _TextPart(target, grouping, path, sync, disk)
     from mrcore.engine.rows.parquet_part import ParquetPart
 
-    return ParquetPart(path, target.table, sync=sync, disk=disk)
+    # Batches of groups end with the chunks of the merge, which depend on the splits and the memory.
+    return ParquetPart(path, target.table, sync=sync, disk=disk, rebatch=target.is_result)
 
 
 def _too_large(grouping: Grouping, result: int) -> MrcoreError:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.formats.registry import FORMATS
-from mrcore.formats.table_writer import cell_type
+from mrcore.formats.table_writer import FixedBatches, cell_type
 from mrcore.kernels.arrow import buffers_of
 from mrcore.storage.partfile import PartWriter
 
@@ -18,15 +18,22 @@ if TYPE_CHECKING:
 
 
 class ParquetPart:
-    """A part file of Parquet or Arrow, used like a :class:`mrcore.storage.partfile.PartWriter`."""
+    """A part file of Parquet or Arrow, used like a :class:`mrcore.storage.partfile.PartWriter`.
 
-    def __init__(self, path: bytes, table: TableForm, *, sync: bool, disk: DiskBudget | None) -> None:
+    Args:
+        rebatch: the file must not depend on where the given batches end.
+    """
+
+    def __init__(
+        self, path: bytes, table: TableForm, *, sync: bool, disk: DiskBudget | None, rebatch: bool = False
+    ) -> None:
         self._file = PartWriter(path, sync=sync, disk=disk)
-        self._form, self._names = table.form, table.columns
+        self._form, self._names, self._rebatch = table.form, table.columns, rebatch
 
     def __enter__(self) -> ParquetPart:
         self._file.__enter__()
         self._parquet = FORMATS[self._form].create(self._file.write, self._names)
+        self._parquet.fixed = FixedBatches() if self._rebatch else None
         self._pieces = CsvPieces([cell_type(column) for column in self._names])
         return self
 
