@@ -79,7 +79,11 @@ def run_ends(
     control, earlier = control or JobControl(), earlier_identity(SinkGroup(graph.ends, sinks))
     snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
     options = _with_skips_of_cuts(graph, options)
-    with SkippedFile(options) as file:
+    with SkippedFile(options) as file, contextlib.ExitStack() as copies:
+        if any(stage.line_order is not None for stage in graph.stages):
+            from mrcore.runtime.spooled_inputs import spooled
+
+            graph, options = copies.enter_context(spooled(graph, options))
         results = None
         for _ in range(RERUNS_MAX):
             with contextlib.suppress(Rerun):
@@ -245,6 +249,10 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
             if isinstance(source.read, Files):
                 splits = sizing.splits[index, number]
                 inputs = splits.found or tuple(splits.inputs)
+                if stage.line_order is not None:
+                    from mrcore.runtime.spooled_inputs import as_pipes
+
+                    inputs = as_pipes(inputs)
                 found[Found(source.read.paths, source.read.raw, inputs)] = None
             elif isinstance(source.read, Stored):
                 found.update(dict.fromkeys(source.read.found))

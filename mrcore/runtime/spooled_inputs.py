@@ -8,7 +8,7 @@ import os
 from msgspec.structs import replace
 
 from mrcore.config import MIB
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.inputs import Input, find_inputs
 from mrcore.formats.spool import Spool, name_of
 from mrcore.plan.physical.stages import Files, Source
 from mrcore.runtime.sinks.spelling import PYTHON
@@ -16,7 +16,7 @@ from mrcore.storage.mapped import STDIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import StageGraph
@@ -43,6 +43,12 @@ def spooled(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, O
         ]  # fmt: skip
         limit = None if options.tmp_limit is None else options.tmp_limit - spool.disk_bytes
         yield replace(graph, stages=tuple(stages)), options._replace(tmp_limit=limit)
+
+
+def as_pipes(inputs: Sequence[Input]) -> tuple[Input, ...]:
+    """Returns the inputs with each copy as a stream again, so that a cache does not take its removal for a change."""
+    copies = b"/proc/%d/fd/" % os.getpid()
+    return tuple([Input(source.path, None) if source.path.startswith(copies) else source for source in inputs])
 
 
 def _is_file_or_pipe(path: bytes) -> bool:
