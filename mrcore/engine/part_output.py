@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import errno
+import mmap
 import os
 
 from mrcore.errors import CorruptionError, OutputExistsError, shown
 from mrcore.formats.text_encoder import TextPart
-from mrcore.kernels.process import start_writeback
+from mrcore.kernels.process import allocate, start_writeback
 from mrcore.storage.files import WRITEBACK_BYTES, open_apart, writing
 
 TYPE_CHECKING = False
@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import FileRange, PartWrite
     from mrcore.storage.budget import DiskBudget
 
-_NO_KERNEL_COPY = (errno.EXDEV, errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EPERM)
+_WINDOW_BYTES = 4 << 20
+_MADV_POPULATE_WRITE = 23  # of linux/mman.h, since Linux 5.14
 
 
 def open_part(path: bytes, target: PartWrite, *, sync: bool, disk: DiskBudget | None) -> TextPart | RangeWriter:
@@ -33,6 +34,10 @@ def open_part(path: bytes, target: PartWrite, *, sync: bool, disk: DiskBudget | 
 class RangeWriter:
     """Fills a range of a file that the driver has created. All attempts of a task write the same bytes there.
 
+    Linux file systems serialize ``write`` and ``copy_file_range`` on one file, so the range is written through mapped
+    windows where possible. Its blocks are allocated first and each window's pages are faulted in before they are
+    touched, so that a full disk is an error and not a SIGBUS. If either is refused, the writer uses system calls.
+
     Raises:
         DiskFullError: no space is left.
         OutputExistsError: the file cannot be written, or was replaced.
@@ -44,12 +49,17 @@ class RangeWriter:
     def __init__(self, into: FileRange) -> None:
         self._into = into
         self.size = self._sent = 0
+        self._window: mmap.mmap | None = None
         with writing(into.name):
-            self._fd = open_apart(into.path, os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY)
-        status = os.fstat(self._fd)
-        if (status.st_dev, status.st_ino) != (into.device, into.inode):
-            os.close(self._fd)
-            raise OutputExistsError(f"output was replaced while the job ran: {shown(into.name)}: run the job again")
+            self._fd = open_apart(into.path, os.O_RDWR | os.O_NONBLOCK | os.O_NOCTTY)
+            try:
+                status = os.fstat(self._fd)
+                if (status.st_dev, status.st_ino) != (into.device, into.inode):
+                    raise OutputExistsError(f"output was replaced: {shown(into.name)}: run the job again")
+                self._maps = into.size > 0 and allocate(self._fd, into.offset, into.size)
+            except BaseException:
+                os.close(self._fd)
+                raise
 
     def write(self, data: bytes | memoryview) -> None:
         """Appends all of ``data``."""
@@ -58,27 +68,56 @@ class RangeWriter:
             raise self._wrong_size(self.size + len(view))
         with writing(self._into.name):
             while view:
-                count = os.pwrite(self._fd, view, self._into.offset + self.size)
+                if (window := self._mapped()) is not None:
+                    count = window.write(view[: len(window) - window.tell()])
+                else:
+                    count = os.pwrite(self._fd, view, self._into.offset + self.size)
                 view = view[count:]
                 self._advance(count)
 
     def copy(self, fd: int, start: int, count: int) -> int:
-        """Appends up to ``count`` bytes of a file inside the kernel; returns how many, or 0 if that is not possible."""
+        """Appends up to ``count`` bytes of a file without a buffer; returns how many, or 0 if that fails."""
         count = min(count, WRITEBACK_BYTES, self._into.size - self.size)
-        if not hasattr(os, "copy_file_range"):  # a Python built against an old C library
-            return 0
-        with writing(self._into.name):
-            try:
+        try:
+            if count and (window := self._mapped()) is not None:
+                with memoryview(window) as whole, whole[window.tell() : window.tell() + count] as view:
+                    count = os.preadv(fd, [view], start)
+                window.seek(count, os.SEEK_CUR)
+            elif hasattr(os, "copy_file_range"):  # not in a Python built against an old C library
                 count = os.copy_file_range(fd, self._fd, count, start, self._into.offset + self.size)
-            except OSError as error:
-                if error.errno not in _NO_KERNEL_COPY:
-                    raise
+            else:
                 return 0
+        except OSError:  # the caller reads and writes instead, which tells the file at fault
+            return 0
         self._advance(count)
         return count
 
+    def _mapped(self) -> mmap.mmap | None:
+        """Returns a window whose position is that of the next byte; None if the file cannot be mapped."""
+        if self._window is None and self._maps:
+            at = self._into.offset + self.size
+            start = at - at % mmap.ALLOCATIONGRANULARITY
+            stop = min(at - at % _WINDOW_BYTES + _WINDOW_BYTES, self._into.offset + self._into.size)
+            try:
+                self._window = mmap.mmap(self._fd, stop - start, offset=start)
+                self._window.madvise(_MADV_POPULATE_WRITE)
+                self._window.seek(at - start)
+            except (OSError, ValueError):
+                self._unmap()
+                self._maps = False
+        return self._window
+
+    def _unmap(self) -> None:
+        if self._window is not None:
+            self._window.close()
+            self._window = None
+
     def _advance(self, count: int) -> None:
         self.size += count
+        if self._window is not None:
+            if self._window.tell() < len(self._window):
+                return
+            self._unmap()
         is_due = self.size - self._sent >= WRITEBACK_BYTES or self.size == self._into.size
         if self._into.is_durable and is_due and self.size > self._sent:  # the driver's fsync then has little to do
             start_writeback(self._fd, self._into.offset + self._sent, self.size - self._sent)
@@ -95,6 +134,7 @@ class RangeWriter:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *error: object) -> None:
+        self._unmap()
         with writing(self._into.name):
             os.close(self._fd)  # NFS reports a full disk here
         if kind is None and self.size != self._into.size:

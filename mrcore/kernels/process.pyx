@@ -2,8 +2,13 @@
 import errno
 import os
 
+from libc.errno cimport errno as last_error
+
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport int64_t, uint8_t
+
+cdef extern from "<fcntl.h>" nogil:
+    int fallocate(int fd, int mode, int64_t offset, int64_t size)
 
 cdef enum:
     WAIT_BEFORE = 1  # SYNC_FILE_RANGE_WAIT_BEFORE of linux/fs.h
@@ -135,6 +140,23 @@ def start_writeback(int fd, long long start, long long size):
     """
     with nogil:  # it may wait until the disk takes more
         _c.sync_file_range(fd, start, size, _c.SYNC_FILE_RANGE_WRITE)
+
+
+def allocate(int fd, long long start, long long size):
+    """Allocates the blocks of the bytes ``[start, start + size)`` of a file; returns False if its file system cannot.
+
+    Unlike ``os.posix_fallocate``, it never writes zeros instead, which could overwrite what another process writes.
+
+    Raises:
+        OSError: no space is left, or the file would be too large.
+    """
+    cdef int code = 0
+    with nogil:
+        if fallocate(fd, 0, start, size):
+            code = last_error
+    if code in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
+        raise OSError(code, os.strerror(code))
+    return code == 0
 
 
 def finish_writeback(int fd):

@@ -17,7 +17,7 @@ from mrcore.errors import InputError, UsageError
 from mrcore.formats import compression
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.packed_blocks import find_entries
-from mrcore.runtime.stages import single_file
+from mrcore.runtime.stages import joined_parts, single_file
 
 pa = pytest.importorskip("pyarrow")
 pq = pytest.importorskip("pyarrow.parquet")
@@ -107,7 +107,7 @@ def test_a_pickle_in_a_compressed_file_that_others_may_write_is_not_read():
 
 @pytest.mark.parametrize("ending", ["gz", "zst"])
 def test_workers_compress_to_the_same_bytes_as_one_process(ending, monkeypatch):
-    monkeypatch.setattr(single_file, "TASK_BYTES", compression.BLOCK_BYTES)
+    monkeypatch.setattr(joined_parts, "COMPRESSED_BYTES", compression.BLOCK_BYTES)
     pathlib.Path("in.txt").write_bytes(text := b"".join(b"%0199d\n" % (n * n) for n in range(12_000)))
     lines = mr.read_text("in.txt")
     lines.write_text(f"one.{ending}", **HERE)

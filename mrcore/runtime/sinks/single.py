@@ -424,7 +424,7 @@ def _reserve(fd: int, path: bytes, name: bytes, sizes: Sequence[int], *, is_dura
     """Moves a descriptor past ranges of these sizes, and returns them; None if ``path`` does not open its file."""
     status = os.fstat(fd)
     try:
-        other = os.open(path, os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC)
+        other = os.open(path, os.O_RDWR | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC)
     except OSError:  # a umask or an owner that forbids it, or no /proc
         return None
     try:

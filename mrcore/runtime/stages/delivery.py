@@ -180,7 +180,7 @@ class Delivery:
         self.begin()
         if self.file is not None:
             self.file.finish()
-            self.bytes = self.file.size
+            self.bytes += self.file.size
 
     def _keep(self, lines: Any) -> None:
         from mrcore.plan.functions.native_lines import read_lines

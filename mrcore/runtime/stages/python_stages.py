@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from mrcore.engine.spec import PartWrite
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.map_joins import table_bytes
 from mrcore.plan.physical.stages import Earlier, Runs, Stored
@@ -16,7 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.spec import TaskResult, TaskSpec
+    from mrcore.engine.spec import Target, TaskResult, TaskSpec
     from mrcore.plan.physical.stages import Stage
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -38,7 +39,6 @@ class PythonStages:
         steps, stage = self._steps, self._graph.stages[index]
         read = stage.sources[0].read
         if isinstance(read, Stored) and read.columns:  # the only source of the stage
-            steps.run(index, Step("map", []))  # a resumed job finds each step by the number of its stage
             steps.left.put(index, [LeftPart(one.path, one.size, one.payload, is_cached=True) for one in read.parts])
             return 0
         reads_input = any(not isinstance(source.read, Earlier) for source in stage.sources)
@@ -109,10 +109,14 @@ class PythonStages:
         """Runs a stage whose map tasks write its output; returns the parts in the order of what the tasks read."""
         limit = stage.limit
         specs = self.tasks.map_specs(index, 1, limit)
+        if len(specs) < self._steps.sizing.slots:
+            from mrcore.runtime.stages.divided_splits import divide_splits
+
+            if (groups := divide_splits(self._steps, index, specs)) is not None:
+                return self._run_divided(index, groups, specs[0].target)
         found: list[TaskResult] = []
         first = 0
-        # A run that resumes this one knows steps by their number, so that each stage must be one.
-        only = not self._steps.execution.is_resumable
+        only = not self._steps.execution.is_resumable  # mrcore 0.9.0 ran all tasks of such a job in one step
         while first < len(specs):  # with a limit, a few tasks may make enough
             many = len(specs) if limit is None or not only else max(1, first)
             found += self._steps.run(index, Step("map", specs[first : first + many], reads_input=reads_input))[0]
@@ -122,6 +126,18 @@ class PythonStages:
         self._steps.check_skipped(found)
         self._steps.counters.add_maps(found, native=False, reads_input=reads_input)
         return found
+
+    def _run_divided(self, index: int, groups: Sequence[Sequence[TaskSpec]], target: Target) -> list[TaskResult]:
+        """Runs several map tasks for each part; returns the parts, or the pieces of an ordered result."""
+        steps, is_joined = self._steps, not self._graph.stages[index].ordered
+        specs = [spec for group in groups for spec in group]
+        steps.executor.grow(min(steps.sizing.workers, len(specs)))
+        pieces, _ = steps.run(index, Step("map", specs, reads_input=True, is_interim=is_joined))
+        steps.counters.add_maps(pieces, native=False, reads_input=True)
+        if not is_joined:
+            return pieces
+        assert isinstance(target, PartWrite)
+        return steps.join(index, [[pieces[spec.task] for spec in group] for group in groups], target)
 
     def _leave(self, index: int, parts: Sequence[TaskResult], merger: PartMerger, *, by_key: bool) -> None:
         """Keeps the parts for the stages that read them, and merges them, too, if a stage wants them in key order."""

@@ -61,11 +61,14 @@ class StageSteps:
         for end, sink in zip(graph.ends, sinks, strict=True):
             lines = graph.stages[end].lines
             is_plain = lines is None or (lines.table is None and lines.text is None)
-            if isinstance(sink, FileSink | DescriptorSink) and (sink.compression or not is_plain):
+            if not isinstance(sink, FileSink | DescriptorSink):
+                continue
+            is_plain = is_plain and not sink.compression
+            if not is_plain or self.can_copy_into(sink):
                 from mrcore.runtime.stages.single_file import single_file
 
                 self.deliveries[end].file = single_file(self, end, sink)
-            elif isinstance(sink, FileSink | DescriptorSink) and options.cluster is None and not execution.is_resumable:
+            if is_plain and options.cluster is None and not execution.is_resumable:
                 self.deliveries[end].direct = sink  # a resumed run has a new file, without what finished tasks wrote
         survives, skips = execution.is_resumable and sizing.workers > 0, options.retries.skip_bad
         self.grant = Grant(sizing.share, survives, skips)
@@ -159,6 +162,12 @@ class StageSteps:
     def _is_consumed(self, stage: int) -> bool:
         """Whether an earlier run has completed the step that reads the stage's last one, or the whole stage."""
         return stage not in self.read or self.numbers.is_next_done(stage)
+
+    def can_copy_into(self, sink: FileSink | DescriptorSink) -> bool:
+        """Whether several tasks can copy pieces into a single output, and all pieces may be kept until then."""
+        if self.options.cluster is not None or self.sizing.slots < 2 or self.execution.disk.limit is not None:
+            return False
+        return isinstance(sink, FileSink) or sink.is_at_end_of_file()
 
     def can_join(self, target: PartWrite) -> bool:
         """Whether several tasks may write the text of one part, as pieces for :meth:`join`.

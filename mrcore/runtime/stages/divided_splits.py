@@ -1,0 +1,109 @@
+"""Divides the splits of a stage without a shuffle, if there are more task slots than part files.
+
+Such a stage has a part file for each split, whatever the number of workers. To use all workers, several tasks each read
+a range of one split and write a piece of its part.
+"""
+
+from __future__ import annotations
+
+import heapq
+
+from msgspec.structs import replace
+
+from mrcore import config
+from mrcore.engine.spec import NO_DOCUMENT, PartWrite, RowSource, Span, TextSource
+from mrcore.formats.inputs import LOOK_BYTES
+from mrcore.plan.physical.input_splits import PYTHON_SPLIT_MIN
+from mrcore.plan.physical.programs import is_ours_alone
+from mrcore.plan.physical.stages import Lines, Text
+from mrcore.plan.physical.task_bounds import functions_see_tasks
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.engine.spec import TaskSpec
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+
+def divide_splits(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> list[list[TaskSpec]] | None:
+    """Returns the tasks that replace each of a stage's map tasks, numbered consecutively; None if none is divided.
+
+    Unless the result is ordered, they write pieces for :meth:`mrcore.runtime.stages.stage_steps.StageSteps.join`.
+    """
+    stage = steps.graph.stages[index]
+    if not 0 < len(specs) < steps.sizing.slots or not _is_divisible(steps, index):
+        return None
+    target = specs[0].target
+    assert isinstance(target, PartWrite)
+    if not stage.ordered and not steps.can_join(target):
+        return None
+    least = config.EQUAL_SPLIT_MIN if is_ours_alone(stage) else PYTHON_SPLIT_MIN
+    counts = _counts([_size(spec.spans) for spec in specs], steps.sizing.slots, least)
+    if not stage.ordered:
+        specs = [replace(spec, target=PartWrite(target.form), sync=False) for spec in specs]
+    groups: list[list[TaskSpec]] = []
+    task = 0
+    for spec, count in zip(specs, counts, strict=True):
+        sources = [spec.source]
+        if count > 1 and isinstance(spec.source, TextSource | RowSource):
+            sources = [replace(spec.source, spans=spans) for spans in _divide(spec.spans, count)]
+        groups.append([replace(spec, task=task + number, source=source) for number, source in enumerate(sources)])
+        task += len(sources)
+    return groups if task > len(specs) else None
+
+
+def _is_divisible(steps: StageSteps, index: int) -> bool:
+    """Whether the stage writes a result from splits of a fixed size that neither the user nor a function relies on."""
+    stage = steps.graph.stages[index]
+    if index not in steps.deliveries or steps.graph.readers[index] or not isinstance(stage.emit, Lines):
+        return False
+    is_equal = any(found.is_equal for (reader, _), found in steps.sizing.splits.items() if reader == index)
+    if is_equal or steps.options.split is not None:
+        return False
+    reads_whole_files = any(
+        source.is_in_order or (isinstance(source.read, Text) and source.read.keys.cross_lines)
+        for source in stage.sources
+    )
+    return not reads_whole_files and not functions_see_tasks(stage)
+
+
+def _size(spans: Sequence[Span]) -> int:
+    """Returns the bytes of input files that can be divided among tasks."""
+    if any(span.is_stream or span.piece is not None or span.document == NO_DOCUMENT for span in spans):
+        return 0
+    return sum(span.stop - span.start for span in spans)
+
+
+def _counts(sizes: Sequence[int], slots: int, least: int) -> list[int]:
+    """Returns the number of tasks for each split: each free slot goes to the split whose tasks are largest."""
+    counts = [1] * len(sizes)
+    largest = [(-float(size), at) for at, size in enumerate(sizes)]
+    heapq.heapify(largest)
+    for _ in range(slots - len(sizes)):
+        while largest and sizes[largest[0][1]] < (counts[largest[0][1]] + 1) * least:
+            heapq.heappop(largest)
+        if not largest:
+            break
+        at = largest[0][1]
+        counts[at] += 1
+        heapq.heapreplace(largest, (-sizes[at] / counts[at], at))
+    return counts
+
+
+def _divide(spans: Sequence[Span], count: int) -> Iterator[tuple[Span, ...]]:
+    """Yields at most ``count`` consecutive ranges of about equal size. Compressed and small files stay whole."""
+    share = -(-_size(spans) // count)
+    taken, room = list[Span](), share
+    for span in spans:
+        can_cut = not span.packing and span.size >= LOOK_BYTES  # a smaller file may turn out to be compressed
+        while can_cut and span.stop - span.start > room:
+            yield (*taken, replace(span, stop=span.start + room))
+            span, taken, room = replace(span, start=span.start + room), [], share
+        taken.append(span)
+        room -= span.stop - span.start
+        if room <= 0:
+            yield tuple(taken)
+            taken, room = [], share
+    if taken:
+        yield tuple(taken)
