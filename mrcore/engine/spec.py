@@ -14,6 +14,7 @@ from mrcore.engine.expr.expressions import Expression
 from mrcore.engine.row_spec import Grouping, RowStep, Sampling
 from mrcore.engine.skipped_rows import SkipReport
 from mrcore.findings import Finding
+from mrcore.formats.line_order import LineOrder
 from mrcore.formats.row_form import Column, RowForm, TableForm
 from mrcore.formats.text_options import TextOptions
 from mrcore.storage.mapped import FileState
@@ -156,6 +157,7 @@ class RunSource(msgspec.Struct, frozen=True, array_like=True, tag="runs"):
     behind: tuple[bytes, ...] = ()  # others, which come after those
     whole: int = 0  # number of partitions, if a single task reads them all; 0: each task reads its own
     keys: KeyRange | None = None  # what the task reads instead of the partition with its number
+    is_unsorted: bool = False  # the runs are buckets of a distribution shuffle
 
 
 class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
@@ -239,6 +241,12 @@ class FindRows(msgspec.Struct, frozen=True, array_like=True, tag="find rows"):
     guesses: bool = False
 
 
+class SortLines(msgspec.Struct, frozen=True, array_like=True, tag="sort"):
+    """Sorts the lines of a text: map tasks distribute them to buckets, and reduce tasks sort these."""
+
+    order: LineOrder
+
+
 class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
     """Copies the bytes of the spans, one after the other, to the target.
 
@@ -256,8 +264,31 @@ class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
 # ---- where the result goes --------------------------------------------------------------------
 
 
+class Buckets(msgspec.Struct, frozen=True, array_like=True):
+    """The buckets of a distribution shuffle: the same key ranges in each hash partition (``csrc/mr_distribute.h``).
+
+    Attributes:
+        hashed: the number of hash partitions.
+        splitters: the keys at which the ranges begin, except the first.
+        positions: for each splitter the input and offset from which on an equal key is in its range; empty: all are.
+        cuts: the ranges at which the partitions of the run file begin in each hash partition, except the first.
+        run_bytes: a task writes a run whenever it holds so many bytes of records, or earlier if it lacks memory.
+    """
+
+    hashed: int
+    splitters: tuple[bytes, ...]
+    positions: tuple[tuple[int, int], ...]
+    cuts: tuple[int, ...]
+    run_bytes: int
+
+    @property
+    def partitions(self) -> int:
+        """The number of partitions of the run file."""
+        return self.hashed * (len(self.cuts) + 1)
+
+
 class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
-    """A run file with sorted segments for each partition.
+    """A run file with segments for each partition.
 
     Attributes:
         splitters: keys at which ranges begin; None: a hash divides the keys into partitions.
@@ -265,6 +296,8 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
             known of a stream before it is read.
         known: run files of the other side of a join. Rows whose keys are in none of them need not be written.
         samples: the task indexes the file and samples at least so many keys, so that reduce tasks can read key ranges.
+        buckets: the records are only distributed to these; None: the segments are sorted.
+        compress: whether blocks are compressed where that makes them much smaller.
     """
 
     partitions: int
@@ -272,6 +305,8 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
     sample_splitters_online: bool = False
     known: tuple[bytes, ...] = ()
     samples: int = 0
+    buckets: Buckets | None = None
+    compress: bool = True
 
 
 class FileRange(msgspec.Struct, frozen=True, array_like=True):
@@ -324,7 +359,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 
 
 Source = TextSource | ElementSource | RowSource | RunSource
-Operator = CountKeys | IndexKeys | GroupRows | FindSessions | FindRows | CallFunctions | CopyText
+Operator = CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | CallFunctions | CopyText
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 
 
@@ -418,6 +453,7 @@ class TaskResult(msgspec.Struct, frozen=True):
     findings: tuple[Finding, ...] = ()  # what the user is told about the data that it read
     samples: tuple[KeySample, ...] | None = None  # of its run file, if that has indexes
     keys: KeyRange | None = None  # as in its spec
+    sizes: tuple[int, ...] = ()  # of a map task of a sort: bytes of the lines in each partition
 
 
 def encode_spec(spec: TaskSpec) -> bytes:

@@ -18,6 +18,7 @@ from mrcore.engine.spec import (
     GroupRows,
     IndexKeys,
     RunSource,
+    SortLines,
     TaskResult,
 )
 from mrcore.engine.text import map_task, reduce_task  # noqa: F401
@@ -35,12 +36,14 @@ if TYPE_CHECKING:
 RUNNERS: dict[tuple[object, ...], str] = {
     ("map", CountKeys): "mrcore.engine.text.map_task.run_map",
     ("map", IndexKeys): "mrcore.engine.text.map_task.run_map",
+    ("map", SortLines): "mrcore.engine.text.sort_map.run_sort_map",
     ("map", GroupRows): "mrcore.engine.rows.group_tasks.run_group_map",
     ("map", CallFunctions): "mrcore.engine.python.python_map.run_python_map",
     ("map", CopyText): "mrcore.engine.copy_task.run_copy",
     ("map", FindRows): "mrcore.engine.scan.boundary_task.run_find_rows",
     ("reduce", CountKeys): "mrcore.engine.text.reduce_task.run_reduce",
     ("reduce", IndexKeys): "mrcore.engine.text.reduce_task.run_reduce",
+    ("reduce", SortLines): "mrcore.engine.text.reduce_task.run_reduce",
     ("reduce", GroupRows): "mrcore.engine.rows.group_tasks.run_group_reduce",
     ("reduce", GroupRows, FindSessions): "mrcore.engine.rows.session_merge.run_session_merge",
     ("reduce", CallFunctions): "mrcore.engine.python.python_reduce.run_python_reduce",

@@ -4,8 +4,6 @@ The order of calls: ``feed`` and ``take`` until it is ``full``; then the blocks 
 """
 from libc.string cimport memchr, memset
 
-from xxhash import xxh3_64_intdigest
-
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport uint8_t, uint32_t, uint64_t
 from mrcore.kernels.cpu cimport dispatch
@@ -77,7 +75,7 @@ cdef class Distributor:
     cdef size_t pool_bytes, line_max, high
     cdef uint64_t base
     cdef int tokenizer
-    cdef bint lower
+    cdef bint lower, is_begun
     cdef readonly bint full
     cdef readonly size_t long_size
     cdef readonly uint64_t records, text_bytes
@@ -230,11 +228,16 @@ cdef class Distributor:
         found = _c.mr_splitters_find(&self.to.splitters, &sought)
         within = sum([first <= found for first in self.firsts]) - 1
         head = int(found).to_bytes(4, "little") + len(record).to_bytes(4, "little")
-        return xxh3_64_intdigest(key) % self.to.hashed * (len(self.firsts) - 1) + within, head + record
+        return _c.mr_hash_xxh3(key, len(key), 0) % self.to.hashed * (len(self.firsts) - 1) + within, head + record
 
-    def blocks(self, uint32_t partition):
+    def begin_run(self):
+        """Returns whether there are records whose blocks were not requested yet. They all make one run."""
+        is_due, self.is_begun = self.to.used and not self.is_begun, True
+        return bool(is_due)
+
+    def blocks(self, uint32_t partition, size_t block_size=BLOCK_BYTES):
         """Yields the blocks of a partition, once. Each is a view of one buffer, which the next block overwrites."""
-        cdef size_t size, want = 0, room = BLOCK_BYTES
+        cdef size_t size, want = 0, room = block_size
         cdef uint32_t bucket, stop, i
         cdef uint8_t *out
         if partition >= self.partitions:
@@ -247,20 +250,19 @@ cdef class Distributor:
             self.records += self.to.sizes[i].records
             self.text_bytes += self.to.sizes[i].text_bytes
         while bucket < stop:
+            if <size_t>len(self.out) < room:
+                self.out = bytearray(room)
             out = self.out
             with nogil:
                 size = _c.mr_distribute_block(&self.to, &bucket, stop, out, room, &want)
-            room = BLOCK_BYTES
+            room = block_size if size else want
             if size:
                 yield memoryview(self.out)[:size]
-            elif bucket < stop:
-                room = want
-                self.out = bytearray(room)
 
     def clear(self):
         """Empties all buckets, and keeps the memory, except what a large record needed."""
         self.high = min(max(self.high, self.to.used), self.pool_bytes)
-        self.full = False
+        self.full = self.is_begun = False
         _c.mr_distribute_clear(&self.to)
         if self.to.room != self.pool_bytes or self.lines.room != SCRATCH_BYTES or len(self.out) != BLOCK_BYTES:
             self.release()

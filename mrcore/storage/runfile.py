@@ -8,9 +8,10 @@ Grammar, all integers little-endian::
 
     file     := head (block+ index?)* footer trailer
     head     := "mrcrun" version:u16 kind:u64
-    version  := 3 | 4 (each segment ends with an index); version 2 has no kind 3, and is read, too
+    version  := 3 | 4 (adds kinds 4 and 5; each segment of another kind ends with an index)
+                version 2 has no kind 3, and is read, too
     kind     := 0 (values are sums) | 1 (values are postings) | 2 (values are byte strings)
-              | 3 (values are states of aggregates)
+              | 3 (values are states of aggregates) | 4 (unsorted sums) | 5 (unsorted lines)
     block    := raw_size:u64 stored_size:u64 check:u64 stored
                 stored is LZ4-compressed when stored_size < raw_size, else as it is;
                 check is XXH3-64 of the two sizes and of stored
@@ -24,10 +25,12 @@ Grammar, all integers little-endian::
     trailer  := footer_offset:u64 segments:u64 partitions:u64 check:u64 "mrcend" version
                 check is XXH3-64 of the head and of the three numbers
 
-Invariants: the records of a segment ascend by the bytes of their keys. No key occurs twice, except in kind 2, where the
-records of a key are in the order of its values. A block holds whole records, at least one. There are only segments
-between head and footer. Readers check every length against the file's size before they use it. They find the segments
-of their partition by bisection, so a file of many partitions costs each of them only a few reads.
+The blocks of kinds 4 and 5 hold chunks of records, which ascend only by key range (``csrc/mr_distribute.h``).
+
+Invariants: the records of a sorted segment ascend by the bytes of their keys. No key occurs twice, except in kind 2,
+where the records of a key are in the order of its values. A block holds whole records, at least one. There are only
+segments between head and footer. Readers check every length against the file's size before they use it. They find the
+segments of their partition by bisection, so a file of many partitions costs each of them only a few reads.
 """
 
 from __future__ import annotations
@@ -59,7 +62,8 @@ if TYPE_CHECKING:
 
 BLOCK_SIZE = 64 << 10  # intended raw bytes of a block; LZ4's window is as large
 VERSION, VERSION_INDEXED, READABLE = 3, 4, (2, 3, 4)
-KINDS = ("sum", "posting", "values", "states")  # by their number in the file
+KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines")  # by their number in the file
+UNSORTED = KINDS[4:]
 LZ4_ACCELERATION = 8  # on sorted words 970 MB/s and 80 % of the size, against 460 MB/s and 62 % at 1
 LZ4_RAW_MAX = 4 << 20  # a larger block is one giant record, whose compressed copy would need as much memory
 LZ4_WORTH = 0.75  # compress to this share or less: packing costs more than a third more bytes in the page cache
@@ -92,11 +96,12 @@ class RunWriter:
         kind: one of :data:`KINDS`.
         disk: the budget from which the bytes of the file are taken.
         samples, seed: with samples, the segments get indexes; see :class:`mrcore.storage.run_index.RunIndexer`.
+        compress: whether to try LZ4 on the blocks.
     """
 
     def __init__(
         self, path: bytes, partitions: int, *, kind: str = "sum", sync: bool = True, disk: DiskBudget | None = None,
-        samples: int = 0, seed: int = 0,
+        samples: int = 0, seed: int = 0, compress: bool = True,
     ) -> None:  # fmt: skip
         self._indexer: RunIndexer | None = None
         if samples:
@@ -104,7 +109,7 @@ class RunWriter:
 
             self._indexer = run_index.RunIndexer(samples, seed)
         self.path, self.partitions = path, partitions
-        self._sync, self._disk = sync, disk
+        self._sync, self._disk, self._compress = sync, disk, compress
         self._check = xxh3_64()
         self._skip = 0  # how many blocks to store without a try at compression
         self._segments: list[Segment] = []
@@ -114,7 +119,8 @@ class RunWriter:
             file = open(path, "xb", _WRITE_BUFFER, opener=open_apart)  # noqa: SIM115 - closed in __exit__
             self._file: BufferedWriter = file  # type: ignore[assignment]  # known for a literal buffer size only
         try:
-            self._head = _HEAD.pack(b"mrcrun", VERSION_INDEXED if samples else VERSION, KINDS.index(kind))
+            version = VERSION_INDEXED if samples or kind in UNSORTED else VERSION
+            self._head = _HEAD.pack(b"mrcrun", version, KINDS.index(kind))
             self._write(self._head)
         except BaseException:
             self._abandon()
@@ -165,7 +171,7 @@ class RunWriter:
         stored: bytes | memoryview = block
         if self._skip:
             self._skip -= 1
-        elif len(block) <= LZ4_RAW_MAX:
+        elif self._compress and len(block) <= LZ4_RAW_MAX:
             packed = lz4.block.compress(block, mode="fast", acceleration=LZ4_ACCELERATION, store_size=False)
             if len(packed) < LZ4_WORTH * len(block):
                 stored = packed
@@ -294,9 +300,10 @@ class RunReader:
         if self.size < _HEAD.size + _TRAILER.size or len(head) < _HEAD.size:
             raise self.corrupt(self.size, "the file ends inside its trailer")
         self.head, kind = head, _HEAD.unpack(head)[2]
-        if kind >= len(KINDS) - (self.version < VERSION):
+        if kind >= {2: 3, 3: 4}.get(self.version, len(KINDS)):
             raise self.corrupt(8, f"values of an unknown kind {kind}")
         self.kind = KINDS[kind]
+        self._is_indexed = self.version == VERSION_INDEXED and self.kind not in UNSORTED
 
     def _read_trailer(self) -> None:
         at = self.size - _TRAILER.size
@@ -368,7 +375,7 @@ class RunReader:
         Args:
             start, stop: no longer than the keys of an index; None: there is no upper bound.
         """
-        if self.version != VERSION_INDEXED:
+        if not self._is_indexed:
             raise self.corrupt(6, f"version {self.version} has no indexes, which a range of keys needs")
         end = self._blocks_end(segment)
         data = self._read(end, segment.offset + segment.size - CHECK.size - end)
@@ -391,7 +398,7 @@ class RunReader:
     def _blocks_end(self, segment: Segment) -> int:
         """Returns the offset behind the last block of records in a segment."""
         end = segment.offset + segment.size
-        if self.version != VERSION_INDEXED:
+        if not self._is_indexed:
             return end
         size = int.from_bytes(self._read(end - CHECK.size, CHECK.size), "little")
         if not _BLOCK_HEAD < size < segment.size - CHECK.size:

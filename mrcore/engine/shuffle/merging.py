@@ -40,6 +40,11 @@ class RunSegment(NamedTuple):
     extent: Extent | None = None
 
     @property
+    def name(self) -> str:
+        """What an error calls it."""
+        return f"{shown(self.path)}, segment at byte {self.segment.offset}"
+
+    @property
     def size(self) -> int:
         """Bytes of the file that a merge reads."""
         return self.segment.size if self.extent is None else self.extent.stop - self.extent.start
@@ -132,6 +137,7 @@ class Merging:
     Args:
         name: the intermediate files are called ``name.merge-N``.
         states: what the records of kind ``states`` consist of.
+        keeps_first: of records with equal keys, only the first is kept.
 
     Attributes:
         bytes_in: of the runs that it was given.
@@ -139,12 +145,12 @@ class Merging:
 
     def __init__(
         self, runs: list[RunSegment], limits: Limits, name: bytes, *, kind: str = "sum", disk: DiskBudget | None = None,
-        states: States | None = None,
+        states: States | None = None, keeps_first: bool = False,
     ) -> None:  # fmt: skip
-        self.runs, self.limits, self.kind, self._states = runs, limits, kind, states
+        self.runs, self.limits, self.kind, self._states, self._keeps_first = runs, limits, kind, states, keeps_first
         self.passes = 1
         self.merged_bytes = self.memory_peak = 0
-        self._name, self._disk = name, disk
+        self.name, self.disk = name, disk
         self._made = 0
         self._temporary: dict[bytes, int] = {}  # path -> bytes
         self._readers: dict[bytes, RunReader] = {}  # the open files
@@ -158,7 +164,7 @@ class Merging:
         """
         for path in paths:
             if len(self._readers) >= min(self.limits.files, self.limits.runs):
-                self._close()
+                self.close_files()
             was_open = path in self._readers
             found = _runs_in(self._reader(path), partition, keys)
             if not found and not was_open:
@@ -171,14 +177,15 @@ class Merging:
             self._readers[path] = RunReader(path)
         return self._readers[path]
 
-    def _close(self) -> None:
+    def close_files(self) -> None:
+        """Closes the run files that are open."""
         while self._readers:
             self._readers.popitem()[1].close()
 
     def final(self, emit: str, value_min: int | None, out_bytes: int | None = None) -> Merge:
         """Runs as many passes as are needed, and returns the last merge."""
         while self._over(self.runs):
-            self._close()
+            self.close_files()
             self._pass()
             self.passes += 1
         return self._merge(self.runs, emit, value_min, out_bytes or self.limits.out_bytes)
@@ -209,15 +216,15 @@ class Merging:
     def _merge_to_file(self, group: list[RunSegment]) -> RunSegment:
         if len(group) == 1:
             return group[0]
-        path = b"%s.merge-%d" % (self._name, self._made)
+        path = b"%s.merge-%d" % (self.name, self._made)
         self._made += 1
         merge = self._merge(group, "records", None, min(self.limits.out_bytes, BLOCK_SIZE))  # a chunk is a block
         partition = group[0].segment.partition
-        with RunWriter(path, partition + 1, kind=self.kind, sync=False, disk=self._disk) as file:
+        with RunWriter(path, partition + 1, kind=self.kind, sync=False, disk=self.disk) as file:
             file.segment(partition, merge, lambda: merge.records_out)
         self._temporary[path] = file.size
         self.merged_bytes += file.size
-        self._close()
+        self.close_files()
         for run in group:
             self._remove(run.path)
         with RunReader(path) as reader:
@@ -225,27 +232,33 @@ class Merging:
 
     def _merge(self, runs: list[RunSegment], emit: str, value_min: int | None, out_bytes: int) -> Merge:
         self.memory_peak = max(self.memory_peak, merge_memory(runs, self.limits, self.kind))
-        blocks: list[Iterator[bytes | memoryview]] = []
+        return Merge(
+            self.blocks_of(runs), emit, value_min, [run.name for run in runs], out_bytes, kind=self.kind,
+            states=self._states, keeps_first=self._keeps_first,
+        )  # fmt: skip
+
+    def blocks_of(self, runs: list[RunSegment]) -> list[Iterator[bytes | memoryview]]:
+        """Opens the files of some runs, and returns an iterator over the blocks of each."""
+        blocks = []
         for run in runs:
             reader = self._reader(run.path)
             if reader.kind != self.kind:
                 raise reader.corrupt(8, f"values of kind {reader.kind} where {self.kind} is merged")
             blocks.append(_blocks_of(reader, run))
-        names = [f"{shown(run.path)}, segment at byte {run.segment.offset}" for run in runs]
-        return Merge(blocks, emit, value_min, names, out_bytes, kind=self.kind, states=self._states)
+        return blocks
 
     def _remove(self, path: bytes) -> None:
         """Removes a file if it is an intermediate one of this object, and returns its bytes to the disk budget."""
         if path in self._temporary:
             os.unlink(path)
             size = self._temporary.pop(path)
-            if self._disk is not None:
-                self._disk.give(size)
+            if self.disk is not None:
+                self.disk.give(size)
 
     def __enter__(self) -> Merging:
         return self
 
     def __exit__(self, *error: object) -> None:
-        self._close()
+        self.close_files()
         for path in list(self._temporary):
             self._remove(path)

@@ -1,10 +1,11 @@
-"""Turns text into sorted runs within a budget, with the combiner table and the sort buffer.
+"""Turns text into runs of counts within a budget, with the combiner table and a buffer.
 
-A table that is small enough to be fast counts the tokens. When it is full, its keys go to the sort buffer, which brings
-equal keys together when it is sorted. When the buffer is full, it is written as a sorted run, and both start again in
-the same memory. If most tokens turn out to be distinct, text bypasses the table for a while, because the table would
-miss the cache with every token and combine nothing. The budget and the bypass therefore decide only how the counts are
-spread over runs, and the merge adds them up to the same totals.
+A table that is small enough to be fast counts the tokens. When it is full, its keys go to the buffer. When that is
+full, it is written as a run, and both start again in the same memory. If the input could be sampled, the buffer only
+distributes the keys to buckets, which reduce tasks sort; otherwise it sorts them. If most tokens turn out to be
+distinct, text bypasses the table for a while, because the table would miss the cache with every token and combine
+nothing. The budget and the bypass therefore decide only how the counts are spread over runs, and reduce tasks add them
+up to the same totals.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import NamedTuple, Protocol
 
 from xxhash import xxh3_64_intdigest
 
+from mrcore.kernels.distribute import Distributor
 from mrcore.kernels.merge import encode_record
 from mrcore.kernels.radix import SortBuffer, bytes_min
 from mrcore.kernels.table import CountTable
@@ -24,6 +26,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from typing_extensions import Buffer
+
+    from mrcore.engine.spec import Buckets
 
 TABLE_BYTES = 32 << 20  # a larger table loses more by cache misses than it gains by combining
 BUFFER_BYTES = 144 << 20  # holds a default split of distinct tokens; a larger buffer would only touch more fresh memory
@@ -37,6 +41,7 @@ WINDOW = 8 << 20  # bytes of text per call, which takes 10-30 ms
 FIRST_WINDOW = 1 << 20  # until it is known whether the table pays off
 FIRST_TOKENS = 1 << 16  # tokens after which it is known: it does not, if more than FIRST_RATIO are distinct
 FIRST_RATIO = 0.75
+AGAIN_RATIO = 0.99  # the same after a bypass. With so few repeats, the text has more keys than a table holds
 BYPASS_RATIO = 0.5  # distinct keys per token above which text bypasses the table
 BYPASS_BYTES, BYPASS_BYTES_MAX = 16 << 20, 256 << 20  # bytes that do so; doubled if the next full table is no better
 
@@ -57,6 +62,7 @@ class Scheme(NamedTuple):
     splitters: tuple[bytes, ...] | None
     memory: int
     sample_splitters_online: bool = False  # choose the splitters of the partitions from the first keys seen
+    buckets: Buckets | None = None  # distribute the keys to these, instead of sorting them
 
 
 class TokenTooLong(Exception):
@@ -97,15 +103,17 @@ class Combiner:
         self.splitters = () if scheme.sample_splitters_online else scheme.splitters
         self._buffer = self._make_buffer()
         self._chosen = not scheme.sample_splitters_online
-        self._looked = False
+        self._look_ratio: float | None = FIRST_RATIO  # None: the table is used until it is full
         self._bypass = 0  # bytes of text that are still to bypass the table
         self._bypass_next = BYPASS_BYTES
         self._run: Runs | None = None
         self._keeps_ranges, self._records = False, 0  # for so many records the ranges of the buffer were chosen
         self.tokens = self.spills = self.memory_peak = 0
 
-    def _make_buffer(self) -> SortBuffer:
+    def _make_buffer(self) -> SortBuffer | Distributor:
         scheme = self.scheme
+        if scheme.buckets is not None:
+            return Distributor(self._buffer_bytes, scheme.buckets, tokenizer=scheme.tokenizer, lower=scheme.lower)
         splitters = None if self.splitters is None else list(self.splitters)
         return SortBuffer(
             self._buffer_bytes, scheme.partitions, splitters, tokenizer=scheme.tokenizer, lower=scheme.lower
@@ -131,7 +139,7 @@ class Combiner:
     @property
     def window(self) -> int:
         """Bytes of text to feed at a time."""
-        return WINDOW if self._looked else FIRST_WINDOW
+        return WINDOW if self._look_ratio is None or self._bypass else FIRST_WINDOW
 
     @property
     def memory_bytes(self) -> int:
@@ -175,15 +183,15 @@ class Combiner:
         self._write_runs()
 
     def _look(self) -> None:
-        if not self._looked and self._table.tokens >= FIRST_TOKENS:
-            self._looked = True
-            if self._table.distinct > FIRST_RATIO * self._table.tokens:
+        if self._look_ratio is not None and self._table.tokens >= FIRST_TOKENS:
+            ratio, self._look_ratio = self._look_ratio, None
+            if self._table.distinct > ratio * self._table.tokens:
                 self._flush_table()
 
     def _flush_table(self) -> None:
         """Empties the full table, and decides whether the next text bypasses it."""
         if self._table.distinct > BYPASS_RATIO * self._table.tokens:
-            self._bypass = self._bypass_next
+            self._bypass, self._look_ratio = self._bypass_next, AGAIN_RATIO
             self._bypass_next = min(2 * self._bypass_next, BYPASS_BYTES_MAX)
         else:
             self._bypass_next = BYPASS_BYTES
@@ -193,7 +201,7 @@ class Combiner:
         self.tokens += self._table.tokens
         if not self._chosen:
             self._choose_splitters(last)
-        if self._buffer.empty and self._table.distinct:
+        if isinstance(self._buffer, SortBuffer) and self._buffer.empty and self._table.distinct:
             records = max(self._table.distinct, 0 if last else self._buffer_bytes // RECORD_BYTES)
             if not self._keeps_ranges or not self._records // 2 <= records <= 2 * self._records:
                 self._buffer.choose_ranges(self._table, records)
@@ -214,6 +222,8 @@ class Combiner:
                 self._spill()
             elif self._buffer.long_size:
                 end = min(self._table.align(data, at + 1), stop)  # the end of a line is behind its separator
+                if end == stop and not final:
+                    break
                 self._count_apart(data, at, end)
                 at = end
             else:
@@ -257,13 +267,16 @@ class Combiner:
         pairs = self._table.items()
         self._table = self._new_table(self._table_bytes)
         for key, count in pairs:
-            partition = partition_of(key, self.scheme.partitions, self.splitters)
-            self._run.segment(partition, [encode_record(key, count)], lambda: 1)
+            partition, block = partition_of(key, self.scheme.partitions, self.splitters), encode_record(key, count)
+            if isinstance(self._buffer, Distributor):
+                partition, block = self._buffer.block_of(key, block)
+            self._run.segment(partition, [block], lambda: 1)
         return end
 
     def _spill(self) -> None:
         self.spills += 1
-        self._buffer.choose_largest()
+        if isinstance(self._buffer, SortBuffer):
+            self._buffer.choose_largest()
         tokens, written = self._buffer.tokens, self._write_runs()
         if self._bypass and written < BYPASS_RATIO * tokens:  # fewer of the tokens were distinct than expected
             self._bypass, self._bypass_next = 0, BYPASS_BYTES

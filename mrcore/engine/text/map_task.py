@@ -1,4 +1,4 @@
-"""A native map task: counts or indexes the keys of some spans, and writes them as sorted runs of one run file.
+"""A native map task: counts or indexes the keys of some spans, and writes them as runs of one run file.
 
 :mod:`mrcore.engine.text.text_feed` decides which keys belong to a span, and feeds its text.
 """
@@ -36,14 +36,17 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     assert isinstance(target, ShuffleWrite)
     partitions = target.partitions if target.splitters is None else len(target.splitters) + 1
     memory = spec.memory - held_by_unpacking(source, spec.memory) - (0 if is_plain(source.keys) else EXPANDED_BYTES)
-    scheme = Scheme(*table_keys(source.keys), partitions, target.splitters, memory, target.sample_splitters_online)
+    scheme = Scheme(
+        *table_keys(source.keys), partitions, target.splitters, memory, target.sample_splitters_online, target.buckets
+    )
     postings = isinstance(spec.operator, IndexKeys)
     sink: Indexer | Combiner = env.take(Indexer, scheme) if postings else env.take(Combiner, scheme)
     feed = KeyFeed(source.keys, sink)
-    kind = "posting" if postings else "sum"
+    kind = "posting" if postings else "sum" if target.buckets is None else "unsorted sum"
     with RunWriter(
-        env.output, partitions, kind=kind, sync=spec.sync, disk=env.disk, samples=target.samples, seed=spec.task
-    ) as run:
+        env.output, partitions, kind=kind, sync=spec.sync, disk=env.disk, samples=target.samples, seed=spec.task,
+        compress=target.compress,
+    ) as run:  # fmt: skip
         sink.begin(run)
         bytes_in = _index(source, sink, feed, env) if isinstance(sink, Indexer) else _feed_all(source, feed, env)
         sink.finish()

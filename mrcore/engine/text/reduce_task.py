@@ -1,12 +1,14 @@
-"""A native reduce task: merges one partition of every run, combines the values of equal keys, and writes the result."""
+"""A native reduce task: sorts or merges one partition of every run, combines equal keys, and writes the result."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 
+from mrcore.engine.part_output import open_part
+from mrcore.engine.shuffle.bucket_sorting import BucketSorting
 from mrcore.engine.shuffle.reduce_input import open_merge
-from mrcore.engine.spec import CountKeys, IndexKeys, NumberOnly, PartWrite, TaskResult
-from mrcore.formats.text_encoder import TextPart
+from mrcore.engine.spec import CountKeys, IndexKeys, NumberOnly, PartWrite, RunSource, SortLines, TaskResult
 from mrcore.storage.documents import read_documents
 
 TYPE_CHECKING = False
@@ -31,16 +33,17 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     if isinstance(operator, IndexKeys):
         memory -= DOCUMENT_COPIES * os.path.getsize(env.file(operator.documents))
     kind = "posting" if isinstance(operator, IndexKeys) else "sum"
-    with open_merge(spec, env, memory, kind) as merging:
-        merge, chunks = _plan_chunks(spec, env, merging)
+    if isinstance(spec.source, RunSource) and spec.source.is_unsorted:
+        kind = "unsorted lines" if isinstance(operator, SortLines) else "unsorted sum"
+    with open_merge(spec, env, memory, kind) as merging, contextlib.ExitStack() as stack:
+        merge, chunks = _plan_chunks(spec, env, merging, stack)
         if isinstance(target, NumberOnly):
             for _ in chunks:  # the merge only counts its records
                 pass
             size, check = 0, ""
         else:
             assert isinstance(target, PartWrite)
-            # The disk budget counts intermediate files, not the result of the job.
-            with TextPart(env.output, target.text, sync=spec.sync, disk=None if target.is_result else env.disk) as part:
+            with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
                 for chunk in chunks:
                     part.write(chunk)
                     env.progress(0)
@@ -53,24 +56,29 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     )  # fmt: skip
 
 
-def _plan_chunks(spec: TaskSpec, env: TaskEnv, merging: Merging) -> tuple[Merge, Iterable[bytes | memoryview]]:
-    """Returns the last merge, and an iterable that yields its output while it merges."""
+def _plan_chunks(
+    spec: TaskSpec, env: TaskEnv, merging: Merging, stack: contextlib.ExitStack
+) -> tuple[Merge | BucketSorting, Iterable[bytes | memoryview]]:
+    """Returns the sorted records, and an iterable that yields the task's output while it consumes them."""
     operator, target = spec.operator, spec.target
     if isinstance(operator, IndexKeys):
         from mrcore.kernels.postings import PostingsText
 
-        merge = merging.final("records", None)
+        postings = merging.final("records", None)
         text = PostingsText(read_documents(env.file(operator.documents)), operator.counts, merging.limits.out_bytes)
-        return merge, text.lines(merge)
-    assert isinstance(operator, CountKeys)
-    if isinstance(target, PartWrite) and target.top:
-        merge = merging.final("lines", operator.least, TOP_BUFFER)
-        return merge, _top_lines(merge, target.top)
-    merge = merging.final(target.form if isinstance(target, PartWrite) else "nothing", operator.least)
-    return merge, merge
+        return postings, text.lines(postings)
+    emit, top = (target.form, target.top) if isinstance(target, PartWrite) else ("nothing", None)
+    least, out_bytes = operator.least if isinstance(operator, CountKeys) else 0, TOP_BUFFER if top else None
+    merge: Merge | BucketSorting
+    if merging.kind.startswith("unsorted"):
+        order = operator.order if isinstance(operator, SortLines) else None
+        merge = stack.enter_context(contextlib.closing(BucketSorting(merging, emit, least, out_bytes, order)))
+    else:
+        merge = merging.final(emit, least, out_bytes)
+    return merge, _top_lines(merge, top) if top else merge
 
 
-def _top_lines(merge: Merge, top: int) -> Iterator[bytes]:
+def _top_lines(merge: Merge | BucketSorting, top: int) -> Iterator[bytes]:
     """Yields the lines of the ``top`` largest counts, largest first, and equal counts in ascending order of their keys.
 
     Once ``top`` lines are known, the merge drops whatever cannot be among them: keys arrive in ascending order, so a

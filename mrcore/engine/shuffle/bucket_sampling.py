@@ -1,0 +1,201 @@
+"""Chooses the buckets of a distribution shuffle from a sample of the input.
+
+The splitters follow from the input and the number of parts alone. So the boundaries of ordered part files do not depend
+on workers or memory, and a resumed job finds the splitters of its first run. Whatever changes the sample must raise
+``TEXT_REVISION`` in :mod:`mrcore.runtime.identity`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+from bisect import bisect_left
+from typing import NamedTuple
+
+from mrcore.config import KIB, MIB
+from mrcore.engine.shuffle.sampling import KeyCollector
+from mrcore.engine.spec import Buckets
+from mrcore.engine.text.combiner import TokenTooLong
+from mrcore.engine.text.keys import KeyFeed
+from mrcore.errors import InputError
+from mrcore.formats.compressed import HEAD_BYTES, large_window, packing_of
+from mrcore.formats.decompression import open_text
+from mrcore.formats.inputs import LOOK_BYTES
+from mrcore.storage.files import reading
+from mrcore.storage.mapped import open_input
+from mrcore.storage.remote_files import read_at
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.engine.spec import KeyExtraction
+    from mrcore.formats.inputs import Input
+    from mrcore.formats.line_order import LineOrder
+
+BUCKET_BYTES = 256 * KIB  # of input for each bucket, which is then sorted inside the L2 cache
+BUCKETS_MAX = 4096  # a map task appends to all of them at once
+OVERSAMPLING = 4  # sampled keys for each bucket
+PLACES_MIN, PLACES_MAX, PLACE_EVERY = 24, 512, 2 * MIB  # each place is a seek
+TOKEN_BYTES = 12  # about, with its separator
+LINE_WINDOW = 2 * KIB  # read at a place first; quadrupled while it has no start of a line
+WINDOWS_BYTES = 32 * MIB  # limits all windows together
+KEY_MAX = 4 * KIB
+SPLITTERS_BYTES = 512 * KIB  # of all splitters, which the spec of each map task holds
+RUN_BYTES, RUNS_AIM = 16 * MIB, 256
+
+
+class Layout(NamedTuple):
+    """The partitions of a shuffle: ``parts`` by hash or by key range, each divided among ``tasks`` by key range."""
+
+    parts: int
+    by_hash: bool
+    tasks: int
+
+
+class _Place(NamedTuple):
+    """A position in the text of an input."""
+
+    document: int
+    offset: int
+    size: int  # of the file, as far as the job reads it: one that grows has more
+    text: int | bytes  # a descriptor of the file, or the first bytes of a compressed one
+
+    def read(self, most: int) -> bytes:
+        """Returns up to so many bytes from here on."""
+        if isinstance(self.text, bytes):
+            return self.text[self.offset : self.offset + most]
+        return read_at(self.text, min(most, self.size - self.offset), self.offset)
+
+
+Sampled = tuple[bytes, int, int]  # key, document, offset
+
+
+def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layout) -> Buckets:
+    """Returns buckets with about equally many distinct keys."""
+    total, wanted, places = _sizes(inputs, layout)
+    sink, size = KeyCollector(keys), max(256, OVERSAMPLING * TOKEN_BYTES * wanted // max(1, places))
+    feed = KeyFeed(keys, sink)
+    for place in _places(inputs, places, size):
+        text = place.read(size)
+        with contextlib.suppress(TokenTooLong):
+            feed.feed(text, 0, len(text), True)  # keys that are cut still serve as splitters
+    sample = [(key[:KEY_MAX], 0, 0) for key in sorted(sink.seen)]
+    return _buckets(sample, range(1, len(sample) + 1), min(wanted, len(sample) // OVERSAMPLING), layout, total)
+
+
+def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout) -> Buckets:
+    """Returns buckets with about equally many bytes. Equal keys may span buckets, unless only one of them is kept."""
+    from mrcore.kernels.line_key import LineKeys
+
+    total, wanted, places = _sizes(inputs, layout)
+    key_of, each = LineKeys(order).full_key, -(-OVERSAMPLING * wanted // max(1, places))
+    weighted: list[tuple[Sampled, float]] = []
+    for place in _places(inputs, places, max(LINE_WINDOW, 128 * each)):
+        lines = _lines_at(place, order, each, WINDOWS_BYTES // places)
+        for offset, line in lines:
+            position = (0, 0) if order.unique else (place.document, offset)
+            weighted.append(((key_of(line)[:KEY_MAX], *position), 1 / len(lines)))
+    weighted.sort()
+    ranks = list(itertools.accumulate([weight for _, weight in weighted]))
+    return _buckets([key for key, _ in weighted], ranks, min(wanted, len(weighted)), layout, total)
+
+
+def _sizes(inputs: Sequence[Input], layout: Layout) -> tuple[int, int, int]:
+    """Returns the bytes of the input, how many key ranges they call for, and at how many places to sample them."""
+    total = sum(source.bytes for source in inputs)
+    wanted = min(BUCKETS_MAX, total // BUCKET_BYTES)
+    wanted = wanted // layout.parts if layout.by_hash else max(wanted, layout.parts)
+    places = min(PLACES_MAX, max(PLACES_MIN, total // PLACE_EVERY, 0 if layout.by_hash else 8 * layout.parts))
+    return total, wanted, places if wanted > 1 and total else 0
+
+
+def _places(inputs: Sequence[Input], count: int, size: int) -> Iterator[_Place]:
+    """Yields evenly spaced places. Those of a compressed file are moved to its beginning, ``size`` bytes apart."""
+    step, before = -(-sum(source.bytes for source in inputs) // max(1, count)), 0
+    for document, source in enumerate(inputs if count else ()):
+        offsets, before = range(-before % step, source.bytes, step), before + source.bytes
+        if not offsets or source.is_stream:
+            continue
+        with open_input(source.path) as fd, reading(source.path):
+            head = _unpacked_head(source, fd, (len(offsets) + 1) * size)
+            for at in offsets if head is None else range(0, len(head), size)[: len(offsets)]:
+                yield _Place(document, at, source.bytes, fd if head is None else head)
+
+
+def _unpacked_head(source: Input, fd: int, size: int) -> bytes | None:
+    """Returns the first bytes of a compressed or recoded text; None for a plain file. Tasks report what is damaged."""
+    try:
+        if not source.packing and not source.raw and source.bytes < LOOK_BYTES:  # the planner has not looked at it
+            source = source._replace(packing=packing_of(source.path, read_at(fd, HEAD_BYTES, 0)))
+        if not source.packing:
+            return None
+        if large_window(source.packing):  # only a task checks that there is memory for it
+            return b""
+        head, filled = memoryview(bytearray(size)), 0
+        with open_text(source, "") as read:
+            while filled < size and (count := read(head[filled:])):
+                filled += count
+    except InputError:
+        return b""
+    return bytes(head[:filled])
+
+
+def _lines_at(place: _Place, order: LineOrder, most: int, window_max: int) -> list[tuple[int, bytes]]:
+    """Returns offset and text of up to ``most`` lines from a place on. Only the first may be cut."""
+    if size := order.record_size:
+        skip = -place.offset % size
+        text = place.read(skip + size * max(1, min(most, window_max // size))) if size <= window_max else b""
+        return [(place.offset + at, text[at : at + size]) for at in range(skip, len(text) - size + 1, size)]
+    terminator, window = bytes([order.terminator]), max(LINE_WINDOW, 128 * most)
+    while True:
+        text = place.read(window)
+        start = text.find(terminator) + 1 if place.offset else 0
+        is_found = (start > 0 or not place.offset) and (terminator in text[start:] or len(text) - start >= KEY_MAX)
+        if is_found or len(text) < window or 4 * window > window_max:
+            break
+        window *= 4
+    if (place.offset and not start) or start == len(text):
+        return []
+    lines = text[start:].split(terminator, most)
+    lines = lines[:-1] or lines
+    offsets = itertools.accumulate([len(line) + 1 for line in lines[:-1]], initial=place.offset + start)
+    return list(zip(offsets, lines, strict=True))
+
+
+def _buckets(sample: Sequence[Sampled], ranks: Sequence[float], wanted: int, layout: Layout, total: int) -> Buckets:
+    """Returns buckets whose splitters are quantiles of a sorted sample.
+
+    Args:
+        ranks: the weight of each key and those before it.
+        wanted: about how many key ranges.
+    """
+    parts = 1 if layout.by_hash else layout.parts
+    each = max(1, wanted // parts)  # ranges of a part
+    while True:
+        count = parts * each
+        places = [bisect_left(ranks, ranks[-1] * at / count) for at in range(1, count)] if sample else []
+        splitters = [_splitter(sample, min(at + 1, len(sample) - 1)) for at in places] or [(b"", 0, 0)] * (count - 1)
+        if each == 1 or sum([len(key) for key, _, _ in splitters]) <= SPLITTERS_BYTES:
+            break
+        each //= 2
+    tasks = min(layout.tasks, each)
+    positions = tuple([(document, offset) for _, document, offset in splitters])
+    return Buckets(
+        layout.parts if layout.by_hash else 1,
+        tuple([key for key, _, _ in splitters]),
+        positions if any(map(any, positions)) else (),
+        tuple([at // tasks * each + at % tasks * each // tasks for at in range(1, parts * tasks)]),
+        max(RUN_BYTES, total // RUNS_AIM),
+    )
+
+
+def _splitter(sample: Sequence[Sampled], at: int) -> Sampled:
+    """Returns a short splitter that is greater than the key before ``sample[at]``, and not greater than that."""
+    key, before = sample[at][0], sample[at - 1][0] if at else b""
+    if key == before:
+        return sample[at]
+    if len(key) <= 2 * TOKEN_BYTES or key[:8] != before[:8]:
+        return key[: 2 * TOKEN_BYTES], 0, 0
+    return key[: len(os.path.commonprefix([before, key])) + 1], 0, 0  # noqa: RUF071 - these are not paths

@@ -1,0 +1,117 @@
+"""The map task of a sort of lines: distributes the lines of its spans to buckets, by their keys."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking
+from mrcore.engine.spec import ShuffleWrite, SortLines, TaskResult, TextSource
+from mrcore.engine.text.combiner import GIANT_SHARE, WINDOW, TokenTooLong
+from mrcore.formats.inputs import partial_record
+from mrcore.kernels.distribute import Distributor
+from mrcore.kernels.line_key import LineKeys
+from mrcore.storage.runfile import RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing_extensions import Buffer
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import Buckets, Span, TaskSpec
+    from mrcore.formats.line_order import LineOrder
+
+MEMORY_MAX = GIANT_SHARE << 31  # offsets in a bucket have 32 bits, so more memory allows no longer lines
+
+
+class LineFeed:
+    """Takes text as :class:`mrcore.engine.text.keys.KeyFeed` does, and writes its lines into a run file.
+
+    Args:
+        scheme: the order, the buckets, and the bytes that it may hold. The next task with the same reuses the memory.
+
+    Attributes:
+        sizes: bytes of the lines in each partition, with their terminators.
+    """
+
+    unit, window, skipped = "line", WINDOW, 0
+
+    def __init__(self, scheme: tuple[LineOrder, Buckets, int]) -> None:
+        self.scheme = scheme
+        order, buckets, memory = scheme
+        keys = LineKeys(order)
+        self.memory = min(memory, MEMORY_MAX)
+        self.key_share = (GIANT_SHARE + 1) * (1 + -(-keys.bound(1 << 20) // (1 << 20)))
+        self._record_size = order.record_size
+        self._buckets = Distributor(memory // 2, buckets, lines=keys, line_max=self.memory // GIANT_SHARE)
+        self._span: Span
+        self._run: RunWriter
+        self._base = self.lines = self.spills = self.memory_peak = 0
+        self.sizes: list[int] = []
+
+    @property
+    def sink(self) -> LineFeed:
+        """Has the limits of a sink: ``window``, ``memory`` and ``key_share``."""
+        return self
+
+    def distribute(self, source: TextSource, run: RunWriter, env: TaskEnv) -> int:
+        """Writes the lines of all spans; returns the bytes that these have."""
+        self._run, self.sizes = run, [0] * run.partitions
+        self.lines = self.spills = bytes_in = 0
+        for span in source.spans:
+            if (size := self._record_size) and not span.packing and not span.is_stream:
+                span = replace(span, start=span.start + -span.start % size, stop=span.stop + -span.stop % size)
+            self._span = span
+            self.locate(0)
+            bytes_in += feed_text(self, span, source, env, copied=False)  # type: ignore[arg-type]  # it acts as one
+        self._write()
+        return bytes_in
+
+    def locate(self, base: int) -> None:
+        """Says at which offset of its input the next data begins."""
+        self._base = base
+        self._buckets.locate(max(0, self._span.document), base)
+
+    def align(self, data: Buffer, start: int) -> int:
+        """Returns the first offset from ``start`` on at which a line begins. Spans of records are aligned already."""
+        return start if self._record_size else self._buckets.align(data, start)
+
+    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+        """Takes the lines that end in ``data[start:stop]``, and returns the offset to continue from."""
+        buckets = self._buckets
+        start = buckets.feed(data, start, stop, final)
+        while buckets.full:
+            self.spills += 1
+            self._write()
+            start = buckets.feed(data, start, stop, final)
+        if buckets.long_size:
+            raise TokenTooLong(start, self._record_size or min(stop, buckets.align(data, start + 1)) - start - 1)
+        if final and start < stop:
+            raise partial_record(self._span.path, self._base + stop, self._record_size)
+        return start
+
+    def _write(self) -> None:
+        buckets = self._buckets
+        for partition in range(buckets.partitions):
+            self._run.segment(partition, buckets.blocks(partition), lambda: buckets.records)
+            self.sizes[partition] += buckets.text_bytes
+        self.lines += buckets.tokens
+        self.memory_peak = max(self.memory_peak, buckets.memory_bytes)
+        buckets.clear()
+
+
+def run_sort_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a map task of a sort; see :func:`mrcore.engine.task.run_task`."""
+    source, operator, target = spec.source, spec.operator, spec.target
+    assert isinstance(source, TextSource) and isinstance(operator, SortLines) and isinstance(target, ShuffleWrite)
+    assert target.buckets is not None
+    feed = env.take(LineFeed, (operator.order, target.buckets, spec.memory - held_by_unpacking(source, spec.memory)))
+    with RunWriter(
+        env.output, target.partitions, kind="unsorted lines", sync=spec.sync, disk=env.disk, compress=target.compress
+    ) as run:
+        bytes_in = feed.distribute(source, run, env)
+    result = TaskResult(
+        spec.task, env.output, bytes_in, run.size, feed.lines, run.records, run.check, feed.lines, feed.spills,
+        memory=feed.memory_peak, sizes=tuple(feed.sizes),
+    )  # fmt: skip
+    env.give(feed)
+    return result
