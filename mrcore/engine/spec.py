@@ -247,6 +247,10 @@ class SortLines(msgspec.Struct, frozen=True, array_like=True, tag="sort"):
     order: LineOrder
 
 
+class MergeLines(msgspec.Struct, frozen=True, array_like=True, tag="merge"):
+    """Merges the keyed lines of several reduce tasks into text."""
+
+
 class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
     """Copies the bytes of the spans, one after the other, to the target.
 
@@ -337,6 +341,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
             list of them (:mod:`mrcore.storage.part_list`). The rows come sorted by these columns.
         text: what happens to the text on its way into the file; None: nothing.
         into: the text goes there, and the task leaves no file (:func:`mrcore.engine.part_output.open_part`).
+        samples: of keyed lines, as for :class:`ShuffleWrite`.
     """
 
     form: str = "lines"
@@ -348,6 +353,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     folders: tuple[str, ...] = ()
     text: TextOptions | None = None
     into: FileRange | None = None
+    samples: int = 0
 
 
 class SketchWrite(msgspec.Struct, frozen=True, array_like=True, tag="sketch"):
@@ -359,7 +365,9 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 
 
 Source = TextSource | ElementSource | RowSource | RunSource
-Operator = CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | CallFunctions | CopyText
+Operator = (
+    CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | CallFunctions | CopyText | MergeLines
+)
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 
 

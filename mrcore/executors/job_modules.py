@@ -14,7 +14,9 @@ PYARROW = "pyarrow"
 EVERY_JOB = ("executors.attempt_runner", "executors.worker_client")
 ROWS = ("engine.rows.group_tasks", "engine.scan.row_reader", "engine.aggregates.registry", "storage.run_index")
 COLUMNAR = (PYARROW, *ROWS, "engine.scan.parquet_rows")
-FUNCTIONS = ("engine.python.python_map", "engine.python.python_reduce", "storage.run_index")
+FUNCTIONS = (
+    "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
+)  # fmt: skip
 
 
 def modules_of(graph: StageGraph, *, has_user_code: bool) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.kernels.merge import encode_record, key_at
 
 KEY_BYTES_MAX = 256  # longer keys are truncated, in indexes and samples alike
+ENTRIES_MAX = 2048  # of an index, which a reader holds: a longer segment has entries for only some of its blocks
 STRIDE_BYTES_MIN = 4 << 10
 
 
@@ -30,11 +31,16 @@ class RunIndexer:
         self._stride, self._seen = STRIDE_BYTES_MIN, 0
         self._samples: list[tuple[int, int, bytes]] = []  # position among all bytes of records, segment, key
         self._partitions: list[int] = []  # of each finished segment
-        self._index = bytearray()
+        self._entries: list[bytes] = []
+        self._blocks, self._blocks_per_entry = 0, 1
 
     def add(self, block: memoryview | bytes, offset: int) -> None:
         """Takes the next block of a segment, and its offset in the segment."""
-        self._index += encode_record(key_at(block, 0, KEY_BYTES_MAX), offset)
+        if self._blocks == ENTRIES_MAX * self._blocks_per_entry:
+            self._entries, self._blocks_per_entry = self._entries[::2], 2 * self._blocks_per_entry
+        if self._blocks % self._blocks_per_entry == 0:
+            self._entries.append(encode_record(key_at(block, 0, KEY_BYTES_MAX), offset))
+        self._blocks += 1
         end = self._seen + len(block)
         while end > self._stride * self._samples_max:
             self._stride *= 2
@@ -46,7 +52,8 @@ class RunIndexer:
     def end(self, partition: int) -> bytes:
         """Ends a segment, and returns the records of its index."""
         self._partitions.append(partition)
-        index, self._index = bytes(self._index), bytearray()
+        index = b"".join(self._entries)
+        self._entries, self._blocks, self._blocks_per_entry = [], 0, 1
         return index
 
     @property

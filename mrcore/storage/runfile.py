@@ -16,8 +16,8 @@ Grammar, all integers little-endian::
                 stored is LZ4-compressed when stored_size < raw_size, else as it is;
                 check is XXH3-64 of the two sizes and of stored
     index    := block size:u64
-                the block is not compressed, and has size bytes. It has a record of kind 0 for each block of the
-                segment: the first key, truncated to 256 bytes, and the offset of the block in the segment
+                the block is not compressed, and has size bytes. Its records of kind 0 describe the first block of the
+                segment and some or all later ones: the first key, truncated to 256 bytes, and the offset in the segment
     footer   := segment*, by partition, those of one partition in the order of their runs
     segment  := partition:u64 offset:u64 size:u64 records:u64 raw_bytes:u64 block_max:u64 check:u64
                 its blocks, then its index, fill [offset, offset + size); block_max is the
@@ -79,11 +79,11 @@ _WRITE_BUFFER = 128 << 10
 
 
 class Extent(NamedTuple):
-    """Consecutive blocks of a segment: bytes ``[start, stop)`` of the file."""
+    """Consecutive blocks of a segment: bytes ``[start, stop)`` of the file. The last index entry is at ``last``."""
 
     start: int
+    last: int
     stop: int
-    blocks: int
 
 
 class RunWriter:
@@ -370,7 +370,7 @@ class RunReader:
     def find_blocks(self, segment: Segment, start: bytes, stop: bytes | None) -> Extent | None:
         """Returns the blocks of an indexed segment that may have keys in ``[start, stop)``; None if none can.
 
-        Only the first of them may have smaller keys, and only the last one larger keys.
+        Only those from ``last`` on may have larger keys.
 
         Args:
             start, stop: no longer than the keys of an index; None: there is no upper bound.
@@ -387,11 +387,9 @@ class RunReader:
         behind = len(index) if stop is None else bisect_left(index, (stop,))
         if behind <= first:
             return None
-        found = Extent(
-            segment.offset + index[first][1], segment.offset + index[behind][1] if behind < len(index) else end,
-            behind - first,
-        )  # fmt: skip
-        if not segment.offset <= found.start < found.stop <= end:
+        offsets = [segment.offset + index[at][1] if at < len(index) else end for at in (first, behind - 1, behind)]
+        found = Extent(*offsets)
+        if not segment.offset <= found.start <= found.last < found.stop <= end:
             raise self.corrupt(end, "an index points outside its segment")
         return found
 
@@ -405,12 +403,12 @@ class RunReader:
             raise self.corrupt(end - CHECK.size, "an index does not fit into its segment")
         return end - CHECK.size - size
 
-    def blocks(self, segment: Segment, extent: Extent | None = None) -> Iterator[bytes | memoryview]:
-        """Yields the blocks of a segment, or of an extent in it, checked and decompressed.
+    def blocks(self, segment: Segment, between: tuple[int, int] | None = None) -> Iterator[bytes | memoryview]:
+        """Yields the blocks of a segment, or those between two offsets of an extent, checked and decompressed.
 
         It holds none while it reads the next.
         """
-        at, end = (segment.offset, self._blocks_end(segment)) if extent is None else extent[:2]
+        at, end = between or (segment.offset, self._blocks_end(segment))
         left, largest = segment.raw_bytes, 0
         head = self._read(at, min(_BLOCK_HEAD, end - at))
         while at < end:
@@ -428,7 +426,7 @@ class RunReader:
             del data
             yield block
             del block
-        if extent is None and (left or largest != segment.block_max):
+        if between is None and (left or largest != segment.block_max):
             raise self.corrupt(end, "the segment's sizes do not match its blocks")
 
     def block_sizes(self, segment: Segment) -> Iterator[tuple[int, int, int]]:

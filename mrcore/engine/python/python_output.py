@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.rows.folder_parts import FolderParts
     from mrcore.engine.rows.parquet_part import ParquetPart
+    from mrcore.engine.spec import KeySample
     from mrcore.formats.row_form import TableForm
     from mrcore.formats.text_options import TextOptions
     from mrcore.kernels.columns import Columns, LineWriter
@@ -42,12 +43,13 @@ class PythonOutput:
         table: the file is Parquet or Arrow; the elements are lines of CSV.
         in_folders: there is a file for each call of :meth:`end_folder`.
         text: what happens to lines on their way into the file.
+        samples, seed: of a run file; see :class:`mrcore.storage.runfile.RunWriter`.
     """
 
     def __init__(
         self, path: bytes, *, columns: int, keyed: bool, sync: bool, disk: DiskBudget | None, limit: int | None = None,
         types: tuple[str | None, ...] = (), head: bytes = b"", table: TableForm | None = None,
-        in_folders: bool = False, text: TextOptions | None = None,
+        in_folders: bool = False, text: TextOptions | None = None, samples: int = 0, seed: int = 0,
     ) -> None:  # fmt: skip
         self._keyed, self._head, self._is_text = keyed, b"" if in_folders else head, not keyed and table is None
         self._file: PartWriter | RunWriter | ParquetPart | FolderParts
@@ -57,7 +59,7 @@ class PythonOutput:
 
             self._file = self._folders = FolderParts(path, head=head, table=table, text=text, sync=sync)
         elif keyed:
-            self._file = RunWriter(path, 1, kind="values", sync=sync, disk=disk)
+            self._file = RunWriter(path, 1, kind="values", sync=sync, disk=disk, samples=samples, seed=seed)
         elif table is not None:
             from mrcore.engine.rows.parquet_part import ParquetPart
 
@@ -116,6 +118,11 @@ class PythonOutput:
     def check(self) -> str:
         """XXH3-64 of the file, as 16 hexadecimal digits."""
         return self._file.check
+
+    @property
+    def samples(self) -> tuple[KeySample, ...] | None:
+        """Of the keys in a run file, if any were requested."""
+        return self._file.samples if isinstance(self._file, RunWriter) else None
 
     def __enter__(self) -> PythonOutput:
         self._file.__enter__()

@@ -89,15 +89,15 @@ def _blocks_of(reader: RunReader, run: RunSegment) -> Iterator[bytes | memoryvie
     if run.keys is None or run.extent is None:
         yield from reader.blocks(run.segment)
         return
-    number = 0
-    for block in reader.blocks(run.segment, run.extent):
-        number += 1  # noqa: SIM113 - enumerate() would hold a block while the next is read
-        if number == 1:
-            block = memoryview(block)[find_key(block, run.keys.start) :]
-        if number == run.extent.blocks and run.keys.stop is not None:
-            block = memoryview(block)[: find_key(block, run.keys.stop)]
-        yield block
-        del block
+    (start, last, stop), keys = run.extent, run.keys
+    has_begun = False
+    for between, bound in ((start, last), None), ((last, stop), keys.stop):
+        for block in reader.blocks(run.segment, between):
+            if not has_begun:
+                block = memoryview(block)[find_key(block, keys.start) :]
+                has_begun = len(block) > 0
+            yield block if bound is None else memoryview(block)[: find_key(block, bound)]
+            del block
 
 
 def merge_memory(runs: list[RunSegment], limits: Limits, kind: str = "sum") -> int:

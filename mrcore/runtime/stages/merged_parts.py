@@ -1,14 +1,24 @@
-"""Merges the parts of a shuffle into one whole, in the order of their keys, in this process and block by block."""
+"""Merges the parts of a shuffle into one whole, in the order of their keys.
+
+Tasks merge a large text, each a range of keys. This process merges the rest, block by block: small results, elements,
+and the results of clusters and of resumable jobs.
+"""
 
 from __future__ import annotations
 
+import os
 from typing import Any
+
+from msgspec.structs import replace
 
 from mrcore import config
 from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
+from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
 from mrcore.engine.udf.pickling import loads
+from mrcore.executors.base import Step
 from mrcore.kernels.output import elements_of, first_elements, lines_of
 from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import RunReader, RunWriter
 
@@ -19,11 +29,55 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.engine.spec import TaskResult
+    from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.storage.budget import DiskBudget
     from mrcore.storage.workdir import WorkDir
 
 OPEN_RUNS = 256  # most files that the last merge opens
 SLICE_BYTES = 32 * config.MIB  # about as much as a task of the next stage reads
+
+
+def sampled_for_merge(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> Sequence[TaskSpec]:
+    """Returns the specs of a stage's reduce tasks, which sample their keys if :func:`merge_in_tasks` may follow."""
+    target, slots = specs[0].target, steps.sizing.slots
+    if not isinstance(target, PartWrite) or target.form != "keyed lines" or slots < 2:
+        return specs
+    from mrcore.plan.physical.task_bounds import has_visible_parts
+
+    # On a cluster, every machine would fetch all lines. A resumed job would need the ranges of its first run.
+    if steps.options.cluster is not None or steps.execution.is_resumable or has_visible_parts(steps.graph, index):
+        return specs
+    target = replace(target, samples=samples_for(slots, len(specs)))
+    return [replace(spec, target=target) for spec in specs]
+
+
+def merge_in_tasks(steps: StageSteps, index: int, parts: Sequence[TaskResult]) -> list[TaskResult] | None:
+    """Returns the keyed lines of all parts as consecutive pieces of text; None: :class:`PartMerger` has to merge them.
+
+    Raises:
+        UserCodeError: the parts have lines of different types.
+    """
+    samples = [sample for part in parts for sample in part.samples or ()]
+    if not samples or len(ranges := choose_ranges(samples, 1, steps.sizing.slots, ALL_COLUMNS)) < 2:
+        return None
+    from mrcore.engine.python.column_types import differ, merged_types
+
+    types = merged_types([part.types for part in parts])
+    if any(differ(part.types, types) for part in parts):
+        return None
+    names = tuple([os.path.basename(part.output) for part in parts])
+    specs = [
+        TaskSpec(task, RunSource(names=names, keys=keys), (MergeLines(),), PartWrite(), steps.grant.memory, sync=False)
+        for task, keys in enumerate(ranges)
+    ]
+    steps.executor.grow(min(steps.sizing.workers, len(specs)))
+    pieces, _ = steps.run(index, Step("merge", specs))
+    steps.executor.remove([part.output for part in parts])
+    records = sum(part.records_out for part in parts)  # only the sum is known, and needed
+    return [
+        replace(piece, records_out=0 if piece.task else records, types=types, payload=piece.bytes_out)
+        for piece in pieces
+    ]
 
 
 class PartMerger:

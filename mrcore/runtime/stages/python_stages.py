@@ -8,7 +8,7 @@ from mrcore.plan.physical.map_joins import table_bytes
 from mrcore.plan.physical.stages import Earlier, Runs, Stored
 from mrcore.runtime.stages.first_parts import first_parts
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file
-from mrcore.runtime.stages.merged_parts import PartMerger
+from mrcore.runtime.stages.merged_parts import PartMerger, merge_in_tasks, sampled_for_merge
 from mrcore.runtime.stages.python_tasks import PythonTasks
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 from mrcore.runtime.stages.typed_delivery import TypedDelivery
@@ -59,6 +59,8 @@ class PythonStages:
                 steps.leave_runs(index, parts)
                 return len(parts)
             by_key = partitions > 1 and stage.ordered  # a single part is in order already
+            if by_key and (pieces := merge_in_tasks(steps, index, parts)) is not None:
+                parts, by_key = pieces, False
         work, disk = steps.execution.work, steps.execution.disk
         merger = PartMerger(work, disk, steps.sizing.share)
         if (delivery := steps.deliveries.get(index)) is not None:
@@ -70,7 +72,7 @@ class PythonStages:
     def _shuffle_and_reduce(self, index: int, partitions: int, *, reads_input: bool) -> list[TaskResult]:
         """Runs both halves of a stage; returns its parts."""
         steps, tasks = self._steps, self.tasks
-        template = with_samples(steps, tasks.reduce_specs(index, partitions))
+        template = sampled_for_merge(steps, index, with_samples(steps, tasks.reduce_specs(index, partitions)))
 
         def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:  # all keys have the type of the first
             return tasks.with_key_type(index, template, maps) if tasks.has_key_type(index, maps) else None

@@ -94,9 +94,14 @@ def with_samples(steps: StageSteps, specs: Sequence[TaskSpec]) -> list[TaskSpec]
     return _sampled(specs, _tasks_wanted(steps, _job_bytes(steps)))
 
 
-def _sampled(specs: Sequence[TaskSpec], tasks: int) -> list[TaskSpec]:
+def samples_for(ranges: int, files: int) -> int:
+    """Returns how many keys to sample in each of some run files that may be divided into ranges."""
     # The error of a splitter grows with the square root of the number of files. This keeps it near 4 % of a range.
-    samples = min(SAMPLES_MAX, max(SAMPLES_MIN, 8 * tasks // math.isqrt(len(specs) or 1)))
+    return min(SAMPLES_MAX, max(SAMPLES_MIN, 8 * ranges // math.isqrt(files or 1)))
+
+
+def _sampled(specs: Sequence[TaskSpec], tasks: int) -> list[TaskSpec]:
+    samples = samples_for(tasks, len(specs))
     return [
         replace(spec, target=replace(spec.target, samples=samples))
         if isinstance(spec.target, ShuffleWrite) and spec.target.partitions < tasks else spec
