@@ -40,10 +40,12 @@ def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         for number, span in enumerate(spec.spans):
             path, start = _checked_path(span, env), span.start
             if operator.types and operator.types[number] != types:
-                from mrcore.engine.python.column_types import differ, merged_types, retype
+                from mrcore.engine.python.column_types import Retyped, differ, merged_types
 
                 if differ(operator.types[number], types):
-                    types = retype(path, operator.types[number], types, write)
+                    for text in (retyped := Retyped(path, operator.types[number], types)):
+                        write(text)
+                    types = retyped.types
                     continue
                 types = merged_types([types, operator.types[number]])
             if encoder is None and isinstance(part, RangeWriter):

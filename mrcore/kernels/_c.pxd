@@ -988,6 +988,7 @@ cdef extern from "sys/resource.h" nogil:
 
 cdef extern from "fcntl.h" nogil:
     const unsigned int SYNC_FILE_RANGE_WRITE
+    int fallocate(int fd, int mode, int64_t offset, int64_t size)
     int sync_file_range(int fd, int64_t offset, int64_t size, unsigned int flags)
 
 cdef extern from "sys/prctl.h" nogil:

@@ -7,9 +7,6 @@ from libc.errno cimport errno as last_error
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport int64_t, uint8_t
 
-cdef extern from "<fcntl.h>" nogil:
-    int fallocate(int fd, int mode, int64_t offset, int64_t size)
-
 cdef enum:
     WAIT_BEFORE = 1  # SYNC_FILE_RANGE_WAIT_BEFORE of linux/fs.h
 
@@ -152,7 +149,7 @@ def allocate(int fd, long long start, long long size):
     """
     cdef int code = 0
     with nogil:
-        if fallocate(fd, 0, start, size):
+        if _c.fallocate(fd, 0, start, size):
             code = last_error
     if code in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
         raise OSError(code, os.strerror(code))

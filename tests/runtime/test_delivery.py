@@ -8,18 +8,13 @@ from each import each
 from native_verbs import MemorySink
 
 import mrcore as mr
-from mrcore.engine.spec import TaskResult
+from mrcore.engine.python.column_types import merged_types
 from mrcore.plan.nodes import Size, Write
 from mrcore.plan.options import Options
 from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.driver import run_graph
-from mrcore.runtime.stages.typed_delivery import agreed_types
 
 HERE = mr.Inline()
-
-
-def parts(*types):
-    return [TaskResult(number, b"", 0, 0, 0, 0, "", types=each) for number, each in enumerate(types)]
 
 
 @each(("found", "agreed"), [
@@ -28,12 +23,12 @@ def parts(*types):
     ([("str line",), (None,), ("str line",)], ("str line",)),
 ])  # fmt: skip
 def test_columns_have_the_types_of_the_first_part_that_has_any(found, agreed):
-    assert agreed_types(parts(*found)) == agreed
+    assert merged_types(found) == agreed
 
 
 def test_text_of_two_types_is_refused():
     with pytest.raises(mr.UserCodeError, match="mixed str and bytes elements"):
-        agreed_types(parts(("str line",), ("bytes line",)))
+        merged_types([("str line",), ("bytes line",)])
 
 
 MIXED = [(0, 1), (1, "x"), (2, 2.5), (3, b"y\t"), (4, None), (5, "z"), (6, {7}), (7, 1.0)]

@@ -21,7 +21,7 @@ from mrcore.storage.files import reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Iterator, Sequence
 
 _BATCH_BYTES = 100_000
 
@@ -53,17 +53,28 @@ def differ(found: Types, wanted: Types) -> bool:
     )
 
 
-def retype(path: bytes, found: Types, wanted: Types, write: Callable[[bytes], None]) -> Types:
-    """Writes the lines of a file with columns of the wanted types; returns the types after its last line."""
-    output = Output(lambda data: write(bytes(data)), columns=len(wanted), literal=_literal, types=wanted)
-    chain = Chain((), output)
-    with reading(path):
-        file = open(path, "rb")  # noqa: SIM115 - errors of write() are not errors of reading
-    with file:
-        while lines := file.readlines(_BATCH_BYTES):
-            chain.push_all([parse_line(line, found, _load) for line in lines], "a function")
-    output.finish()
-    return output.types
+class Retyped:
+    """The lines of a file, in blocks, with columns of the wanted types.
+
+    Attributes:
+        types: of the columns, after the lines so far.
+    """
+
+    def __init__(self, path: bytes, found: Types, wanted: Types) -> None:
+        self._path, self._found, self.types = path, found, wanted
+
+    def __iter__(self) -> Iterator[bytes]:
+        made: list[bytes] = []
+        wanted = self.types
+        output = Output(lambda data: made.append(bytes(data)), columns=len(wanted), literal=_literal, types=wanted)
+        chain = Chain((), output)
+        with reading(self._path), open(self._path, "rb") as file:
+            while lines := file.readlines(_BATCH_BYTES):
+                chain.push_all([parse_line(line, self._found, _load) for line in lines], "a function")
+                output.finish()
+                self.types = output.types
+                yield from made
+                made.clear()
 
 
 class _Pickled(NamedTuple):

@@ -64,7 +64,7 @@ class NativeStages:
     def _sketch(self, index: int, tasks: NativeTasks) -> None:
         """Computes the number of a stage by map tasks alone, unless those of an earlier stage have found it already."""
         if (found := self._steps.tokens.get(self._graph.maps_of(index))) is not None:
-            self._steps.run(index, Step("map", []))  # a resumed job finds each step by the number of its stage
+            self._steps.run(index, Step("map", []))  # tells a resumed job that the stage needs its input no more
             self._steps.deliveries[index].take_number(found)
             return
         maps, _ = self._steps.run(index, Step("map", tasks.map_specs(1), reads_input=True))

@@ -1,9 +1,4 @@
-"""Delivers the output of Python stages: parts become one whole, in order, and each column has one type.
-
-A task writes text whose columns have the types of its own first values. If several parts become one file, a column has
-the type that the first part with a value in it gave it. A part with other types is read back as values and written
-again, which is rare; no function of the user's runs a second time for this.
-"""
+"""Delivers the output of Python stages: parts become one whole, in order, and each column has one type."""
 
 from __future__ import annotations
 
@@ -12,11 +7,10 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.python.python_output import PythonOutput, literal
-from mrcore.errors import UserCodeError
-from mrcore.formats.typed_text import LINES, NUMBERS, parse_line
-from mrcore.kernels.chain import Chain
-from mrcore.kernels.output import Output, lines_of, mixed_lines, put_typed
+from mrcore.engine.python.column_types import Retyped, Types, differ, merged_types
+from mrcore.engine.python.python_output import PythonOutput
+from mrcore.formats.typed_text import parse_line
+from mrcore.kernels.output import lines_of, put_typed
 from mrcore.plan.physical.stages import Elements, Number
 from mrcore.runtime.stages.left_parts import remove_file
 from mrcore.storage.runfile import RunReader
@@ -30,10 +24,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.merged_parts import PartMerger
     from mrcore.storage.budget import DiskBudget
     from mrcore.storage.workdir import WorkDir
-
-LINES_A_CALL = 1000
-
-Types = tuple[str | None, ...]
 
 
 class TypedDelivery:
@@ -57,13 +47,13 @@ class TypedDelivery:
             else:
                 self._keep(elements)
             return
-        types = agreed_types(parts)
+        types = merged_types([part.types for part in parts])
         if by_key:
             self._merge_lines(parts, types)
             return
         for part in parts:
-            if self._delivery.is_ordered and _differ(part.types, types):
-                self._delivery.write(_typed_blocks(part, types), part.records_out)
+            if self._delivery.is_ordered and differ(part.types, types):
+                self._delivery.write(iter(Retyped(part.output, part.types, types)), part.records_out)
                 self._delivery.records += part.records_out
                 remove_file(part.output, self._disk)
             else:
@@ -82,7 +72,7 @@ class TypedDelivery:
     # ---- parts that are merged by key ---------------------------------------------------------
 
     def _merge_lines(self, parts: Sequence[TaskResult], types: Types) -> None:
-        parts = [self._typed_run(part, types) if _differ(part.types, types) else part for part in parts]
+        parts = [self._typed_run(part, types) if differ(part.types, types) else part for part in parts]
         with self._merger.merging(parts) as merging:
             lines = (lines_of(chunk) for chunk in merging.final("records", None))
             self._delivery.write(lines, sum(part.records_out for part in parts))
@@ -104,44 +94,3 @@ class TypedDelivery:
             output.finish()
         remove_file(part.output, self._disk)
         return msgspec.structs.replace(part, output=path, types=types)
-
-
-def agreed_types(parts: Sequence[TaskResult]) -> Types:
-    """Returns the column types for one file of all parts: for each column that of the first part that has one.
-
-    A column with different types of numbers is of type ``number``.
-
-    Raises:
-        UserCodeError: one part has lines of text as they are, and another part has another type.
-    """
-    columns = max((len(part.types) for part in parts), default=0)
-    agreed: list[str | None] = []
-    for column in range(columns):
-        found = [part.types[column] for part in parts if part.types[column]]
-        first = found[0] if found else None
-        if columns == 1 and any(each != first and not LINES.isdisjoint((each, first)) for each in found):
-            raise UserCodeError(mixed_lines(str(first), str(next(each for each in found if each != first))))
-        agreed.append("number" if first in NUMBERS and len(NUMBERS.intersection(found)) > 1 else first)
-    return tuple(agreed)
-
-
-def _differ(found: Types, wanted: Types) -> bool:
-    """Whether a column would be written differently if it had the wanted type."""
-    return any(
-        one is not None and one != other and not NUMBERS.issuperset((one, other))
-        for one, other in zip(found, wanted, strict=True)
-    )
-
-
-def _typed_blocks(part: TaskResult, types: Types) -> Iterator[bytes]:
-    """Yields the lines of a part, with columns of these types."""
-    made: list[bytes] = []
-    output = Output(lambda data: made.append(bytes(data)), columns=len(types), literal=literal, types=types)
-    chain = Chain((), output)
-    with open(part.output, "rb") as file:
-        while lines := file.readlines(LINES_A_CALL * 100):
-            chain.push_all([parse_line(line, part.types) for line in lines], "a function")
-            yield from made
-            made.clear()
-    output.finish()
-    yield from made
