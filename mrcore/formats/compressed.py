@@ -42,9 +42,10 @@ _KINDS = {  # by format: endings of names, and a program that unpacks to standar
     "7z": ((b".7z",), "7z x -so"),
     "tar": ((b".tar",), "tar -xOf"),
 }
+_GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
 _MAGIC = (  # format, first bytes, and what follows after one more byte; no text begins so
-    ("gzip", b"\x1f\x8b"), ("compress", b"\x1f\x9d"), ("bzip2", b"BZh", b"1AY&SY"), ("bzip2", b"BZh", b"\x17rE8P\x90"),
-    ("xz", b"\xfd7zXZ\0"), ("zstd", b"\x28\xb5\x2f\xfd"), ("lz4", b"\x04\x22\x4d\x18"), ("lz4 -l", b"\x02\x21\x4c\x18"),
+    ("gzip", _GZIP), ("compress", b"\x1f\x9d"), ("bzip2", b"BZh", b"1AY&SY"), ("bzip2", b"BZh", b"\x17rE8P\x90"),
+    ("xz", b"\xfd7zXZ\0"), ("zstd", _ZSTD), ("lz4", b"\x04\x22\x4d\x18"), ("lz4 -l", b"\x02\x21\x4c\x18"),
     ("lzop", b"\x89LZO\0\r\n\x1a\n"), ("snappy", b"\xff\x06\0\0sNaPpY"), ("zip", b"PK\3\4"), ("zip", b"PK\5\6"),
     ("7z", b"7z\xbc\xaf\x27\x1c"), ("lzma", b"\x5d\0\0"), ("snappy", b"\x82SNAPPY\0"),
 )  # fmt: skip
@@ -92,6 +93,8 @@ def packing_of(path: bytes, head: bytes) -> str:
     Raises:
         InputError: mrcore cannot read the format, or the input is an archive. The error names what unpacks it.
     """
+    if head.startswith(_GZIP) and not _TAR.search(path):  # the usual case, of which there may be very many
+        return "gzip"
     if encoding := unicode_of(head):
         return encoding
     name, how = _named(path), "by its first bytes"
@@ -119,6 +122,8 @@ def compression_of(path: bytes, head: bytes) -> str:
 
 def lacks_mark(path: bytes, head: bytes) -> bool:
     """Whether a file has the name of a format that mrcore reads, but begins neither as that does nor as text."""
+    if head.startswith((_GZIP, _ZSTD)):
+        return False
     return _named(path) in READABLE and _is_binary(head) and not packing_of(path, head)
 
 

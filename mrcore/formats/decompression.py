@@ -30,7 +30,7 @@ from mrcore.formats.compressed import (
 from mrcore.formats.content import TABLES, content_of, packing_of_rows
 from mrcore.storage import streams
 from mrcore.storage.files import reading
-from mrcore.storage.mapped import GROWS, STDIN, open_input, shown_name
+from mrcore.storage.mapped import GROWS, STDIN, open_input, read_unchanged, shown_name
 from mrcore.storage.remote_files import reader_from
 
 TYPE_CHECKING = False
@@ -54,6 +54,9 @@ _BESIDE_WINDOW = 8 << 20  # bytes of memory
 _BGZF = rb"\x1f\x8b\x08\x04.{6}\x06\0BC\x02\0(..)"  # the header of a block, with the offset of its last byte
 _BGZF_MAX = 1 << 16  # bytes of a block
 _HELD_LINE_MAX = 64 << 20
+_SMALL_FILE = 256 << 10  # most compressed bytes that are decompressed in one call
+_FIRST_BYTES = 96 << 10  # of text asked for at first: libraries allocate that much, and a larger buffer is a mapping
+_FRAMED = ("gzip", "zstd", "lz4", "bzip2", "xz", "lzma", "deflate")
 _PIECE = 128 << 10  # compressed bytes read at a time
 _CHECKS = {"gzip": "gzip -t", "bzip2": "bzip2 -t", "zstd": "zstd -t", "lz4": "lz4 -t", "xz": "xz -t", "lzma": "xz -t"}
 CR_LINES = " with CR line ends"
@@ -316,6 +319,37 @@ def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
         return Decompressor(reader_of(fd, file.state), file.packing, file.path, looks=False).readinto
     text = text_reader(reader_of(fd, file.state), file.packing, file.path, encoding, is_growing=file.is_growing)
     return _without_padding(text) if is_cut else text
+
+
+def small_text(file: Planned, path: bytes, limit: int) -> bytes | None:
+    """Returns the text of a small compressed file, at a fraction of the fixed cost of a :class:`Decompressor`.
+
+    Returns None unless the file is sound and its text is ordinary and shorter than ``limit``. The caller then reads it
+    with :func:`planned_text`, which handles every other case and reports every error.
+
+    Args:
+        path: of the file, or of a copy.
+    """
+    if file.packing not in _FRAMED or file.is_growing or file.state is None or file.state.size > _SMALL_FILE:
+        return None
+    data = read_unchanged(path, file.state.size, file.state)
+    if not data or (data.startswith(b"\x1f\x8b\x08\x04") and not data.endswith(bytes(4))):  # perhaps truncated BGZF
+        return None
+    make, errors = _frame_of(file.packing, WINDOW_FREE)
+    text = b""
+    while data:
+        frame = make()
+        try:
+            text += frame.decompress(data, min(_FIRST_BYTES, limit - len(text)))
+            if not frame.eof and len(text) < limit:
+                text += frame.decompress(b"", limit - len(text))
+        except errors:
+            return None
+        if not frame.eof or len(text) >= limit:
+            return None
+        data = frame.unused_data
+    head = text[:HEAD_BYTES]
+    return None if unicode_of(head) or head.startswith(b"\x1f\x8b") or content_of(b"", head) in TABLES else text
 
 
 def is_followed_log(file: Planned) -> bool:
@@ -584,6 +618,11 @@ def open_head(source: Input, least: int, encoding: str = "") -> Iterator[Head]:
     if source.size is not None and not source.packing and not encoding:
         with open_input(source.path, source.state) as fd:
             yield Head(fd, source.size, True)
+        return
+    if not encoding and (small := small_text(source, source.path, min(least, _SMALL_FILE))) is not None:
+        with streams.memory_file() as text:
+            text.write(small)
+            yield Head(text.fileno(), len(small), True)
         return
     buffer, size, lines = bytearray(_PIECE), 0, 0  # `lines`: bytes up to the last end of a line
     is_stream, unpacker = source.is_stream, None

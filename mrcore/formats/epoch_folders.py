@@ -110,7 +110,7 @@ def without_replaced(look: Callable[[], Iterable[bytes]]) -> list[bytes]:
 
 def outputs_of(paths: Iterable[bytes]) -> list[bytes]:
     """Returns the folders that have epochs with these files."""
-    folders = dict.fromkeys([os.path.dirname(path) for path in paths])
+    folders = [os.path.dirname(start) for start in dict.fromkeys([path[: path.rfind(b"/") + 1] for path in paths])]
     found = [os.path.split(folder) for folder in folders]
     return list(dict.fromkeys([output for output, name in found if epochs_of(name) is not None]))
 

@@ -11,6 +11,7 @@ line (:class:`IncompleteLineError`), so it does not matter which tasks had run b
 
 from __future__ import annotations
 
+import contextlib
 import heapq
 import os
 import re
@@ -132,13 +133,16 @@ class Snapshots:
             note(f"{shown(source.path)} is being written: its incomplete last line is skipped ({size - end:,} bytes)")
         return source._replace(size=end)
 
-    def check(self, inputs: Iterable[Input]) -> None:
+    def check(self, inputs: Sequence[Input]) -> None:
         """Checks that files have at most grown since planning. Those without a snapshot must be unchanged.
 
         Raises:
             IncompleteLineError: the job has to be planned again, with these snapshots.
             InputError: a file is gone, or was truncated, replaced or rewritten.
         """
+        with contextlib.suppress(InputError):
+            check_unchanged(inputs)
+            return
         unfinished = []
         for source in inputs:
             try:

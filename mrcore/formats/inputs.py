@@ -31,7 +31,7 @@ from mrcore.formats.patterns import find_matches
 from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_of
 from mrcore.storage import standard_input
 from mrcore.storage.files import read_error, reading
-from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, shown_name, state_of
+from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, read_unchanged, shown_name, state_of
 from mrcore.storage.remote_files import check_remote, check_whole, find_remote, host_and_place, look_there, read_at
 from mrcore.storage.replaced import REPLACED, where_it_is
 from mrcore.storage.small_files import NEW
@@ -52,6 +52,7 @@ RECODED = "text"
 """The packing of a plain file in another encoding than UTF-8, which tasks have to read as UTF-8."""
 STREAM = "stream"
 """The packing of a stream of rows, whose first bytes the planner has read (:mod:`mrcore.storage.streams`)."""
+_UNCOMPRESSED = frozenset(("", STREAM, RECODED, *UNICODE))
 
 UNREADABLE = "unreadable"
 """What a worker says of a file's packing if mrcore refuses it. Only the driver knows whether the file is wanted."""
@@ -82,7 +83,7 @@ class Input(NamedTuple):
     @property
     def bytes(self) -> int:
         """Bytes of its text: about, if it is compressed; 0 for a stream of unknown size."""
-        return (self.size or 0) * (1 if self.packing in ("", STREAM, RECODED, *UNICODE) else EXPANSION)
+        return (self.size or 0) * (1 if self.packing in _UNCOMPRESSED else EXPANSION)
 
     @property
     def is_stream(self) -> bool:
@@ -213,7 +214,7 @@ def check_unchanged(inputs: Iterable[Input]) -> None:
             raise changed(source.path) from None
         except OSError as error:
             raise read_error(source.path, error) from error
-        if state_of(status) != source.state:
+        if (status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns) != source.state:
             raise changed(source.path)
 
 
@@ -255,9 +256,10 @@ class _Found:
             status = where_it_is(path, os.stat)
             if not self._is_new(path, status):
                 return None
-            size = _size_of(path, status)
+            look = look or self._looks_at_all or status.st_size >= LOOK_BYTES or has_packed_name(path)
+            size = _size_of(path, status, is_opened=look and not self._raw)
             source = Input(path, size, self._raw, None if size is None else state_of(status))
-            if size and not self._raw and (look or self._looks_at_all or size >= LOOK_BYTES or has_packed_name(path)):
+            if size and look and not self._raw:
                 source = self._looked_at(source)
         except OSError as error:
             raise read_error(path, error) from error
@@ -266,13 +268,15 @@ class _Found:
 
     def _looked_at(self, source: Input) -> Input:
         """Returns a file with what its first bytes say."""
-        with open_input(source.path) as fd:
-            head = read_at(fd, HEAD_BYTES, 0)
+        path, size, raw, state = source[:4]
+        if (head := read_unchanged(path, min(size or 0, HEAD_BYTES), state)) is None:
+            with open_input(path) as fd:
+                head = read_at(fd, HEAD_BYTES, 0)
         reader = self._paths.reader
-        content = "" if reader == "copy" else content_of(source.path, head, is_text=reader == "text")
+        content = "" if reader == "copy" else content_of(path, head, is_text=reader == "text")
         if content:
             return source._replace(content=content, raw=reader == "text")
-        source = source._replace(packing=packing_of(source.path, head))
+        source = Input(path, size, raw, state, packing_of(path, head))
         if self._paths.is_followed and source.state is not None and _is_padded(source, head):
             state = source.state._replace(mtime_ns=GROWS)  # whose readers skip the padding
             return source._replace(state=state, packing=source.packing or RECODED, is_growing=True)
@@ -342,7 +346,7 @@ class _Found:
         others = self._seen.setdefault((status.st_dev, status.st_ino), [])
         if others and not stat.S_ISREG(status.st_mode):
             return False
-        if any(os.path.realpath(path) == os.path.realpath(other) for other in others):
+        if others and any(os.path.realpath(path) == os.path.realpath(other) for other in others):
             return False
         others.append(path)
         return True
@@ -405,13 +409,18 @@ def _is_extra(match: bytes, asked: Sequence[bytes]) -> bool:
     return any(os.path.lexists(place + sign) for place in places for sign in OUTPUT_SIGNS)
 
 
-def _size_of(path: bytes, status: os.stat_result) -> int | None:
-    """Returns the bytes of a file; None for a stream."""
+def _size_of(path: bytes, status: os.stat_result, *, is_opened: bool = False) -> int | None:
+    """Returns the bytes of a file; None for a stream.
+
+    Args:
+        is_opened: the caller opens the file unless it is empty, and so finds out whether it may be read.
+    """
     if not stat.S_ISREG(status.st_mode):
         if stat.S_ISSOCK(status.st_mode):
             raise InputError(f"cannot read: {shown(path)}: is a socket")
         return None
-    where_it_is(path, _check_access)
+    if not (is_opened and status.st_size):
+        where_it_is(path, _check_access)
     if not status.st_blocks and status.st_size <= _SIZE_UNSURE and _size_lies(path, status.st_size):
         return None
     return status.st_size
@@ -436,6 +445,7 @@ def walk_folder(folder: bytes, skipping: Skipping) -> Iterator[bytes]:
         folder = folders.pop()
         with reading(folder), where_it_is(folder, os.scandir) as entries:
             children = list(entries)
+        prefix = os.path.join(folder, b"")
         written_by_us = any(child.name in OUTPUT_SIGNS for child in children)
         for child in children:
             if written_by_us and child.name in OUTPUT_EXTRAS:
@@ -444,7 +454,7 @@ def walk_folder(folder: bytes, skipping: Skipping) -> Iterator[bytes]:
                 inside, wanted = child.is_dir(follow_symlinks=False), child.is_file()
             except OSError as error:
                 raise read_error(child.path, error) from error
-            path = os.path.join(folder, child.name)
+            path = prefix + child.name
             if not (inside or wanted) or skipping.skips(path, is_folder=inside):
                 continue
             if inside:

@@ -204,6 +204,24 @@ def open_bytes(
         os.close(fd)
 
 
+def read_unchanged(path: bytes, size: int, state: FileState | None) -> bytes | None:
+    """Returns the first ``size`` bytes of a local file with the fewest system calls, for jobs with very many files.
+
+    Returns None if anything is unusual, such as an error or another state. :func:`open_input` then says what it is.
+    """
+    if state is None or state.mtime_ns == GROWS or find_remote(path) is not None:
+        return None
+    try:
+        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            data = os.pread(fd, size, 0)
+            return data if len(data) == size and state.is_kept(os.fstat(fd)) else None
+        finally:
+            os.close(fd)
+    except OSError:
+        return None
+
+
 def _read_exactly(fd: int, size: int) -> bytes:
     data = os.pread(fd, size, 0) if size else b""
     while len(data) < size:

@@ -15,7 +15,10 @@ import lz4.frame
 import pytest
 
 import mrcore as mr
+from mrcore.formats import decompression
 from mrcore.formats.compressed import packing_of
+from mrcore.formats.inputs import Input
+from mrcore.storage.mapped import state_of
 
 if sys.version_info >= (3, 14):
     from compression import zstd
@@ -174,3 +177,38 @@ def test_without_the_extra_gzip_is_read_and_zstd_names_it(tmp_path, monkeypatch)
     (tmp_path / "f.zst").write_bytes(zstd.compress(TEXT))
     with pytest.raises(mr.InputError, match=r"pip install '\.\[fast\]' in mrcore's checkout"):
         words(tmp_path / "f.zst")
+
+
+# ---- many small files ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("kind", MAKERS)
+def test_small_files_are_decompressed_in_one_call_and_use_no_disk(tmp_path, monkeypatch, kind):
+    for number in range(3):
+        (tmp_path / f"{number}.csv.{kind}").write_bytes(MAKERS[kind](b"k\n" + b"a\n" * 60_000 * number))
+    rows = mr.read_csv(tmp_path, schema="k string")
+    monkeypatch.setattr("mrcore.engine.scan.unpacking._unpack", None)
+    assert words(tmp_path) == [(b"a", 180_000), (b"k", 3)]
+    assert rows.group_by("k").agg(n=mr.count()).collect(HERE) == [{"k": "a", "n": 180_000}]
+    assert mr.read_text(tmp_path).filter(lambda line: line == b"k").size(HERE) == 3
+
+
+@pytest.mark.parametrize("kind", MAKERS)
+def test_the_one_call_gives_the_text_of_the_general_reader_or_declines(tmp_path, kind):
+    path, whole = os.fsencode(tmp_path / f"f.{kind}"), MAKERS[kind](TEXT * 9)
+    packing, limit, taken = packing_of(path, whole), 2 * len(TEXT * 9), 0
+    flipped = [whole[:at] + bytes([whole[at] ^ 0x10]) + whole[at + 1 :] for at in range(len(whole))]
+    odd = [MAKERS[kind](text) for text in (b"", "a b".encode("utf-16"), gzip.compress(TEXT), b"PAR1\x15\0", TEXT * 18)]
+    ends = [whole + end for end in (b"", b"\0", b"x", whole[:9], whole, MAKERS[kind](TEXT))]
+    for data in (*[whole[:size] for size in range(len(whole))], *flipped, *odd, *ends):
+        with open(path, "wb") as file:
+            file.write(data)
+        source = Input(path, len(data), state=state_of(os.stat(path)), packing=packing)
+        if (text := decompression.small_text(source, path, limit)) is not None:
+            with decompression.open_text(source) as read:
+                view, general = memoryview(bytearray(999)), b""
+                while count := read(view):
+                    general += view[:count]
+            assert text == general and len(text) < limit
+            taken += 1
+    assert taken >= 3

@@ -1,6 +1,6 @@
 """Gives tasks the text of compressed input as plain files, so that nothing else needs to know of compression.
 
-A small file is one task's, or one of several in a task, which decompresses it by itself. So is a part of a large file
+A task decompresses a small file by itself, in memory if its text is short, and likewise a part of a large file
 that can be read from the middle on (:mod:`mrcore.formats.packed_blocks`). The text of any other large file is cut into
 pieces (:mod:`mrcore.engine.scan.pieces`). The job's driver writes them into the job's folder while tasks read them
 (:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task is done, so if it is needed once more, the
@@ -18,14 +18,14 @@ import msgspec
 
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.engine.text.combiner import TokenTooLong
-from mrcore.engine.text.text_feed import check_window, feed_span, too_long
+from mrcore.engine.text.text_feed import check_window, feed_bytes, feed_span, too_long
 from mrcore.errors import InputError
-from mrcore.formats.compressed import CompressedError
-from mrcore.formats.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of
+from mrcore.formats.compressed import HEAD_BYTES, CompressedError, check_head
+from mrcore.formats.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of, small_text
 from mrcore.formats.inputs import STREAM
 from mrcore.storage.files import is_file_locked, open_apart, reading, writing
-from mrcore.storage.mapped import open_input
-from mrcore.storage.streams import read_before
+from mrcore.storage.mapped import MAP_MIN, open_input, read_unchanged
+from mrcore.storage.streams import memory_file, read_before
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -57,6 +57,13 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[
     if not span.packing:
         yield span
         return
+    rows = source.rows if isinstance(source, TextSource) else source
+    if rows is not None and not rows.form.encoding and (text := _small_text(span)) is not None:
+        with memory_file() as file:
+            size = file.write(text)
+            del text
+            yield _span_in(file.fileno(), span, 0, size, 0, "")
+        return
     with contextlib.ExitStack() as stack:
         found = None
         if needs_unpacker(span):
@@ -64,10 +71,30 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[
         if found is not None:
             stack.callback(os.close, found[0])
         fd, piece = found or _unpack(stack, span, source, env)
-        yield msgspec.structs.replace(
-            span, start=piece.start, stop=piece.stop, size=piece.stop, raw=True, state=None, piece=None,
-            file=b"/proc/self/fd/%d" % fd, rows=piece.rows, cut=piece.cut,
-        )  # fmt: skip
+        yield _span_in(fd, span, *piece)
+
+
+def _span_in(fd: int, span: Span, start: int, stop: int, rows: int, cut: str) -> Span:
+    return msgspec.structs.replace(
+        span, start=start, stop=stop, size=stop, raw=True, state=None, piece=None, file=b"/proc/self/fd/%d" % fd,
+        rows=rows, cut=cut,
+    )  # fmt: skip
+
+
+def _small_text(span: Span) -> bytes | None:
+    """Returns the text of a span that is a whole small file; None: it has to be read in the general way.
+
+    Raises:
+        CompressedError: the file is compressed, which the plan did not know.
+    """
+    if span.packing:
+        return None if span.piece else small_text(span, span.original, MAP_MIN)
+    if span.start or not 0 < span.stop == span.size < MAP_MIN:
+        return None
+    text = read_unchanged(span.place, span.size, span.state)
+    if text is not None and not span.raw:
+        check_head(span.path, text[:HEAD_BYTES])
+    return text
 
 
 def _unpack(
@@ -88,6 +115,8 @@ def _unpack(
 def feed_text(feed: KeyFeed, span: Span, source: TextSource, env: TaskEnv, *, copied: bool) -> int:
     """Feeds the keys of a span, compressed or not; see :func:`mrcore.engine.text.text_feed.feed_span`."""
     try:
+        if source.rows is None and (small := _small_text(span)) is not None:
+            return feed_bytes(feed, span.path, small, env.progress, copied=copied)
         with plain(span, source, env) as text:
             if source.rows is not None:
                 return _feed_column(feed, text, source.rows, env, crosses=source.keys.cross_lines)

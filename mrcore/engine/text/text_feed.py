@@ -56,6 +56,20 @@ def feed_span(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, cop
     return _feed_unmapped(feed, span, progress)
 
 
+def feed_bytes(feed: KeyFeed, path: bytes, text: bytes, progress: Callable[[int], None], *, copied: bool) -> int:
+    """Does what :func:`feed_span` does, with the whole text of a small file."""
+    try:
+        if not copied:
+            _feed_map(feed, text, 0, len(text), progress)
+        elif text:
+            progress(len(text))
+            feed.locate(0)
+            feed.feed(bytearray(text), 0, len(text), True)
+    except TokenTooLong as error:
+        raise too_long(path, error, feed) from error
+    return len(text)
+
+
 def _feed_mapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
     look = None if span.raw or span.start else check_head
     with open_bytes(span.place, span.size, look, span.state) as data:

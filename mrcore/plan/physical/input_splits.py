@@ -48,16 +48,13 @@ class Splits(NamedTuple):
     inputs: list[Input]
     tasks: list[tuple[Span, ...]]
     split_bytes: int  # 0: one task per file
+    size: int  # bytes of the inputs whose size is known
+    is_known: bool  # none of the inputs is a stream
     found: tuple[Input, ...] = ()  # all inputs, if a condition on the names of folders has left out some
     slow: tuple[bytes, ...] = ()  # large files that one process unpacks; of bgzip's files, all workers unpack some
     density: int = 1  # bytes of text for each byte of the inputs, about: Parquet is compressed inside
     is_equal: bool = False  # the tasks are equal, and their number follows the slots; else split_bytes is their limit
     logs: tuple[dict[bytes, FileState], ...] = ()  # the files of each rotated log, if a stream's cut names the inputs
-
-    @property
-    def size(self) -> int:
-        """Bytes of the inputs whose size is known."""
-        return sum(source.bytes for source in self.inputs)
 
     @property
     def text_bytes(self) -> int:
@@ -72,11 +69,6 @@ class Splits(NamedTuple):
             if source.packing == STREAM and not source.raw:
                 found[packing_of_rows(source.path, streams.first_bytes(source.path, HEAD_BYTES))] = source.path
         return found
-
-    @property
-    def is_known(self) -> bool:
-        """Whether none of the inputs is a stream."""
-        return not any(source.is_stream for source in self.inputs)
 
 
 def python_split(input_bytes: int) -> int:
@@ -134,7 +126,8 @@ def find_source(
     if is_index:
         inputs = sorted(inputs, key=lambda source: shown_name(source.path))
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
-    return Splits(inputs, [], 0, found, density=density, logs=tuple(logs))
+    size, is_known = sum([source.bytes for source in inputs]), not any(source.is_stream for source in inputs)
+    return Splits(inputs, [], 0, size, is_known, found, density=density, logs=tuple(logs))
 
 
 def split_inputs(

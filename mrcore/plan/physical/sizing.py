@@ -245,7 +245,8 @@ def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Spli
 
 def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
     density = max([each.density for each in splits.values()], default=1)
-    return Splits([one for each in splits.values() for one in each.inputs], [], 0, density=density)
+    size, is_known = sum([each.size for each in splits.values()]), all(each.is_known for each in splits.values())
+    return Splits([one for each in splits.values() for one in each.inputs], [], 0, size, is_known, density=density)
 
 
 def _samples(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits]) -> bool:
