@@ -47,7 +47,7 @@ from xxhash import xxh3_64, xxh3_64_intdigest
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.merge import decode
 from mrcore.kernels.process import start_writeback
-from mrcore.storage.files import WRITEBACK_BYTES, open_apart, reading, sync_output, write_error, writing
+from mrcore.storage.files import WRITEBACK_BYTES, is_sync_due, open_apart, reading, sync_output, write_error, writing
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.run_footer import CHECK, PLACES, SEGMENT, SEGMENT_SIZE, Segment, encode_footer
 
@@ -135,7 +135,7 @@ class RunWriter:
         except OSError as error:
             raise write_error(self.path, error) from error
         self._check.update(data)
-        if self._sync and self._at - self._sent >= WRITEBACK_BYTES:
+        if self._sync and self._at - self._sent >= WRITEBACK_BYTES and is_sync_due():
             # What the buffer still holds is sent with the next piece.
             start_writeback(self._file.fileno(), self._sent, self._at - self._sent - _WRITE_BUFFER)
             self._sent = self._at - _WRITE_BUFFER
