@@ -24,7 +24,6 @@ from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column, Columnar, check_type, file_format
 from mrcore.plan import nodes
-from mrcore.plan.clocks import clocked
 from mrcore.plan.key_checks import check_keys, check_words
 from mrcore.plan.options import parse_split
 from mrcore.plan.properties import (
@@ -834,6 +833,7 @@ class Dataset(Generic[T_co]):
                 not in file order.
         """
         from mrcore.dataflow.windowed import Windowed
+        from mrcore.plan.clocks import clocked
         from mrcore.windowing.times import parse_duration
         from mrcore.windowing.windows import Sessions, Sliding, Tumbling
 

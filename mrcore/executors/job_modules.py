@@ -19,6 +19,12 @@ FUNCTIONS = (
 )  # fmt: skip
 
 
+def load_protocol() -> None:
+    """Imports what both the coordinator and its workers need, so that a fork that follows has it."""
+    from mrcore.net import process_clock  # noqa: F401
+    from mrcore.wire import cluster_messages, handshake, stamped_frames  # noqa: F401
+
+
 def modules_of(graph: StageGraph, *, has_user_code: bool) -> tuple[str, ...]:
     """Returns the modules that the tasks of a graph need."""
     from mrcore.formats.row_form import Columnar

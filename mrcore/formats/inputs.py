@@ -19,7 +19,6 @@ import functools
 import glob
 import os
 import stat
-import zlib
 from typing import NamedTuple
 
 from mrcore.errors import InputError, MrcoreError, shown
@@ -27,7 +26,6 @@ from mrcore.formats.compressed import HEAD_BYTES, UNICODE, compression_of, has_p
 from mrcore.formats.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
 from mrcore.formats.epoch_folders import CURRENT, without_replaced
 from mrcore.formats.paths import Operands, options_of
-from mrcore.formats.patterns import find_matches
 from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_of
 from mrcore.storage import standard_input
 from mrcore.storage.files import read_error, reading
@@ -284,6 +282,8 @@ class _Found:
 
     def add_remote(self, host: str, place: bytes) -> None:
         """Adds files on the disk of a worker, in the order that they have there."""
+        import zlib
+
         start, given = len(self.inputs), b"%s:%s" % (host.encode(), place)
         for path, (file, inode, packing) in look_there(host, place, is_raw=self._raw):
             device = -1 - zlib.crc32(host.encode())  # no device of this machine
@@ -378,6 +378,8 @@ def _tables_here(inputs: Iterable[Input]) -> list[bytes]:
 
 def expand_pattern(pattern: bytes, skipping: Skipping) -> set[bytes]:
     """Returns the files that match, and those inside folders that match, each once."""
+    from mrcore.formats.patterns import find_matches
+
     files: set[bytes] = set()
     asked = pattern.split(b"/")
     for match in find_matches(pattern):

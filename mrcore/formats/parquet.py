@@ -12,7 +12,6 @@ from mrcore.formats.arrow_arrays import addresses_of, decoded, is_as_stated, nat
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import STORED, output_type, schema_of, type_of_array, without_views
 from mrcore.formats.column_ranges import counts_of, range_of, sorts_decimals
-from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
 from mrcore.storage.mapped import FileState, state_of
@@ -27,7 +26,6 @@ if TYPE_CHECKING:
 
     Path = tuple[str, ...]
 
-MEMORY = ARROW_MEMORY
 SIZE_BYTES = 4  # of the size before each string
 BATCH_ROWS = 1 << 16
 BATCH_BYTES = 32 << 20  # of rows that are so long that fewer of them make a batch

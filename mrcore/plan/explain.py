@@ -26,8 +26,9 @@ from mrcore.plan.functions.row_makers import RowMaker
 from mrcore.plan.functions.sampled import ByContent, ByPlace
 from mrcore.plan.nodes import Node
 from mrcore.plan.physical.map_joins import map_join_of
-from mrcore.plan.physical.native_rows import LEFT_ROWS, conditions_on
+from mrcore.plan.physical.native_rows import LEFT_ROWS
 from mrcore.plan.physical.operators import show_join
+from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import (
     Call,
     Chain,

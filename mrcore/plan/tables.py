@@ -13,7 +13,6 @@ from mrcore.formats.csv_dialect import CsvOptions, stated_form
 from mrcore.formats.csv_schema import find_columns, find_dialect
 from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import EXPANSION, find_inputs
-from mrcore.formats.json_schema import find_json_columns, names_documents, stated_json_columns
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, file_format
 from mrcore.formats.schema import read_schema
 from mrcore.formats.time_formats import TIMES, split_types
@@ -124,6 +123,8 @@ def json_table(
     may_grow: bool = False, duplicates: str = "error", nulls: Sequence[str] = (),
 ) -> Table:  # fmt: skip
     """Returns the rows of JSON; see :func:`mrcore.read_jsonl`."""
+    from mrcore.formats.json_schema import find_json_columns, names_documents, stated_json_columns
+
     if duplicates not in DUPLICATES:
         raise UsageError(f"duplicates={duplicates!r}: write {' or '.join(DUPLICATES)}")
     keeps_last = duplicates == "last"

@@ -14,7 +14,6 @@ import msgspec
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.inputs import OUTPUT_IDENTITY
 from mrcore.notes import note
-from mrcore.runtime.sinks.directory import DirectorySink
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -61,6 +60,8 @@ def find_finished(sinks: SinkGroup, identity: Callable[[], Identity]) -> list[Fi
     outdated = next((one for one in found if one is not None and one.outdated), None)
     if outdated is None:
         return found
+    from mrcore.runtime.sinks.directory import DirectorySink
+
     why = "because the upgrade may change the result"
     note(f"{shown(outdated.path)}: the output was written with {outdated.outdated}: it is recomputed, {why}")
     for sink in sinks.sinks:

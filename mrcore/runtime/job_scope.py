@@ -19,7 +19,6 @@ from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.finished import cannot_resume
-from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.stages.step_numbers import KeptSteps
 from mrcore.runtime.trace.context import names_collector
@@ -231,10 +230,11 @@ class JobScope:
 
     def _start_workers(self, processes: int, places: tuple[bytes, ...] | None, graph: StageGraph | None) -> None:
         """Starts workers, which load their modules while this process loads the coordinator."""
-        from mrcore.executors.job_modules import EVERY_JOB, modules_of
+        from mrcore.executors.job_modules import EVERY_JOB, load_protocol, modules_of
         from mrcore.executors.local.pool import forking_pool, worker_pool
 
         if places is None:
+            load_protocol()
             with self.control.without_threads():
                 pool = forking_pool(self.disk.close)
         else:
@@ -438,6 +438,10 @@ class JobScope:
 
 def earlier_identity(sinks: SinkGroup) -> Identity | None:
     """Returns the identity of an interrupted run, if the job is to resume one."""
+    if not sinks.is_resumable:
+        return None
+    from mrcore.runtime.sinks.directory import DirectorySink
+
     if not isinstance(sinks.main, DirectorySink) or not sinks.main.may_resume:
         return None
     from mrcore.runtime.identity import read_identity

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import io
 import os
-import select
 
 from mrcore.errors import InputError, shown
 from mrcore.kernels.process import memfd_create
@@ -54,6 +53,8 @@ class Stream:
 
     def is_ready(self, seconds: float) -> bool:
         """Waits until there is something to read, or the stream has ended."""
+        import select
+
         poll = select.poll()
         poll.register(self._fd, select.POLLIN)
         return bool(self.head) or self.is_whole or bool(poll.poll(seconds * 1000))

@@ -18,8 +18,6 @@ from mrcore.kernels import lookup, sessions, windows
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.lookup import LookupTable
 from mrcore.kernels.seen import SeenIds
-from mrcore.storage.mapped_out import map_out
-from mrcore.windowing.calendar_days import DayTable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,6 +32,7 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.row_reader import RowReader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.row_form import Column
+    from mrcore.windowing.calendar_days import DayTable
 
     _Stage: TypeAlias = lookup.Lookup | windows.Clock | windows.Windows | windows.LateForDays | sessions.Pieces
 
@@ -108,6 +107,8 @@ class RowPipeline:
         """Says how much memory the ids of events that come again may take. The rest goes into a folder."""
         for stage in self._stages:
             if isinstance(stage, windows.Clock) and stage.seen is not None:
+                from mrcore.storage.mapped_out import map_out
+
                 stage.seen.memory, stage.seen.store = memory, functools.partial(map_out, folder=folder)
 
     def counters(self) -> tuple[tuple[str, int], ...]:
@@ -211,6 +212,7 @@ def _stage(
 
 def _days_of(step: Windows) -> DayTable:
     from mrcore.engine.expr.time_zones import days_of
+    from mrcore.windowing.calendar_days import DayTable
 
     return DayTable(days_of(step))
 

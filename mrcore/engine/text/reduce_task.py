@@ -9,7 +9,6 @@ from mrcore.engine.part_output import open_part
 from mrcore.engine.shuffle.bucket_sorting import BucketSorting
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import CountKeys, IndexKeys, NumberOnly, PartWrite, RunSource, SortLines, TaskResult
-from mrcore.storage.documents import read_documents
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -63,6 +62,7 @@ def _plan_chunks(
     operator, target = spec.operator, spec.target
     if isinstance(operator, IndexKeys):
         from mrcore.kernels.postings import PostingsText
+        from mrcore.storage.documents import read_documents
 
         postings = merging.final("records", None)
         text = PostingsText(read_documents(env.file(operator.documents)), operator.counts, merging.limits.out_bytes)

@@ -7,7 +7,6 @@ import os
 import re
 from typing import Protocol
 
-from mrcore.executors.attempt_runner import remove_output
 from mrcore.storage.files import publish
 
 TYPE_CHECKING = False
@@ -63,6 +62,8 @@ class SharedFolder:
 
     def discard(self, attempt: AttemptId) -> None:
         """See :class:`OutputStore`."""
+        from mrcore.executors.attempt_runner import remove_output
+
         self._give(remove_output(self._file(str(attempt))))
 
     def sweep(self, step: str, known: Collection[bytes]) -> None:

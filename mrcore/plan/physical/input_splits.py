@@ -17,7 +17,6 @@ from mrcore.formats.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
 from mrcore.formats.paths import Operands
 from mrcore.formats.row_form import Columnar, Csv, file_format
-from mrcore.plan.folder_columns import wanted_inputs
 from mrcore.plan.physical.stages import Rows, Text
 from mrcore.storage import streams
 from mrcore.storage.mapped import FileState, shown_name
@@ -121,8 +120,11 @@ def find_source(
     if order is not None and order.record_size:
         _check_records(inputs, order.record_size)
     found: tuple[Input, ...] = ()
-    if isinstance(files, Rows) and len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
-        found, inputs = tuple(inputs), wanted
+    if isinstance(files, Rows) and where:
+        from mrcore.plan.folder_columns import wanted_inputs
+
+        if len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
+            found, inputs = tuple(inputs), wanted
     if is_index:
         inputs = sorted(inputs, key=lambda source: shown_name(source.path))
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1

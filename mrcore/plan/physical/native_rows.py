@@ -13,11 +13,10 @@ import msgspec
 from mrcore.engine import row_spec
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SET, Col, Lit, columns_in, is_native, show
-from mrcore.engine.expr.pruning import conditions_of
 from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, take_step, with_last_named
 from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
-from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines, file_format
+from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines
 from mrcore.plan.functions.known_columns import KnownColumns
 from mrcore.plan.functions.other_keys import KeysAsText
 from mrcore.plan.functions.row_functions import ColumnOf, Computed, Condition, CsvLine, json_row
@@ -80,20 +79,16 @@ def columns_read(source: Source) -> tuple[Columns, bool]:
     return read.columns, True
 
 
-def conditions_on(source: Source) -> tuple[Expression, ...]:
-    """Returns conditions that the rows of a source must fulfil, if its files may say which of them do not."""
-    read = source.read
-    has_ranges = isinstance(read, Rows) and isinstance(read.form, Columnar) and file_format(read.form).has_statistics
-    if not isinstance(read, Rows) or not (has_ranges or any(one.in_path for one in read.columns)):
-        return ()
+def leading_steps(read: Rows, chain: Chain) -> list[RowStep]:
+    """Returns the steps of a scan, and those that do the same as the first calls of the chain behind it."""
     steps, known = list(read.steps), _by_name(read.columns)
-    for call in source.chain.calls:
+    for call in chain.calls:
         step = _step_of(call, known)
         if step is None:
             break
         steps.append(step)
         take_step(known, step)
-    return conditions_of(steps)
+    return steps
 
 
 def steps_of(source: Source) -> tuple[Columns, tuple[RowStep, ...]] | None:

@@ -31,6 +31,7 @@ from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
 from mrcore.plan.physical.input_splits import Splits, find_source, split_inputs
 from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
+from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import Exchange, Files, Lines, Rows, Runs, Text, Top
 from mrcore.storage.budget import STEP
 from mrcore.storage.runfile import BLOCK_SIZE
@@ -39,7 +40,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.growing import Snapshots
     from mrcore.plan.options import Options
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
@@ -106,7 +106,7 @@ def size_graph(
     check_options(options)
     splits = {
         at: find_source(
-            read, options, is_index=is_index(stage), where=_conditions_on(source), snapshots=snapshots,
+            read, options, is_index=is_index(stage), where=conditions_on(source), snapshots=snapshots,
             order=stage.line_order,
         )
         for at, stage, source, read in _file_sources(graph)
@@ -254,14 +254,6 @@ def _samples(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits
     stage = graph.stages[index]
     by_range = stage.exchange is not None and stage.exchange.by == "range"
     return by_range and is_stream(splits[index, 0]) and not is_index(stage)
-
-
-def _conditions_on(source: Source) -> tuple[Expression, ...]:
-    if not isinstance(source.read, Rows):
-        return ()
-    from mrcore.plan.physical.native_rows import conditions_on
-
-    return conditions_on(source)
 
 
 def _has_visible_splits(graph: StageGraph, index: int) -> bool:

@@ -271,6 +271,8 @@ class Lines(msgspec.Struct, frozen=True):
     @property
     def head(self) -> bytes:
         """What a file begins with: a line of the columns' names."""
+        if self.format == "tsv":  # pairs, which have no names
+            return b""
         from mrcore.formats.csv_header import head_of
 
         return head_of(self.format, self.columns)

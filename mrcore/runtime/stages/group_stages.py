@@ -7,7 +7,6 @@ import os
 from msgspec.structs import replace
 
 from mrcore.engine.row_spec import Pieces
-from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
 from mrcore.engine.spec import (
     FindSessions,
     GroupRows,
@@ -20,9 +19,8 @@ from mrcore.engine.spec import (
     TaskSpec,
 )
 from mrcore.executors.base import Merge, Step
-from mrcore.executors.local.asking import find_splitters
-from mrcore.plan.physical.native_rows import conditions_on
 from mrcore.plan.physical.partitions import shuffle_of
+from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
 from mrcore.runtime.stages.csv_splits import confirmed, count_verified
 from mrcore.runtime.stages.left_parts import side_sources, span_of
@@ -120,6 +118,9 @@ class GroupStages:
             return partitions, None
         if partitions == 1:
             return 1, ()
+        from mrcore.engine.shuffle.row_sampling import RowKeys, SampledFile
+        from mrcore.executors.local.asking import find_splitters
+
         read, grouping = stage.sources[0].read, stage.grouping
         assert isinstance(read, Rows) and grouping is not None
         left, wanted = self._steps.left, stage.sources[0].sides

@@ -32,9 +32,10 @@ from mrcore.kernels.merge import encode_bytes_record
 from mrcore.plan.digests import digest_of
 from mrcore.plan.joins import RIGHT, SPARED
 from mrcore.plan.physical.map_joins import map_join_of
-from mrcore.plan.physical.native_rows import batches_of, columns_read, conditions_on, doing_of, feeding_of
+from mrcore.plan.physical.native_rows import batches_of, columns_read, doing_of, feeding_of
 from mrcore.plan.physical.partitions import python_partitions, shuffle_of
 from mrcore.plan.physical.programs import calls_users_code, programs_of
+from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import LeftRows, Lines, Objects, Output, Rows, Runs, Shuffled, Stored, Text
 from mrcore.runtime.stages.left_parts import side_sources, span_of
 from mrcore.runtime.stages.native_tasks import text_sources

@@ -10,7 +10,6 @@ from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 from mrcore.runtime.stages.delivery import Delivery
-from mrcore.runtime.stages.first_parts import first_parts
 from mrcore.runtime.stages.left_parts import LeftPart, LeftParts, remove_file
 from mrcore.runtime.stages.native_tasks import Grant
 from mrcore.runtime.stages.step_numbers import StepNumbers
@@ -208,6 +207,8 @@ class StageSteps:
 
     def leave_text(self, stage: int, parts: Sequence[TaskResult]) -> None:
         """Keeps the text that a native stage left for later ones: all of it, or the first lines if it has a limit."""
+        from mrcore.runtime.stages.first_parts import first_parts
+
         disk, limit = self.execution.disk, self.graph.stages[stage].limit
         if limit is None:
             self.left.put(stage, [LeftPart(part.output, part.bytes_out, part.bytes_out) for part in parts])

@@ -1,0 +1,26 @@
+"""Finds the conditions with which a scan skips row groups and folders (predicate pushdown)."""
+
+from __future__ import annotations
+
+from mrcore.formats.row_form import Columnar, file_format
+from mrcore.plan.physical.stages import Rows
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.physical.stages import Source
+
+
+def conditions_on(source: Source) -> tuple[Expression, ...]:
+    """Returns conditions that all wanted rows of a source meet; none if its reader can make no use of them."""
+    read = source.read
+    has_ranges = isinstance(read, Rows) and isinstance(read.form, Columnar) and file_format(read.form).has_statistics
+    if not isinstance(read, Rows) or not (has_ranges or any(one.in_path for one in read.columns)):
+        return ()
+    from mrcore.engine.expr.pruning import conditions_of
+
+    if not source.chain.calls:
+        return conditions_of(read.steps)
+    from mrcore.plan.physical.native_rows import leading_steps  # which loads what Python functions need
+
+    return conditions_of(leading_steps(read, source.chain))
