@@ -34,6 +34,8 @@ def modules_of(graph: StageGraph, *, has_user_code: bool) -> tuple[str, ...]:
         names += ROWS
     if any(isinstance(read.form, Columnar) for read in graph.inputs):
         names += COLUMNAR
+    if any(stage.line_order is not None for stage in graph.stages):
+        names += ["engine.text.sort_map"]
     if not all(stage.is_native for stage in graph.stages):
         names += FUNCTIONS
     if has_user_code:  # which needs pyarrow with NumPy, whose threads prevent cloning

@@ -62,9 +62,11 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, *, in_proce
     assert stage.exchange is not None and maps.exchange is not None
     if isinstance(maps.sources[0].read, LeftRows | Shuffled) and maps.exchange.by == "range":
         return 1  # nobody can look at the rows before they are there
+    if stage.line_order is not None and (files := graph.files_of(index)):
+        return parts_of(files) or config.reducers(splits.text_bytes)
     if maps.exchange.by == "range":
         if not total:
-            return STREAM_RANGES if is_stream(splits) and not is_index(stage) else 1
+            return STREAM_RANGES if is_stream(splits) and not is_index(stage) and stage.line_order is None else 1
         return 1 if in_process and stage.cell is None else min(RANGES_MAX, max(1, total // RANGE_BYTES))
     if stage.exchange.by == "range":
         return 1  # the partitions are by hash, and the result is in order: one task merges them all

@@ -253,7 +253,7 @@ def _samples(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits
     """Whether the input of the stage is one stream, whose keys are to be partitioned by ranges."""
     stage = graph.stages[index]
     by_range = stage.exchange is not None and stage.exchange.by == "range"
-    return by_range and is_stream(splits[index, 0]) and not is_index(stage)
+    return by_range and is_stream(splits[index, 0]) and not is_index(stage) and stage.line_order is None
 
 
 def _has_visible_splits(graph: StageGraph, index: int) -> bool:

@@ -1,13 +1,14 @@
-"""Runs native stages, which read text and make sorted keys with their counts or postings."""
+"""Runs native stages, which read text and make sorted lines, or sorted keys with their counts or postings."""
 
 from __future__ import annotations
 
 from mrcore.engine.shuffle.sampling import plan_splitters
-from mrcore.engine.spec import RowSource
+from mrcore.engine.spec import RowSource, ShuffleWrite, SketchWrite
 from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.sizing import size_reduce
 from mrcore.plan.physical.stages import Exchange, Lines, Runs, Top
 from mrcore.runtime.stages.delivery import best_lines
+from mrcore.runtime.stages.distribution import is_distributed, run_distribution
 from mrcore.runtime.stages.left_parts import LeftPart, remove_file
 from mrcore.runtime.stages.native_tasks import NativeTasks
 
@@ -39,18 +40,21 @@ class NativeStages:
             self._sketch(index, tasks)
             return 1
         take = delivery.take if delivery is not None and delivery.is_passed_on else None
+        reduces = None  # the results of the reduce tasks, unless they are the parts
         if maps != index:  # an earlier stage has shuffled the text for several stages
             parts = self._merge(index, tasks, steps.left.read_by(index, maps), take)
         elif isinstance(stage.emit, Runs):
             steps.left.put(index, self._shuffle(index, tasks))
             return 0
+        elif is_distributed(steps, index):
+            reduces, parts = run_distribution(steps, index, tasks, take)
         elif index in steps.sizing.samples_splitters:  # the map task chooses the number of partitions
             runs = self._shuffle(index, tasks)
             parts = self._merge(index, tasks, runs, take)
             steps.executor.remove([run.path for run in runs])
         else:
             parts = self._shuffle_and_merge(index, tasks, take)
-        steps.counters.add_reduces(parts, native=True)
+        steps.counters.add_reduces(reduces or parts, native=True)
         if delivery is not None:
             delivery.end_native(parts)
             return len(parts) if delivery.is_passed_on else 1
@@ -67,7 +71,7 @@ class NativeStages:
             self._steps.run(index, Step("map", []))  # tells a resumed job that the stage needs its input no more
             self._steps.deliveries[index].take_number(found)
             return
-        maps, _ = self._steps.run(index, Step("map", tasks.map_specs(1), reads_input=True))
+        maps, _ = self._steps.run(index, Step("map", tasks.map_specs(SketchWrite()), reads_input=True))
         self._steps.counters.add_maps(maps, native=True, reads_input=True)
         self._steps.counters.add_reduces((), native=True)
         self._steps.deliveries[index].take_number(_counted(self._graph.stages[index], maps))
@@ -75,7 +79,7 @@ class NativeStages:
     def _shuffle_and_merge(self, index: int, tasks: NativeTasks, take: Take | None) -> list[TaskResult]:
         partitions, splitters = self._partitions(index, tasks)
         merge = Merge("reduce", partitions, lambda maps: tasks.reduce_specs(partitions), is_known=True)
-        step = Step("map", tasks.map_specs(partitions, splitters), merge, reads_input=True)
+        step = Step("map", tasks.map_specs(ShuffleWrite(partitions, splitters)), merge, reads_input=True)
         maps, parts = self._steps.run(index, step, take)
         self._steps.counters.add_maps(maps, native=True, reads_input=True)
         return parts
@@ -105,7 +109,7 @@ class NativeStages:
         partitions, splitters = steps.sizing.partitions[index], None
         if not samples:
             partitions, splitters = self._partitions(index, tasks)
-        specs = tasks.map_specs(partitions, splitters, samples=samples)
+        specs = tasks.map_specs(ShuffleWrite(partitions, splitters, samples))
         maps, _ = steps.run(index, Step("map", specs, reads_input=True, stays=True))
         steps.counters.add_maps(maps, native=True, reads_input=True)
         steps.tokens[index] = sum(result.tokens for result in maps)

@@ -13,8 +13,7 @@ from mrcore.engine.spec import (
     PartWrite,
     RowSource,
     RunSource,
-    ShuffleWrite,
-    SketchWrite,
+    SortLines,
     TaskSpec,
     TextSource,
 )
@@ -64,20 +63,12 @@ class NativeTasks:
         """Sets the bytes that a task may hold, for specs that are made from now on."""
         self._grant = self._grant._replace(memory=memory)
 
-    def map_specs(
-        self, partitions: int, splitters: tuple[bytes, ...] | None = None, *, samples: bool = False
-    ) -> list[TaskSpec]:
-        """Returns the specs of the map tasks, one for each split.
-
-        Args:
-            splitters: keys at which ranges begin; None: a hash parts the keys.
-            samples: the only task chooses splitters by its first keys.
-        """
+    def map_specs(self, target: Target) -> list[TaskSpec]:
+        """Returns the specs of the map tasks, one for each split."""
         aggregate = None if self._stage.fold is None else self._stage.fold.aggregate
-        operator = IndexKeys() if isinstance(aggregate, Postings) else CountKeys()
-        target: Target = ShuffleWrite(partitions, splitters, samples)
-        if self._stage.is_sketched:
-            target = SketchWrite()
+        operator: Operator = IndexKeys() if isinstance(aggregate, Postings) else CountKeys()
+        if self._stage.line_order is not None:
+            operator = SortLines(self._stage.line_order)
         grant = self._grant
         return [
             TaskSpec(task, source, (operator,), target, grant.memory, grant.survives)
@@ -97,6 +88,8 @@ class NativeTasks:
         operator: Operator = CountKeys(aggregate.least if isinstance(aggregate, Counting) else 1)
         if isinstance(aggregate, Postings):
             operator = IndexKeys(aggregate.counts, self._write_documents())
+        elif stage.line_order is not None:
+            operator = SortLines(stage.line_order)
         top = stage.emit.limit if isinstance(stage.emit, Top) else None
         form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
         part = PartWrite(form, self._files, top, text=stage.part_options)

@@ -1,0 +1,96 @@
+"""Runs the distribution shuffle of a word count or a sort of lines.
+
+Map tasks distribute records to buckets by key range, and reduce tasks sort each bucket once. A reduce task takes
+consecutive buckets, so their number follows the slots and not the part files. Parts of several pieces are then joined.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from mrcore import config, resources
+from mrcore.engine.shuffle.bucket_sampling import Layout, buckets_of_lines, buckets_of_words
+from mrcore.engine.spec import PartWrite, RunSource, ShuffleWrite
+from mrcore.executors.base import Merge, Step
+from mrcore.plan.physical.partitions import is_index
+from mrcore.plan.physical.stages import Number, Top
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.engine.spec import Target, TaskResult, TaskSpec
+    from mrcore.runtime.stages.native_tasks import NativeTasks
+    from mrcore.runtime.stages.stage_steps import StageSteps
+
+TASK_BYTES_MIN = 2 * config.MIB  # of the input, for each reduce task
+
+
+def is_distributed(steps: StageSteps, index: int) -> bool:
+    """Whether a stage with map and reduce tasks uses this shuffle. A count needs plain text that can be sampled."""
+    stage, sizing = steps.graph.stages[index], steps.sizing
+    if stage.line_order is not None:
+        return True
+    is_sampled = stage.text.column is None and sizing.splits[index, 0].is_known
+    return is_sampled and not is_index(stage) and not sizing.is_legacy
+
+
+def run_distribution(
+    steps: StageSteps, index: int, tasks: NativeTasks, take: Callable[[TaskResult], None] | None
+) -> tuple[list[TaskResult], list[TaskResult]]:
+    """Runs the stage, and gives its parts to ``take``. Returns the results of the reduce tasks, and the parts."""
+    stage, splits, delivery = steps.graph.stages[index], steps.sizing.splits[index, 0], steps.deliveries.get(index)
+    (whole,) = tasks.reduce_specs(1)
+    order, has_parts = stage.line_order, _has_parts(steps, index)
+    layout = _layout(steps, index, whole.target, has_parts=has_parts)
+    if order is None:
+        buckets = buckets_of_words(splits.inputs, tasks.keys, layout)
+    else:
+        buckets = buckets_of_lines(splits.inputs, order, layout)
+    count = buckets.partitions
+    is_joined = has_parts and count > layout.parts
+    spec = replace(whole, source=RunSource(is_unsorted=True))
+    if is_joined and isinstance(whole.target, PartWrite):
+        spec = replace(spec, target=PartWrite(whole.target.form), sync=False)
+    is_placed = order is not None and not order.unique and delivery is not None and delivery.is_ordered
+
+    def reduce_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
+        targets: Sequence[Target] = [spec.target] * count
+        if is_placed and delivery is not None and isinstance(spec.target, PartWrite):
+            targets = delivery.place(spec.target, [sum(one.sizes[task] for one in maps) for task in range(count)])
+        return [replace(spec, task=task, target=target) for task, target in enumerate(targets)]
+
+    # Compression costs more than the page cache, but less than a network or a disk.
+    compress = steps.options.cluster is not None or 2 * splits.size > resources.available_memory()
+    shuffle = ShuffleWrite(count, buckets=buckets, compress=compress or steps.options.tmp_limit is not None)
+    merge = Merge("reduce", count, reduce_specs, is_known=not is_placed)
+    step = Step("map", tasks.map_specs(shuffle), merge, reads_input=True, is_interim=is_joined)
+    steps.executor.grow(min(steps.sizing.workers, count))
+    maps, pieces = steps.run(index, step, None if is_joined else take)
+    steps.counters.add_maps(maps, native=True, reads_input=True)
+    if not is_joined:
+        return pieces, pieces
+    assert isinstance(whole.target, PartWrite)
+    each = count // layout.parts
+    return pieces, steps.join(index, [pieces[at : at + each] for at in range(0, count, each)], whole.target, take)
+
+
+def _has_parts(steps: StageSteps, index: int) -> bool:
+    """Whether the partitions of the plan must be kept, because they are files or decide an order."""
+    stage, delivery = steps.graph.stages[index], steps.deliveries.get(index)
+    if isinstance(stage.emit, Top | Number):
+        return False
+    assert stage.exchange is not None
+    return delivery is None or not delivery.is_ordered or stage.exchange.by != "range"
+
+
+def _layout(steps: StageSteps, index: int, target: Target, *, has_parts: bool) -> Layout:
+    """Returns the parts, and for each as many tasks as fill all slots."""
+    sizing, exchange = steps.sizing, steps.graph.stages[index].exchange
+    assert exchange is not None
+    planned = sizing.partitions[index]
+    slots = max(1, min(sizing.slots, sizing.splits[index, 0].size // TASK_BYTES_MIN))
+    if not has_parts:
+        return Layout(1, False, -(-planned // slots) * slots)
+    can_join = isinstance(target, PartWrite) and steps.can_join(target)
+    return Layout(planned, exchange.by != "range", -(-slots // planned) if can_join else 1)
