@@ -299,17 +299,17 @@ class _Driver:
             from mrcore.runtime.stages.python_stages import PythonStages
 
             python = PythonStages(self.steps)
-        if is_local:
-            sizing, most = self.steps.sizing, self._tasks_most(python)
-            places = None if python is None else python.tasks.places
-            native, groups = NativeStages(self.steps), None
+        native, groups = NativeStages(self.steps), None
         if any(stage.grouping is not None for stage in stages):  # before workers are forked, which need its modules too
             from mrcore.runtime.stages.group_stages import GroupStages
 
             groups = GroupStages(self.steps)
-        self.steps.enter(
-            self._execution.executor(sizing.workers, most, streams=sizing.has_streams, places=places, graph=self._graph)
-        )
+        if is_local:
+            sizing, most = self.steps.sizing, self._tasks_most(python)
+            places = None if python is None else python.tasks.places
+            self.steps.enter(self._execution.executor(
+                sizing.workers, most, streams=sizing.has_streams, places=places, graph=self._graph
+            ))  # fmt: skip
         self.steps.clock.lap("plan")
         if self._execution.is_resumed:
             self.steps.read = self._read_later()
