@@ -84,6 +84,76 @@ static void find_groups(mr_grouping_table *table, key_batch *keys, size_t from, 
     }
 }
 
+/* ---- the array of groups --------------------------------------------------------------- */
+
+#define ARRAY_CHECK_ROWS 8192 /* rows between two checks whether an array pays             */
+#define ARRAY_SPARSITY 8      /* most keys of an array for each group that exists by then */
+#define ARRAY_SHARE 8         /* an array takes at most this fraction of the free arena   */
+#define ARRAY_KEY_MAX ((int64_t)1 << 47) /* the prefix word holds the whole of such keys  */
+
+/* Starts to use the place of a key in the array, for a new group or for the one that the table has. */
+static void move_to_array(mr_grouping_table *table, uint64_t *group, int64_t key)
+{
+    uint64_t word = mr_ordered_int_word(key, mr_ordered_int_size(key)), hash = hash_word(word);
+    uint64_t mask = ((uint64_t)1 << table->bits) - 1, upper = hash & ~SLOT_GROUP, at = home(hash, table->bits), slot;
+    while ((slot = table->slots[at]) && ((slot & ~SLOT_GROUP) != upper || *group_at(table, slot) != word))
+        at = (at + 1) & mask;
+    if (slot)
+        memcpy(group + 1, group_at(table, slot) + 1, table->states->words * sizeof *group);
+    else
+        table->used++;
+    group[0] = word;
+    table->slots[at] = upper | (uint64_t)(group - table->groups + 1);
+}
+
+/* Does what find_groups() does, unless a key is outside the array; returns whether it did. */
+static int find_in_array(mr_grouping_table *table, const uint64_t *keys, size_t from, size_t to, uint64_t **found)
+{
+    const mr_grouping_array array = table->array;
+    size_t words = table->states->words;
+    for (size_t i = from; i < to; i++) {
+        if (keys[i] - array.first >= array.count)
+            return 0;
+        uint64_t *group = array.groups + (keys[i] - array.first) * (1 + words);
+        found[i] = group + 1;
+        for (size_t word = 0; word < words; word += LINE_WORDS)
+            __builtin_prefetch(group + word, 1);
+        __builtin_prefetch(group + words, 1);
+    }
+    for (size_t i = from; i < to; i++)
+        if (__builtin_expect(!found[i][-1], 0))
+            move_to_array(table, found[i] - 1, (int64_t)keys[i]);
+    return 1;
+}
+
+/* Notes keys that went through the slots, and reserves an array if their range is dense and has stopped growing. An
+ * earlier array is given up only for one of twice the size; its groups stay valid where they are. */
+static void consider_array(mr_grouping_table *table, const uint64_t *keys, size_t from, size_t to)
+{
+    mr_grouping_array *array = &table->array;
+    int64_t least = array->least, most = array->most;
+    for (size_t i = from; i < to; i++) {
+        least = (int64_t)keys[i] < least ? (int64_t)keys[i] : least;
+        most = (int64_t)keys[i] > most ? (int64_t)keys[i] : most;
+    }
+    array->least = least, array->most = most;
+    if ((array->rows += to - from) < ARRAY_CHECK_ROWS)
+        return;
+    uint64_t width = (uint64_t)most - (uint64_t)least, growth = width - array->width;
+    array->rows = 0, array->width = width;
+    if (width / ARRAY_SPARSITY > table->used || growth > width / 1024 || least < -ARRAY_KEY_MAX || most > ARRAY_KEY_MAX)
+        return;
+    uint64_t margin = width / 256, count = width + 1 + 2 * margin, words = count * (1 + table->states->words);
+    if (count < 2 * array->count || words + LINE_WORDS > (uint64_t)(table->arena.end - table->arena.at) / ARRAY_SHARE)
+        return;
+    array->groups = table->arena.at + (size_t)(table->groups - table->arena.at) % LINE_WORDS;
+    array->first = (uint64_t)least - margin, array->count = count;
+    memset(array->groups, 0, words * sizeof *array->groups);
+    table->arena.at = array->groups + words;
+}
+
+/* ---- adding rows ----------------------------------------------------------------------- */
+
 /* Whether the rows have room: if each makes a group with a key, and for what its states need besides. */
 static int have_room(const mr_grouping_table *table, const mr_column *columns, size_t from, size_t to, size_t key_bytes)
 {
@@ -112,6 +182,9 @@ mr_status mr_grouping_add(mr_grouping_table *table, const mr_column *columns, si
 {
     key_batch keys;
     uint64_t *groups[MR_BATCH];
+    const uint64_t *ints = has_int_keys(table, columns) ? columns[*table->by].numbers : NULL;
+    if (!table->used)
+        table->array = (mr_grouping_array){.least = INT64_MAX, .most = INT64_MIN};
     while (*next < rows) {
         size_t from = *next, to = rows - from > ADD_ROWS ? from + ADD_ROWS : rows, size = 0;
         while (to > from && !have_room(table, columns, from, to, size = keys_size(table, columns, from, to)))
@@ -129,12 +202,17 @@ mr_status mr_grouping_add(mr_grouping_table *table, const mr_column *columns, si
             add_to_series(table, columns, from, to, &keys, groups);
             continue;
         }
-        make_keys(table, columns, from, to, &keys);
-        find_groups(table, &keys, from, to, groups);
+        int is_hashed = !ints || !find_in_array(table, ints, from, to, groups);
+        if (is_hashed) {
+            make_keys(table, columns, from, to, &keys);
+            find_groups(table, &keys, from, to, groups);
+        }
         for (uint32_t s = 0; s < table->states->count; s++) {
             const mr_state *state = &table->states->state[s];
             mr_state_add(state, columns, groups, from, to, &table->arena);
         }
+        if (ints && is_hashed)
+            consider_array(table, ints, from, to);
     }
     return MR_OK;
 }

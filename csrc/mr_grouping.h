@@ -12,7 +12,11 @@
  * Gibbons, Mowry, "Improving hash join performance through prefetching", ICDE 2004, section 4). Then each state gets its
  * column in a loop of its own.
  *
- * The caller owns all memory, as in mr_table.h. Groups never move.
+ * If the key is one column of ints that fill most of a stable range, the table reserves an array with a place for the
+ * group of each of them, so that rows find their groups without a hash or a comparison. A group moves there with its
+ * next row. It keeps its slot, which is all that the other functions use.
+ *
+ * The caller owns all memory, as in mr_table.h. Groups move only in mr_grouping_add().
  */
 #ifndef MR_GROUPING_H
 #define MR_GROUPING_H
@@ -22,6 +26,14 @@
 #include "mr_radix.h"
 #include "mr_series.h"
 #include "mr_state.h"
+
+/* The array of groups for a range of int keys. It is private, and an empty table has none. */
+typedef struct {
+    uint64_t *groups;      /* a group for each key; its prefix word is 0 until it is in use */
+    uint64_t first, count; /* the least key, in two's complement, and the number of keys    */
+    int64_t least, most;   /* of the keys of all rows that did not go through the array     */
+    uint64_t rows, width;  /* such rows since the last check, and most - least at that time */
+} mr_grouping_array;
 
 typedef struct {
     const uint32_t *by;  /* columns whose values make the key         */
@@ -43,6 +55,7 @@ typedef struct {
     int begun;
     size_t want_keys;    /* with MR_NEED_ROOM: bytes that `keys` must have, or 0 */
     int want_slots;      /* with MR_NEED_ROOM: the slots are too few; else groups need more words */
+    mr_grouping_array array;
 } mr_grouping_table;
 
 #define MR_GROUPING_SLACK 24 /* bytes of `keys` that are written or read behind a key */

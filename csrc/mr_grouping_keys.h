@@ -56,6 +56,11 @@ static void set_words(key_batch *keys, size_t from, size_t to)
     }
 }
 
+static int has_int_keys(const mr_grouping_table *table, const mr_column *columns)
+{
+    return table->by_count == 1 && columns[*table->by].type == MR_TYPE_INT && !columns[*table->by].nulls;
+}
+
 /* Makes the keys of rows that have one column of ints, without writing most of them. */
 static void make_int_keys(const mr_column *column, size_t from, size_t to, key_batch *keys, uint8_t *out)
 {
@@ -83,7 +88,7 @@ static inline __attribute__((always_inline)) uint8_t *put_key(const mr_grouping_
 static void make_keys(const mr_grouping_table *table, const mr_column *columns, size_t from, size_t to, key_batch *keys)
 {
     uint8_t *out = table->keys;
-    if (table->by_count == 1 && columns[*table->by].type == MR_TYPE_INT && !columns[*table->by].nulls) {
+    if (has_int_keys(table, columns)) {
         make_int_keys(&columns[*table->by], from, to, keys, out);
         return;
     }

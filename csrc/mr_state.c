@@ -27,13 +27,11 @@ static uint64_t *take_words(mr_state_arena *arena, size_t words)
 
 static inline __attribute__((always_inline)) void add_to_sum(uint64_t *words, uint64_t bits, mr_state_arena *arena)
 {
-    mr_sum sum;
-    memcpy(&sum, words, sizeof sum);
-    if (__builtin_expect(mr_sum_add(&sum, bits) != MR_OK, 0)) {
-        mr_sum_widen(&sum, take_words(arena, MR_SUM_LIMBS));
-        mr_sum_add(&sum, bits);
+    mr_sum *sum = (mr_sum *)(void *)words; /* a copy would stall: its wide load cannot be forwarded from two stores */
+    if (__builtin_expect(mr_sum_add(sum, bits) != MR_OK, 0)) {
+        mr_sum_widen(sum, take_words(arena, MR_SUM_LIMBS));
+        mr_sum_add(sum, bits);
     }
-    memcpy(words, &sum, sizeof sum);
 }
 
 static void add_128(uint64_t *sum, uint64_t low, uint64_t high)
@@ -286,12 +284,8 @@ static const uint8_t *merge_float_sum(const uint8_t *at, const uint8_t *end, uin
         return 0;
     for (; words && head >> 3; head -= 8, at += 8)
         add_to_sum(words, mr_double_get(at), arena);
-    if (words) {
-        mr_sum sum;
-        memcpy(&sum, words, sizeof sum);
-        sum.flags |= (uint32_t)head & 7;
-        memcpy(words, &sum, sizeof sum);
-    }
+    if (words)
+        ((mr_sum *)(void *)words)->flags |= (uint32_t)head & 7;
     return at + 8 * (head >> 3);
 }
 

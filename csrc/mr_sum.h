@@ -54,7 +54,8 @@ static inline mr_status mr_sum_add(mr_sum *sum, uint64_t bits)
         uint64_t fraction = bits & (((uint64_t)1 << MR_SUM_FRACTION_BITS) - 1);
         __int128 value = (__int128)(fraction | (uint64_t)1 << MR_SUM_FRACTION_BITS) << shift;
         __int128 window = (__int128)((unsigned __int128)sum->high << 64 | sum->low);
-        if (!__builtin_add_overflow(window, bits & MR_SUM_SIGN ? -value : value, &window)) {
+        __int128 negative = -(__int128)(bits >> 63); /* no branch, because signs may be random */
+        if (!__builtin_add_overflow(window, (value ^ negative) - negative, &window)) {
             sum->low = (uint64_t)window;
             sum->high = (uint64_t)((unsigned __int128)window >> 64);
             return MR_OK;

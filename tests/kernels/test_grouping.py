@@ -151,6 +151,26 @@ def test_small_memory_gives_the_same_groups():
     assert large.rows() == small.rows() == grouping(rows, TYPES, [0])
 
 
+@pytest.mark.parametrize("least", [-300, (1 << 48) - 300])
+def test_dense_int_keys_mixed_with_others_give_the_same_groups(least):
+    def shifted(count, keys):
+        return [(least + key, *values) for key, *values in many_rows(count, keys)]
+
+    groups, dense = Groups([0], 1 << 26), shifted(17_500, 600)
+    parts = [dense, [(None, 1.0, "a"), *shifted(500, 600)], shifted(500, 600), shifted(27_000, 2000)]
+    groups.add(dense[:8000])
+    hashed_bytes = groups.table.memory_bytes
+    groups.add(dense[8000:])
+    assert (groups.table.memory_bytes > 1.4 * hashed_bytes) == (least < 1 << 47)  # the array was reserved
+    for part in parts[1:]:
+        groups.add(part)
+    groups.empty()
+    groups.add(dense[:100])  # the empty table has no array
+    groups.empty()
+    groups.write()
+    assert groups.rows() == grouping([row for part in (*parts, dense[:100]) for row in part], TYPES, [0])
+
+
 def test_partitions_hold_each_group_once():
     rows = many_rows(3000, 500)
     groups = Groups([0], partitions=5)
