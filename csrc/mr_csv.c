@@ -462,6 +462,10 @@ static inline __attribute__((always_inline)) size_t read_plain(const mr_csv *csv
     const uint8_t *text = rows->text;
     uint64_t *numbers = csv->column[column].numbers;
     int guessed = csv->guessed[column];
+    if (csv->numbers) {
+        mr_csv_numbers short_ones = {text, ends, first, kind == FLOATS, last, guessed, guessed & MR_CSV_SHORTEST};
+        row = csv->numbers(&short_ones, row, rows->rows, numbers);
+    }
     for (size_t count = rows->rows; row < count; row++) {
         const uint32_t *end = ends + first[row];
         uint32_t start = end[-1] + 1, stop = *end;

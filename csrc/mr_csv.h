@@ -20,6 +20,7 @@
 #define MR_CSV_H
 
 #include "mr_column.h"
+#include "mr_csv_numbers.h"
 #include "mr_mask.h"
 #include "mr_status.h"
 
@@ -80,6 +81,7 @@ typedef struct {
 
 typedef struct {
     mr_mask_fn mask;
+    mr_csv_numbers_fn numbers; /* may be NULL */
     mr_csv_dialect dialect;
     uint8_t delimiter, quote;
     int quotes;              /* whether the quote has a meaning                                   */

@@ -16,11 +16,13 @@ static const mr_dispatch avx2 = {
     .tokenize = {mr_tokenize_whitespace_avx2, mr_tokenize_ascii_avx2, mr_tokenize_lines_avx2},
     .mask = mr_mask_avx2,
     .mask_json = mr_mask_json_avx2,
+    .csv_numbers = mr_csv_numbers_avx2,
 };
 static const mr_dispatch avx512 = {
     .tokenize = {mr_tokenize_whitespace_avx512, mr_tokenize_ascii_avx512, mr_tokenize_lines_avx512},
     .mask = mr_mask_avx512,
     .mask_json = mr_mask_json_avx512,
+    .csv_numbers = mr_csv_numbers_avx2,
 };
 #endif
 

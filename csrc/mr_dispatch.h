@@ -8,6 +8,7 @@
 #define MR_DISPATCH_H
 
 #include "mr_cpu.h"
+#include "mr_csv_numbers.h"
 #include "mr_mask.h"
 #include "mr_tokenize.h"
 
@@ -15,6 +16,7 @@ typedef struct {
     mr_tokenize_fn tokenize[MR_TOKENIZERS];
     mr_mask_fn mask;
     mr_json_mask_fn mask_json;
+    mr_csv_numbers_fn csv_numbers; /* may be NULL */
 } mr_dispatch;
 
 const mr_dispatch *mr_dispatch_at(mr_cpu_level level);

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import math
+import random
 from collections.abc import Iterator
 
 import pytest
@@ -14,7 +15,7 @@ from text_windows import read_all
 
 from mrcore.kernels import cpu
 from mrcore.kernels.columns import BATCH, Columns
-from mrcore.kernels.csv import FAULTS, CsvReader
+from mrcore.kernels.csv import FAULTS, GAPS, GUESSED, SHORTEST, CsvReader
 
 SCAN = 32768  # MR_CSV_SCAN
 
@@ -176,6 +177,31 @@ def test_a_number_is_read_the_same_wherever_it_stands():
             rows, fault = read(row, types)
             assert (rows[0][-1], fault) == (float(text), "")
             assert math.copysign(1, rows[0][-1]) == math.copysign(1, float(text))
+
+
+@pytest.mark.parametrize("kind", ["int", "float"])
+@pytest.mark.parametrize("guessed", [0, GUESSED, GUESSED | GAPS | SHORTEST])
+@pytest.mark.parametrize("end", [b"\n", b"\r\n"])
+def test_short_numbers_in_any_lane_are_read_as_on_the_scalar_path(kind, guessed, end):
+    rng = random.Random(7)
+    odd = [bytes(rng.choices(b"0000123456789..--+ e/:", k=rng.randrange(11))) for _ in range(1500)]
+    fields = [one for text in odd for one in (*[b"%d" % rng.randrange(1, 999)] * rng.randrange(5), text)]
+    text = b"".join([b"x," + field + end for field in fields])
+
+    def everything():
+        columns, found, at = Columns((kind,)), [], 0
+        reader = CsvReader(columns, 2, (1,), (guessed,))
+        while at < len(text):
+            reader.begin(text, at)
+            while reader.read(len(text), len(text), True):
+                found += columns.values(0)
+            found.append((reader.fault, reader.next))
+            at = reader.fault_end if reader.fault else len(text)
+        return repr((found, reader.take_findings()))
+
+    found = everything()
+    with cpu.forced("scalar"):
+        assert found == everything()
 
 
 def test_times_that_come_again():
