@@ -27,6 +27,7 @@ from collections import Counter
 from pathlib import Path
 
 from mrcore import resources
+from mrcore.executors.local.local_supply import STARTS_MAX
 from mrcore.ids import parse_attempt, parse_step
 from mrcore.scheduler.ledger import Ledger, decode_ledger
 from mrcore.scheduler.records import decode_record
@@ -89,6 +90,8 @@ class Loop:
         began = time.monotonic()
         self.sound = self.run(kills=False)
         self.seconds = time.monotonic() - began
+        if self.words[0] == "sort":
+            self._check_sorted()
 
     def _write_input(self, job: str, mib: int) -> None:
         if job != "python":  # lines of four words that are nearly all distinct
@@ -112,6 +115,7 @@ class Loop:
         while True:
             shutil.rmtree(self.folder / "state", ignore_errors=True)
             how = {"cwd": self.folder, "env": self.env, "start_new_session": True}
+            killed_before = self.counts["workers killed"]
             with subprocess.Popen(args, stderr=subprocess.PIPE, **how) as job:
                 was_killed = kills and self._disturb(job)
                 _, said = job.communicate()
@@ -119,7 +123,9 @@ class Loop:
                 raise SystemExit(f"committed tasks ran again (step, stage, task): {sorted(twice)}")
             if job.returncode == 0:
                 break
-            if not was_killed:
+            # By design, a job gives up when several workers in a row die before they register.
+            gave_up = b"during start-up" in said and self.counts["workers killed"] - killed_before >= STARTS_MAX
+            if not was_killed and not gave_up:
                 raise SystemExit(f"a job failed: {said.decode()}")
             if "out/" not in self.words and self._digest() not in (before, self.sound):
                 raise SystemExit("a kill left an output that is neither the old one nor complete")
@@ -189,6 +195,12 @@ class Loop:
                     os.kill(self.draw.choice(workers), signal.SIGKILL)
                 except ProcessLookupError:
                     self.counts["workers killed"] -= 1
+
+    def _check_sorted(self) -> None:
+        files = sorted(self.out.glob("part-*")) if self.out.is_dir() else [self.out]
+        lines = b"".join(file.read_bytes() for file in files).splitlines()
+        if lines != sorted((self.folder / "in").read_bytes().splitlines()):
+            raise SystemExit("the undisturbed output is not the sorted input")
 
     def _check_clean(self) -> None:
         beside = {*os.listdir(self.folder)} - self.names
