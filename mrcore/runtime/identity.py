@@ -73,6 +73,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     counters: dict[str, int] = {}  # what the job counted, in finished output; not compared
     snapshots: tuple[Snapshot, ...] = ()  # of the inputs, in unfinished output; not compared
     slots: int = 0  # for which the tasks were planned, in unfinished output; 0: by mrcore 0.9.0 or older
+    whole_parts: bool = False  # in unfinished output: each part is written by one task
 
 
 class _Stamp(msgspec.Struct):

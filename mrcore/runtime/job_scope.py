@@ -67,6 +67,8 @@ class JobScope:
         work: the work directory.
         disk: the budget of intermediate files.
         tmp: the directory for files that cannot stand in the work directory.
+        has_whole_parts: each part is written by one task, because pieces would count against a limit on intermediate
+            files and parts do not. A resumed job keeps the choice of its first run.
     """
 
     def __init__(
@@ -77,6 +79,7 @@ class JobScope:
         self._snapshots, self._make_identity, self.control = snapshots, identity, control
         self._identity: Identity | None = None
         self.tmp = b""
+        self.has_whole_parts = options.tmp_limit is not None
         self._stack = contextlib.ExitStack()
         self._record: JobRecord | None = None
         self._history: HistoryWriter | None = None
@@ -182,6 +185,7 @@ class JobScope:
             stages = set()
         if upgraded_from(known, self._identity):
             note(f"{shown(os.path.dirname(self.work.path))}: {upgrade_note(known, self._identity, stages)}")
+        self.has_whole_parts = known.whole_parts
         self._kept = KeptSteps(stages, len(known.stages), len(self._identity.stages))
         self.work.keep_steps(self._kept)
         return self.work.size()
@@ -305,7 +309,8 @@ class JobScope:
         from mrcore.runtime.identity import write_identity
 
         assert self._identity is not None
-        identity = msgspec.structs.replace(self._identity, snapshots=tuple(self._snapshots))
+        snapshots = tuple(self._snapshots)
+        identity = msgspec.structs.replace(self._identity, snapshots=snapshots, whole_parts=self.has_whole_parts)
         write_identity(self.work.file(_IDENTITY), identity)
 
     def _begin_record(self, workers: int) -> None:

@@ -180,3 +180,24 @@ def test_pieces_are_removed_once_they_are_joined(rows, tmp_path, slots, steps):
 def test_later_steps_are_reused_only_if_the_number_of_stages_is_the_same():
     assert [number for number in range(9) if number in KeptSteps({0, 2}, 3, 3)] == [0, 2, 3, 5, 6, 8]
     assert [number for number in range(9) if number in KeptSteps({0, 2}, 4, 3)] == [0, 2]
+
+
+@pytest.mark.parametrize("limits", [(None, "1GiB"), pytest.param(("1GiB", None), marks=pytest.mark.slow)])
+def test_a_resumed_job_divides_its_parts_as_its_first_run_did(rows, tmp_path, slots, steps, limits):
+    slots(4)
+    steps.stop_at = 1
+    with pytest.raises(KeyboardInterrupt):
+        mr.read_csv(rows).write_csv(tmp_path / "out", executor=mr.Local(2, tmp_limit=limits[0]))
+    result = mr.read_csv(rows).write_csv(tmp_path / "out", executor=mr.Local(2, tmp_limit=limits[1]), resume=True)
+    assert result.counters["map_tasks"] == (1 if limits[0] else 4)
+    assert content(tmp_path / "out")[1] == [rows.read_bytes()]
+
+
+def test_a_step_with_another_number_of_tasks_is_not_reused(rows, tmp_path, slots, steps, monkeypatch):
+    slots(4)
+    steps.stop_at = 1
+    with pytest.raises(KeyboardInterrupt):
+        mr.read_csv(rows).write_csv(tmp_path / "out", executor=mr.Local(2))
+    monkeypatch.setattr(StageSteps, "can_join", lambda self, target: False)
+    mr.read_csv(rows).write_csv(tmp_path / "out", executor=mr.Local(2), resume=True)
+    assert content(tmp_path / "out")[1] == [rows.read_bytes()]

@@ -221,6 +221,7 @@ class LocalExecutor:
     # ---- one step ---------------------------------------------------------------------------
 
     def _run(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
+        self._cancel_if_replanned(number, step)
         tasks, outputs = self._open_step(number, step, watcher)
         ledger = self._open().coordinator.scheduler.ledger
         is_done = tasks.is_done(ledger)
@@ -249,6 +250,14 @@ class LocalExecutor:
         self._skipped[number] = ledger.jobs[tasks.name].skipped  # later steps may skip only what is left of the limit
         self._end(tasks)
         self._outputs.remove(tasks.inputs_left())
+
+    def _cancel_if_replanned(self, number: int, step: Step) -> None:
+        """Cancels an earlier run's step with other numbers of tasks, whose outputs mean something else."""
+        job = self._open()
+        name = job.name_of(number)
+        known = job.coordinator.scheduler.ledger.jobs.get(name)
+        if known is not None and [one.tasks for one in known.specs] != [one.tasks for one in self._stages(step)]:
+            self._call(lambda job: job.coordinator.cancel(name, time.monotonic_ns()))
 
     def _end(self, tasks: StepTasks) -> None:
         """Ends a step on the other thread without waiting, because the next call there comes after it."""

@@ -171,11 +171,10 @@ class StageSteps:
     def can_join(self, target: PartWrite) -> bool:
         """Whether several tasks may write the text of one part, as pieces for :meth:`join`.
 
-        The bytes of Parquet and Arrow depend on their batches. Pieces count as intermediate files and parts do not, so
-        a job with a limit on these writes no pieces.
+        The bytes of Parquet and Arrow depend on their batches.
         """
         is_text = target.table is None and not target.folders and target.form not in ("elements", "keyed lines")
-        return is_text and target.top is None and target.limit is None and self.options.tmp_limit is None
+        return is_text and target.top is None and target.limit is None and not self.execution.has_whole_parts
 
     def join(
         self, stage: int, parts: Sequence[Sequence[TaskResult]], target: PartWrite,
