@@ -184,8 +184,8 @@ def first_key(const uint8_t[::1] block not None):
     return (<const char *>found)[:size]
 
 
-def key_at(const uint8_t[::1] block not None, size_t offset, size_t size_max):
-    """Returns up to ``size_max`` bytes of the key of the record that contains a byte of a block of bytes records.
+def key_at(const uint8_t[::1] block not None, size_t offset, size_t size_max, bint is_sum=False):
+    """Returns up to ``size_max`` bytes of the key of the record that contains a byte of a block.
 
     Raises:
         CorruptionError: the block does not parse, or has no such byte.
@@ -194,10 +194,9 @@ def key_at(const uint8_t[::1] block not None, size_t offset, size_t size_max):
     cdef const uint8_t *end = begin + block.shape[0]
     cdef const uint8_t *at = begin
     cdef const uint8_t *found
-    cdef const uint8_t *value
-    cdef size_t size, value_size
+    cdef size_t size
     while at != NULL and at < end:
-        at = _c.mr_record_decode_bytes(at, end, &found, &size, &value, &value_size)
+        at = behind_record(at, end, is_sum, &found, &size)
         if at != NULL and <size_t>(at - begin) > offset:
             return (<const char *>found)[:min(size, size_max)]
     raise CorruptionError(f"a block has no record at byte {offset}")
@@ -214,10 +213,8 @@ def first_columns(bytes key not None, size_t columns):
     return key[:at - begin]
 
 
-def find_key(const uint8_t[::1] block not None, bytes key not None):
+def find_key(const uint8_t[::1] block not None, bytes key not None, bint is_sum=False):
     """Returns the offset of the first record of a sorted block whose key is not before ``key``; else the size.
-
-    It reads the records of kinds ``bytes`` and ``states``.
 
     Raises:
         CorruptionError: the block does not parse.
@@ -225,13 +222,12 @@ def find_key(const uint8_t[::1] block not None, bytes key not None):
     cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
     cdef const uint8_t *end = at + block.shape[0]
     cdef const uint8_t *found
-    cdef const uint8_t *value
     cdef const uint8_t *after
     cdef const uint8_t *wanted = key
-    cdef size_t size, value_size, least = len(key)
+    cdef size_t size, least = len(key)
     cdef int order
     while at < end:
-        after = _c.mr_record_decode_bytes(at, end, &found, &size, &value, &value_size)
+        after = behind_record(at, end, is_sum, &found, &size)
         if after == NULL:
             raise CorruptionError(f"a record at byte {block.shape[0] - (end - at)} of its block does not parse")
         order = memcmp(found, wanted, min(size, least))

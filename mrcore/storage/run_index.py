@@ -19,14 +19,16 @@ STRIDE_BYTES_MIN = 4 << 10
 
 
 class RunIndexer:
-    """Observes the blocks of one run file, whose records are not of kind ``sum``.
+    """Observes the blocks of one run file of sorted records.
 
     Args:
         samples: how many keys to keep at least, if the file is large enough; at most twice as many are kept.
         seed: chooses the offset of the first sample, so that similar files contribute different quantiles.
+        is_sum: the records are of kind ``sum``.
     """
 
-    def __init__(self, samples: int, seed: int) -> None:
+    def __init__(self, samples: int, seed: int, *, is_sum: bool) -> None:
+        self._is_sum = is_sum
         self._samples_max, self._phase = 2 * samples, xxh3_64_intdigest(b"", seed)
         self._stride, self._seen = STRIDE_BYTES_MIN, 0
         self._samples: list[tuple[int, int, bytes]] = []  # position among all bytes of records, segment, key
@@ -39,14 +41,15 @@ class RunIndexer:
         if self._blocks == ENTRIES_MAX * self._blocks_per_entry:
             self._entries, self._blocks_per_entry = self._entries[::2], 2 * self._blocks_per_entry
         if self._blocks % self._blocks_per_entry == 0:
-            self._entries.append(encode_record(key_at(block, 0, KEY_BYTES_MAX), offset))
+            self._entries.append(encode_record(key_at(block, 0, KEY_BYTES_MAX, self._is_sum), offset))
         self._blocks += 1
         end = self._seen + len(block)
         while end > self._stride * self._samples_max:
             self._stride *= 2
             self._samples = [one for one in self._samples if (one[0] - self._phase) % self._stride == 0]
         for position in range(self._seen + (self._phase - self._seen) % self._stride, end, self._stride):
-            self._samples.append((position, len(self._partitions), key_at(block, position - self._seen, KEY_BYTES_MAX)))
+            key = key_at(block, position - self._seen, KEY_BYTES_MAX, self._is_sum)
+            self._samples.append((position, len(self._partitions), key))
         self._seen = end
 
     def end(self, partition: int) -> bytes:

@@ -107,7 +107,7 @@ class RunWriter:
         if samples:
             from mrcore.storage import run_index
 
-            self._indexer = run_index.RunIndexer(samples, seed)
+            self._indexer = run_index.RunIndexer(samples, seed, is_sum=kind == "sum")
         self.path, self.partitions = path, partitions
         self._sync, self._disk, self._compress = sync, disk, compress
         self._check = xxh3_64()

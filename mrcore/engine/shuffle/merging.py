@@ -90,13 +90,13 @@ def _blocks_of(reader: RunReader, run: RunSegment) -> Iterator[bytes | memoryvie
         yield from reader.blocks(run.segment)
         return
     (start, last, stop), keys = run.extent, run.keys
-    has_begun = False
+    has_begun, is_sum = False, reader.kind == "sum"
     for between, bound in ((start, last), None), ((last, stop), keys.stop):
         for block in reader.blocks(run.segment, between):
             if not has_begun:
-                block = memoryview(block)[find_key(block, keys.start) :]
+                block = memoryview(block)[find_key(block, keys.start, is_sum) :]
                 has_begun = len(block) > 0
-            yield block if bound is None else memoryview(block)[: find_key(block, bound)]
+            yield block if bound is None else memoryview(block)[: find_key(block, bound, is_sum)]
             del block
 
 
@@ -202,7 +202,7 @@ class Merging:
             if many < min(2, len(runs)):  # merging other runs first would not make a record smaller
                 raise self._too_large(runs[:2])
             group = runs[: min(many, 1 + over)]
-            merged.append(self._merge_to_file(group))
+            merged += self._merge_to_file(group)
             runs = runs[len(group) :]
         self.runs = merged + runs
 
@@ -213,9 +213,10 @@ class Merging:
             f"bytes, and the task has {self.limits.memory:,}: raise --memory, or lower -j"
         )
 
-    def _merge_to_file(self, group: list[RunSegment]) -> RunSegment:
+    def _merge_to_file(self, group: list[RunSegment]) -> list[RunSegment]:
+        """Returns the merged run; none if the runs had no record in their key range."""
         if len(group) == 1:
-            return group[0]
+            return group
         path = b"%s.merge-%d" % (self.name, self._made)
         self._made += 1
         merge = self._merge(group, "records", None, min(self.limits.out_bytes, BLOCK_SIZE))  # a chunk is a block
@@ -228,7 +229,7 @@ class Merging:
         for run in group:
             self._remove(run.path)
         with RunReader(path) as reader:
-            return RunSegment(path, reader.segments(partition)[0])
+            return _runs_in(reader, partition, None)
 
     def _merge(self, runs: list[RunSegment], emit: str, value_min: int | None, out_bytes: int) -> Merge:
         self.memory_peak = max(self.memory_peak, merge_memory(runs, self.limits, self.kind))

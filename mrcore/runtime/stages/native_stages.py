@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
     Take = Callable[[TaskResult], None]
+    Merged = tuple[list[TaskResult], list[TaskResult]]  # the results of the reduce tasks, and the stage's parts
 
 
 class NativeStages:
@@ -40,9 +41,8 @@ class NativeStages:
             self._sketch(index, tasks)
             return 1
         take = delivery.take if delivery is not None and delivery.is_passed_on else None
-        reduces = None  # the results of the reduce tasks, unless they are the parts
         if maps != index:  # an earlier stage has shuffled the text for several stages
-            parts = self._merge(index, tasks, steps.left.read_by(index, maps), take)
+            reduces, parts = self._merge(index, tasks, steps.left.read_by(index, maps), take)
         elif isinstance(stage.emit, Runs):
             steps.left.put(index, self._shuffle(index, tasks))
             return 0
@@ -50,11 +50,11 @@ class NativeStages:
             reduces, parts = run_distribution(steps, index, tasks, take)
         elif index in steps.sizing.samples_splitters:  # the map task chooses the number of partitions
             runs = self._shuffle(index, tasks)
-            parts = self._merge(index, tasks, runs, take)
+            reduces, parts = self._merge(index, tasks, runs, take)
             steps.executor.remove([run.path for run in runs])
         else:
-            parts = self._shuffle_and_merge(index, tasks, take)
-        steps.counters.add_reduces(reduces or parts, native=True)
+            reduces, parts = self._shuffle_and_merge(index, tasks, take)
+        steps.counters.add_reduces(reduces, native=True)
         if delivery is not None:
             delivery.end_native(parts)
             return len(parts) if delivery.is_passed_on else 1
@@ -76,13 +76,16 @@ class NativeStages:
         self._steps.counters.add_reduces((), native=True)
         self._steps.deliveries[index].take_number(_counted(self._graph.stages[index], maps))
 
-    def _shuffle_and_merge(self, index: int, tasks: NativeTasks, take: Take | None) -> list[TaskResult]:
+    def _shuffle_and_merge(self, index: int, tasks: NativeTasks, take: Take | None) -> Merged:
+        from mrcore.runtime.stages.reduce_ranges import run_reduce_step
+
         partitions, splitters = self._partitions(index, tasks)
-        merge = Merge("reduce", partitions, lambda maps: tasks.reduce_specs(partitions), is_known=True)
+        specs = tasks.reduce_specs(partitions)
+        merge = Merge("reduce", partitions, lambda maps: specs, is_known=True)
         step = Step("map", tasks.map_specs(ShuffleWrite(partitions, splitters)), merge, reads_input=True)
-        maps, parts = self._steps.run(index, step, take)
+        maps, reduces, parts = run_reduce_step(self._steps, index, step, specs[0].target, take)
         self._steps.counters.add_maps(maps, native=True, reads_input=True)
-        return parts
+        return reduces, parts
 
     def _partitions(self, index: int, tasks: NativeTasks) -> tuple[int, tuple[bytes, ...] | None]:
         """Returns the number of partitions, and the keys at which they begin if they are ranges, else None."""
@@ -105,11 +108,13 @@ class NativeStages:
 
     def _shuffle(self, index: int, tasks: NativeTasks) -> list[LeftPart]:
         """Runs map tasks alone; returns their run files. If they read a long stream, the job then gets workers."""
+        from mrcore.runtime.stages.reduce_ranges import with_samples
+
         steps, samples = self._steps, index in self._steps.sizing.samples_splitters
         partitions, splitters = steps.sizing.partitions[index], None
         if not samples:
             partitions, splitters = self._partitions(index, tasks)
-        specs = tasks.map_specs(ShuffleWrite(partitions, splitters, samples))
+        specs = with_samples(steps, tasks.map_specs(ShuffleWrite(partitions, splitters, samples)))
         maps, _ = steps.run(index, Step("map", specs, reads_input=True, stays=True))
         steps.counters.add_maps(maps, native=True, reads_input=True)
         steps.tokens[index] = sum(result.tokens for result in maps)
@@ -123,15 +128,19 @@ class NativeStages:
         steps.executor.grow(min(sizing.workers, partitions))
         steps.grant = steps.grant._replace(memory=sizing.share)
         tasks.grant_memory(sizing.share)
-        return [LeftPart(result.output, result.bytes_out, 0, partitions) for result in maps if result.records_out]
+        return [
+            LeftPart(one.output, one.bytes_out, 0, partitions, samples=one.samples) for one in maps if one.records_out
+        ]
 
-    def _merge(self, index: int, tasks: NativeTasks, runs: Sequence[LeftPart], take: Take | None) -> list[TaskResult]:
+    def _merge(self, index: int, tasks: NativeTasks, runs: Sequence[LeftPart], take: Take | None) -> Merged:
         """Runs reduce tasks on run files that an earlier step wrote."""
+        from mrcore.runtime.stages.reduce_ranges import run_reduce_step
+
         by = [self._graph.stages[each].exchange for each in (index, self._graph.maps_of(index))]
         is_whole = by[0] != by[1] and by[0] == Exchange("range")  # a hash has parted what is wanted in order
         specs = tasks.reduce_specs(self._steps.sizing.partitions[index], runs, is_whole=is_whole)
-        parts, _ = self._steps.run(index, Step("reduce", specs), take)
-        return parts
+        _, reduces, parts = run_reduce_step(self._steps, index, Step("reduce", specs), specs[0].target, take, runs=runs)
+        return reduces, parts
 
     def _best(self, index: int, parts: Sequence[TaskResult], limit: int) -> LeftPart:
         """Writes the best lines of all parts into one file, for a stage that reads them."""

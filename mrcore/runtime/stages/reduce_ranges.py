@@ -91,7 +91,8 @@ def run_reduce_step(
 
 def with_samples(steps: StageSteps, specs: Sequence[TaskSpec]) -> list[TaskSpec]:
     """Returns the specs, which sample the keys of their run files if a later stage may divide the partitions."""
-    return _sampled(specs, _tasks_wanted(steps, _job_bytes(steps)))
+    tasks = _tasks_wanted(steps, _job_bytes(steps))
+    return _sampled(specs, tasks) if tasks > 1 else list(specs)
 
 
 def samples_for(ranges: int, files: int) -> int:
@@ -103,16 +104,15 @@ def samples_for(ranges: int, files: int) -> int:
 def _sampled(specs: Sequence[TaskSpec], tasks: int) -> list[TaskSpec]:
     samples = samples_for(tasks, len(specs))
     return [
-        replace(spec, target=replace(spec.target, samples=samples))
-        if isinstance(spec.target, ShuffleWrite) and spec.target.partitions < tasks else spec
+        replace(spec, target=replace(spec.target, samples=samples)) if isinstance(spec.target, ShuffleWrite) else spec
         for spec in specs
-    ]  # fmt: skip
+    ]
 
 
 def _can_divide(steps: StageSteps, target: Target, *, is_joined: bool) -> bool:
     if not isinstance(target, PartWrite):
         return True
-    return steps.can_join(target) if is_joined else target.limit is None and target.top is None
+    return steps.can_join(target) if is_joined else target.limit is None
 
 
 def _tasks_wanted(steps: StageSteps, input_bytes: int | None) -> int:
@@ -286,7 +286,8 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
     weights: list[dict[bytes, int]] = [{} for _ in range(partitions)]
     for partition, key, weight in samples:
         group = key if columns == ALL_COLUMNS else first_columns(key, columns)
-        weights[partition][group] = weights[partition].get(group, 0) + weight
+        found = weights[partition if partitions > 1 else 0]  # a single task may merge all partitions of the files
+        found[group] = found.get(group, 0) + weight
     sizes, counts = [sum(one.values()) for one in weights], [1] * partitions
     # Each further task goes to the partition whose ranges are the largest.
     largest = sorted([(-size, at) for at, size in enumerate(sizes)]) if sum(sizes) >= SHUFFLE_BYTES_MIN else []
