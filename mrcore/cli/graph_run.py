@@ -152,7 +152,7 @@ def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, r
     if arguments.json:
         _print_json(graph, arguments, result)
     if arguments.verbose:
-        _say(result)
+        _say(result, "records" if arguments.verb == "sort" else "words")
 
 
 def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
@@ -215,12 +215,12 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
     write_json(about)
 
 
-def _say(result: JobResult) -> None:
+def _say(result: JobResult, tokens: str) -> None:
     if result.was_complete:
         write_note("mrcore: the job is already complete: nothing was run")
         return
     counters, seconds = result.counters, result.seconds
-    what = f"{counters['tokens']:,} words" if "tokens" in counters else f"{counters['records_in']:,} records"
+    what = f"{counters['tokens']:,} {tokens}" if "tokens" in counters else f"{counters['records_in']:,} records"
     rate = counters["bytes_in"] / 1e6 / max(seconds["total"], 1e-9)
     write_note(
         f"mrcore: {what}, {counters['records_out']:,} lines; {counters['bytes_in']:,} bytes in "

@@ -68,7 +68,8 @@ def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) 
     small_bytes = min(config.SMALL_INPUT, budget // _TEXT_COPIES)
     with contextlib.ExitStack() as stack:
         held_bytes = spooled_bytes = 0
-        if not arguments.dry_run and (pipes := [source.path for source in inputs if source.is_stream]):
+        pipes = [source.path for source in inputs if source.is_stream]
+        if pipes and not arguments.dry_run and arguments.executor == "local":  # a job on a cluster refuses them
             from mrcore.formats.spool import Spool
 
             tmp = None if arguments.tmp is None else os.fsencode(arguments.tmp)

@@ -9,9 +9,10 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import re
 
 from mrcore.config import MIB, show_size
-from mrcore.errors import BudgetError, shown
+from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.storage import standard_input
 from mrcore.storage.files import reading, writing
 from mrcore.storage.mapped import STDIN, open_input
@@ -48,8 +49,12 @@ class Spool:
     def __enter__(self) -> Spool:
         return self
 
-    def __exit__(self, *error: object) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
+        """Removes the copies. An error that names one gets the name of its pipe instead."""
         self._files.close()
+        if isinstance(error, MrcoreError) and len(error.args) == 1:
+            names = {copy.decode(): shown(_shown_name(pipe)) for pipe, copy in self._copies.items()}
+            error.args = (re.sub(r"/proc/\d+/fd/\d+", lambda found: names.get(found[0], found[0]), str(error)),)
 
     def replace(self, paths: tuple[str | bytes, ...], pipes: Collection[bytes]) -> tuple[str | bytes, ...]:
         """Returns the paths with a copy in the place of each pipe's first mention. A pipe is read only once.
@@ -77,7 +82,7 @@ class Spool:
         return made
 
     def _copy(self, path: bytes) -> io.FileIO:
-        name = b"standard input" if path == STDIN else path
+        name = _shown_name(path)
         with open_input(path) as pipe:
             _enlarge(pipe)
             head, size = self._files.enter_context(memory_file()), 0
@@ -116,6 +121,10 @@ class Spool:
 def name_of(path: str | bytes) -> bytes:
     """Returns the path of the input that a user's path names, if that is a pipe."""
     return STDIN if standard_input.is_named(os.fsencode(path)) else os.fsencode(path)
+
+
+def _shown_name(path: bytes) -> bytes:
+    return b"standard input" if path == STDIN else path
 
 
 def _anonymous_file(folder: bytes) -> io.FileIO:

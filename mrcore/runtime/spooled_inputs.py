@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 def spooled(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, Options]]:
     """Yields the graph that reads copies of its sorts' pipes, and the options with the disk budget that is left.
 
-    A pipe that another stage reads too is left alone, so that planning refuses the job.
+    A pipe is left alone, so that the job is refused, if another stage reads it too or the workers are on a cluster.
     """
     sorted_names, other_names = set[bytes](), set[bytes]()
     for stage in graph.stages:
@@ -34,7 +34,8 @@ def spooled(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, O
             if isinstance(source.read, Files):
                 (other_names if stage.line_order is None else sorted_names).update(map(name_of, source.read.paths))
     candidates = [name for name in sorted_names - other_names if name == STDIN or _is_file_or_pipe(name)]
-    pipes = [source.path for source in find_inputs(sorted(candidates), raw=True) if source.is_stream]
+    found = find_inputs(sorted(candidates), raw=True) if options.cluster is None else []
+    pipes = [source.path for source in found if source.is_stream]
     with Spool(options.tmp, PYTHON.tmp, MIB, options.tmp_limit) as spool:
         stages = [
             stage if stage.line_order is None

@@ -189,6 +189,13 @@ def test_the_output_is_that_of_one_machine(engine, job):
     assert engine.workers() == []
 
 
+def test_a_sort_has_the_parts_that_one_machine_writes(engine):
+    sort = "sort", "-sk2,2n", "--split", "60KB", "--reducers", "3", "in"
+    engine.finish(engine.start("sorted/", *sort))
+    engine.finish(engine._start(*sort, "-o", "sorted-here/"))
+    assert engine.parts("sorted") == engine.parts("sorted-here") and len(engine.parts("sorted")) == 3
+
+
 @pytest.fixture
 def held(engine):
     """A job whose functions wait until ``hold`` is removed."""
