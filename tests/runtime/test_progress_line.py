@@ -82,6 +82,13 @@ def test_tasks_that_an_earlier_run_had_done_are_done(now):
     assert (control.meter.now().share, control.meter.tasks) == (0.75, {"map": (3, 4)})
 
 
+def test_a_scan_adds_to_the_planned_stages(now):
+    control = JobControl()
+    control.say(Planned(1000, 2))
+    control.say(StageBegan("scan", "p0", 0, 4))
+    assert (control.meter.now().number, control.meter.now().stages) == (1, 3)
+
+
 def test_a_record_at_which_a_function_hangs_stands_in_place_of_the_time_left(control, now):
     now[0] += 2
     control.say(Consumed(500_000))

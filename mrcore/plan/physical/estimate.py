@@ -85,11 +85,14 @@ def _show_native(stage: Stage, index: int, sizing: Sizing) -> list[str]:
     assert stage.exchange is not None
     partitions = sizing.partitions[index]
     how = "by key range" if stage.exchange.by == "range" else "by key hash"
-    shuffle = [f"shuffle    {partitions:,} partitions {how}: sorted runs on disk"]
+    shuffle = [f"shuffle    {partitions:,} partition{'s' * (partitions != 1)} {how}: sorted runs on disk"]
     if isinstance(stage.emit, Runs):
         return shuffle
     is_shuffled = isinstance(stage.sources[0].read, Shuffled)
-    return [*([] if is_shuffled else shuffle), f"reduce     {_tasks(partitions)}: {_show_reduce(stage)}"]
+    tasks = _tasks(partitions)
+    if stage.grouping is not None and sizing.slots > partitions:  # large partitions are divided into key ranges
+        tasks = f"{partitions:,} to {_tasks(partitions * -(-sizing.slots // partitions))}"
+    return [*([] if is_shuffled else shuffle), f"reduce     {tasks}: {_show_reduce(stage)}"]
 
 
 def _show_keys(keys: KeyExtraction) -> str:

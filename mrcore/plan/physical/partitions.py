@@ -48,11 +48,12 @@ def _merges_rows(stage: Stage) -> bool:
     return merging_of(stage) is not None
 
 
-def native_partitions(graph: StageGraph, index: int, splits: Splits, *, in_process: bool) -> int:
+def native_partitions(graph: StageGraph, index: int, splits: Splits, slots: int, *, in_process: bool) -> int:
     """Returns the number of partitions of a native stage.
 
     Args:
         splits: of the text or the rows that it reads.
+        slots: how many tasks run at a time.
         in_process: the job runs in this process, because its input is small.
     """
     stage, total = graph.stages[index], splits.size
@@ -67,11 +68,13 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, *, in_proce
     if maps.exchange.by == "range":
         if not total:
             return STREAM_RANGES if is_stream(splits) and not is_index(stage) and stage.line_order is None else 1
+        if stage.grouping is not None and total < 2 * slots * RANGE_BYTES and _is_plain_result(graph, index):
+            return 1  # the samples of map tasks divide it evenly among the slots, and the driver need not take any
         return 1 if in_process and stage.cell is None else min(RANGES_MAX, max(1, total // RANGE_BYTES))
     if stage.exchange.by == "range":
         return 1  # the partitions are by hash, and the result is in order: one task merges them all
     if maps is not stage:
-        return native_partitions(graph, graph.maps_of(index), splits, in_process=in_process)
+        return native_partitions(graph, graph.maps_of(index), splits, slots, in_process=in_process)
     if files := graph.files_of(index):
         return parts_of(files) or config.reducers(splits.text_bytes)
     emits = [graph.stages[reader].emit for reader in graph.readers[index]] if stage.emit == Runs() else [stage.emit]
@@ -79,6 +82,13 @@ def native_partitions(graph: StageGraph, index: int, splits: Splits, *, in_proce
         wished = stage.lines.parts if stage.lines is not None else None
         return min(RANGES_MAX, wished or config.reducers(splits.text_bytes))
     return _inner_parts(total, ROWS_PART_BYTES)
+
+
+def _is_plain_result(graph: StageGraph, index: int) -> bool:
+    """Whether a stage's output is only concatenated, so that any number of reduce tasks may write it."""
+    stage = graph.stages[index]
+    is_text = stage.lines is None or (stage.lines.table is None and stage.lines.text is None)
+    return is_text and stage.cell is None and not graph.readers[index]
 
 
 def _inner_parts(size: int, part_bytes: int) -> int:

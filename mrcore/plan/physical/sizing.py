@@ -129,14 +129,14 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
         splits[at] = split_inputs(
             splits[at], read, options.split, None if slots == LEGACY or _has_visible_splits(graph, at[0]) else slots,
             is_native=_is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
-            order=stage.line_order,
+            order=stage.line_order, is_grouped=stage.grouping is not None,
         )  # fmt: skip
     workers = _workers(graph, splits, options)
     partitions: dict[int, int] = {}
     for index, stage in enumerate(graph.stages):
         if stage.is_native:
             found = _splits_of(graph, index, splits)
-            partitions[index] = native_partitions(graph, index, found, in_process=workers == 0 and small)
+            partitions[index] = native_partitions(graph, index, found, slots, in_process=workers == 0 and small)
     samples = frozenset(index for index in partitions if (index, 0) in splits and _samples(graph, index, splits))
     made = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
     made = made._replace(slots=max(1, slots), is_legacy=slots == LEGACY)

@@ -101,6 +101,7 @@ class ProgressMeter:
                 self.speculative += event.speculative
                 self._current = self._stages.get((attempt.job, attempt.stage), self._current)
             case StageBegan():
+                self._planned += event.name == "scan" and (event.step, event.stage) not in self._stages  # never planned
                 self._stages[event.step, event.stage] = stage = _Stage(event.name, event.tasks, event.done)
                 self._count(stage, event.done, event.tasks)
                 self._current = self._current if self._current and event.stage else stage
