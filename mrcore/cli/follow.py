@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
-import select
 
 from mrcore.cli.options import settle_output
 from mrcore.cli.output import check_open
@@ -124,6 +123,8 @@ def _sink_of(keys: KeyExtraction, text: Scan, arguments: argparse.Namespace) -> 
 
 def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> None:
     """Runs the stream in a thread of its own, until it ends or nobody reads its output any more."""
+    import select
+
     readers = select.poll()
     readers.register(1, 0)
     arguments.requests.hold()  # until the thread runs, there is nothing to end

@@ -22,7 +22,9 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Clock, TypesOf, check_condition, columns_made
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
+from mrcore.executors.local.early import start_for_plan
 from mrcore.formats.row_form import Column, Columnar, check_type, file_format
+from mrcore.gc_pause import PausedGC
 from mrcore.plan import nodes
 from mrcore.plan.key_checks import check_keys, check_words
 from mrcore.plan.options import parse_split
@@ -1461,13 +1463,15 @@ class Dataset(Generic[T_co]):
         place: Callable[[], Place | None] = in_memory, *, run: bool,
     ) -> JobResult | Sink:  # fmt: skip
         """Runs an action or a sink; or, without ``run``, returns it as a :class:`Sink` for :func:`mrcore.run`."""
-        from mrcore.dataflow.starting import run_now
-        from mrcore.plan.physical.lower import graph_of
-
         if run:
             _check_bounded(end)
             options = options_of(executor, parse_split(split))
-            graph = graph_of(end, "", options.memory, options.workers, options.attachments)
+            start_for_plan(end, options)
+            with PausedGC():
+                from mrcore.dataflow.starting import run_now
+                from mrcore.plan.physical.lower import graph_of
+
+                graph = graph_of(end, "", options.memory, options.workers, options.attachments)
             return run_now((graph, options, [place()]))[0]
         if executor is not None or split is not None:
             raise UsageError("executor= and split= cannot be combined with run=False: pass them to mr.run()")

@@ -13,6 +13,7 @@ from mrcore.dataflow.arguments import Path, paths_of, types_of
 from mrcore.errors import UsageError
 from mrcore.executors.local.early import start_for_rows
 from mrcore.formats.paths import table_paths, text_paths
+from mrcore.gc_pause import PausedGC
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,8 +59,9 @@ def read_text(
         from mrcore.formats.encodings import check_encoding
 
         check_encoding(encoding)
-    from mrcore.formats.compressed import is_raw
-    from mrcore.plan.nodes import Scan
+    with PausedGC():
+        from mrcore.formats.compressed import is_raw
+        from mrcore.plan.nodes import Scan
 
     if follow:
         from mrcore.plan.nodes import FollowedScan as Scan
@@ -119,9 +121,10 @@ def read_csv(
     """
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_rows(found)
-    from mrcore.formats.compressed import is_raw
-    from mrcore.formats.csv_dialect import CsvOptions
-    from mrcore.plan.tables import csv_table
+    with PausedGC():
+        from mrcore.formats.compressed import is_raw
+        from mrcore.formats.csv_dialect import CsvOptions
+        from mrcore.plan.tables import csv_table
 
     if isinstance(header, str) or isinstance(nulls, str):
         raise UsageError("header and nulls must be lists of str, such as header=['a', 'b'] and nulls=['NA']")
@@ -168,8 +171,9 @@ def read_jsonl(
     """
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_rows(found)
-    from mrcore.formats.compressed import is_raw
-    from mrcore.plan.tables import json_table
+    with PausedGC():
+        from mrcore.formats.compressed import is_raw
+        from mrcore.plan.tables import json_table
 
     stated, raw, nulls = types_of(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
     infer = functools.partial(
@@ -237,9 +241,10 @@ def read_files(
 
 
 def _columnar(paths: Paths, name: str, schema: Schema | None) -> Dataset[Any]:
-    from mrcore.executors.local.asking import find_columns
-    from mrcore.formats.row_form import columnar_form
-    from mrcore.plan.tables import columnar_table
+    with PausedGC():
+        from mrcore.executors.local.asking import find_columns
+        from mrcore.formats.row_form import columnar_form
+        from mrcore.plan.tables import columnar_table
 
     form = columnar_form(name)
     infer = functools.partial(columnar_table, paths, form, find_columns, _given(schema), may_grow=paths.is_followed)
@@ -281,6 +286,7 @@ def from_items(items: Iterable[T]) -> Dataset[T]:
 
 
 def _dataset(node: Node) -> Dataset[Any]:
-    from mrcore.dataflow.dataset import Dataset
+    with PausedGC():
+        from mrcore.dataflow.dataset import Dataset
 
     return Dataset(node)

@@ -5,15 +5,25 @@ A module that is missing here is still imported when a task needs it, but then o
 
 from __future__ import annotations
 
+import contextlib
+import importlib
+import sys
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from mrcore.plan.physical.stages import StageGraph
 
 PYARROW = "pyarrow"
-"""Stands for that library; all other names are relative to ``mrcore``."""
-EVERY_JOB = ("executors.attempt_runner", "executors.worker_client")
+_DECOMPRESSORS = {
+    "gzip": "isal.igzip", "zstd": "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd",
+    "bzip2": "bz2", "xz": "lzma", "lz4": "lz4.frame",
+}  # fmt: skip
+"""By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
+EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task")
 ROWS = ("engine.rows.group_tasks", "engine.scan.row_reader", "engine.aggregates.registry", "storage.run_index")
-COLUMNAR = (PYARROW, *ROWS, "engine.scan.parquet_rows")
+COLUMNAR = (PYARROW, *ROWS, "engine.scan.parquet_rows", "engine.expr.expression_types")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
 )  # fmt: skip
@@ -25,15 +35,44 @@ def load_protocol() -> None:
     from mrcore.wire import cluster_messages, handshake, stamped_frames  # noqa: F401
 
 
-def modules_of(graph: StageGraph, *, has_user_code: bool) -> tuple[str, ...]:
-    """Returns the modules that the tasks of a graph need."""
+def load_module(name: str) -> None:
+    """Imports one of the modules. If a library is missing, the task that needs it will report that."""
+    from mrcore.errors import MrcoreError
+    from mrcore.formats.arrow_library import import_pyarrow
+
+    with contextlib.suppress(MrcoreError, ImportError):
+        if name == PYARROW:
+            import_pyarrow()
+        else:
+            importlib.import_module(name if name in _DECOMPRESSORS.values() else f"mrcore.{name}")
+
+
+def modules_of(graph: StageGraph, packings: Iterable[str], *, has_user_code: bool) -> tuple[str, ...]:
+    """Returns the modules that the tasks of a graph need.
+
+    Args:
+        packings: the compressions of its input files.
+    """
+    from mrcore.engine.spec import REGEX
     from mrcore.formats.row_form import Columnar
+    from mrcore.plan.physical.partitions import is_index
+    from mrcore.plan.physical.stages import Text
 
     names = [*EVERY_JOB]
+    for packing in sorted(_DECOMPRESSORS.keys() & packings):
+        names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
+    if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in graph.inputs):
+        names += ["engine.text.regex"]
+    if any(map(is_index, graph.stages)):
+        names += ["engine.text.indexer", "storage.documents"]
+    if any(stage.is_sketched for stage in graph.stages):
+        names += ["engine.text.sketch"]
     if any(read.form is not None for read in graph.inputs) or any(stage.grouping for stage in graph.stages):
         names += ROWS
     if any(isinstance(read.form, Columnar) for read in graph.inputs):
         names += COLUMNAR
+    if any(stage.table for stage in graph.stages):
+        names += [PYARROW, "engine.rows.parquet_part", "formats.parquet"]
     if any(stage.line_order is not None for stage in graph.stages):
         names += ["engine.text.sort_map"]
     if not all(stage.is_native for stage in graph.stages):

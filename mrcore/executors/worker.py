@@ -17,7 +17,6 @@ from __future__ import annotations
 import contextlib
 import faulthandler
 import gc
-import importlib
 import mmap
 import os
 import select
@@ -29,18 +28,17 @@ import threading
 from mrcore import resources
 from mrcore.engine.interruption import INTERRUPT, take_no_notice
 from mrcore.engine.udf.record_page import RECORD_PAGE_BYTES, RecordPage
-from mrcore.errors import MrcoreError
 from mrcore.executors.attach import FREE, Attach, decode_attach
 from mrcore.executors.beginning import bind_to, take_no_requests
 from mrcore.executors.departure import depart
 from mrcore.executors.forked import SignalsGivenBack
-from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, PYARROW
+from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, PYARROW, load_module
 from mrcore.executors.process_state import process_state
 from mrcore.executors.questions import CLONES_MAX, MARK, answer, decode_question, encode_clones
 from mrcore.executors.task_log import TaskLog
 from mrcore.executors.user_modules import UserModules
 from mrcore.executors.worker_process import MARK_VARIABLE
-from mrcore.formats.arrow_library import NumPy, import_pyarrow
+from mrcore.formats.arrow_library import NumPy
 from mrcore.ids import FileKind, kind_of_file
 from mrcore.kernels.process import clone, die_with_parent, end_children, mark_process
 from mrcore.net.unix_socket import connect
@@ -119,12 +117,9 @@ class Worker:
         return True
 
     def _load(self, name: str) -> None:
-        with contextlib.suppress(MrcoreError):  # the answer or the first task will report it
-            if name == PYARROW:
-                NumPy.is_wanted = self._modules.is_prepared
-                import_pyarrow()
-            else:
-                importlib.import_module(f"mrcore.{name}")
+        if name == PYARROW:
+            NumPy.is_wanted = self._modules.is_prepared
+        load_module(name)
 
     def _become_clone(self, mark: str, control: int, page: int) -> None:
         """Takes up the line with the parent that was made for this process, and leaves that of its clone."""

@@ -12,7 +12,6 @@ line (:class:`IncompleteLineError`), so it does not matter which tasks had run b
 from __future__ import annotations
 
 import contextlib
-import heapq
 import os
 import re
 import time
@@ -174,7 +173,7 @@ def _newest(inputs: Iterable[Input]) -> list[tuple[Input, FileState]]:
         (one, one.state) for one in inputs
         if one.state is not None and one.state.mtime_ns != GROWS and not one.content and find_remote(one.path) is None
     ]  # fmt: skip
-    return files if len(files) <= FILES_MAX else heapq.nlargest(FILES_MAX, files, key=lambda one: one[1].mtime_ns)
+    return files if len(files) <= FILES_MAX else sorted(files, key=lambda one: -one[1].mtime_ns)[:FILES_MAX]
 
 
 def _has_only_grown(fd: int, snapshot: Snapshot) -> bool:

@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import glob
 import os
 import stat
 from typing import NamedTuple
@@ -135,7 +134,7 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
             found.add_remote(*remote)
         elif os.path.isdir(path):
             found.add_all(without_replaced(functools.partial(walk_folder, path, found.skipping)))
-        elif os.path.lexists(path) or not glob.has_magic(path):
+        elif os.path.lexists(path) or not any(byte in path for byte in b"*?["):
             check_whole(path)
             found.add(path)
         else:

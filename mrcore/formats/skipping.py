@@ -9,7 +9,6 @@ input with any option (:mod:`mrcore.formats.inputs`), nor are deleted files that
 
 from __future__ import annotations
 
-import fnmatch
 import itertools
 import os
 import re
@@ -103,6 +102,8 @@ def _is_asked(path: bytes, asked: Sequence[bytes]) -> bool:
         return True
     if name[0] not in b"._~" or is_leftover(name):
         return False
+    import fnmatch
+
     return any(part[:1] == name[:1] and fnmatch.fnmatchcase(name, part) for part in asked)
 
 

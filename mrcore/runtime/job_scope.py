@@ -15,6 +15,7 @@ from mrcore.config import SMALL_INPUT
 from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import InputError, JobCancelledError, MrcoreError, UsageError, shown
 from mrcore.formats.inputs import OUTPUT_WORK
+from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
@@ -221,8 +222,10 @@ class JobScope:
         check_not_worker()
         processes = max(1, min(workers, tasks))
         if not streams and options.attachments is None:  # else they would have the wrong variables
-            self._start_workers(processes, places, graph)
-        from mrcore.executors.local.executor import LocalExecutor
+            with PausedGC():
+                self._start_workers(processes, places, graph)
+        with PausedGC():
+            from mrcore.executors.local.executor import LocalExecutor
 
         place = self._place(workers, streams=streams)
         task = options.task
@@ -243,7 +246,8 @@ class JobScope:
                 pool = forking_pool(self.disk.close)
         else:
             pool = worker_pool()
-        modules = EVERY_JOB if graph is None else modules_of(graph, has_user_code=places is not None)
+        packings = {source.packing for source in self._inputs}
+        modules = EVERY_JOB if graph is None else modules_of(graph, packings, has_user_code=places is not None)
         pool.loop.soon(lambda: pool.prepare(processes, places, modules))
 
     def cluster_executor(self, *, streams: bool) -> ClusterExecutor:

@@ -11,7 +11,6 @@ import contextlib
 import errno
 import os
 import re
-import shutil
 import time
 from typing import AnyStr
 
@@ -37,11 +36,11 @@ def remove_tree(path: str | bytes, *, ignore_errors: bool = False) -> None:
     """Removes a folder with all that is in it, as ``shutil.rmtree`` does. Raises OSError."""
     path = os.fsencode(path)
     try:
-        shutil.rmtree(path)
+        _remove_all(path)
     except OSError as error:
         if not ignore_errors and error.errno not in _IN_USE:
             raise
-        shutil.rmtree(path, ignore_errors=True)  # what came after the error
+        _remove_all(path, ignore_errors=True)  # what came after the error
         with contextlib.suppress(OSError if ignore_errors else FileNotFoundError):
             if not all(is_leftover(name) for _, _, names in os.walk(path) for name in names):
                 raise
@@ -65,7 +64,27 @@ def empty_trash(folder: bytes) -> None:
     trash = _trash_in(folder)
     with contextlib.suppress(OSError):
         os.close(open_own_folder(trash))
-        shutil.rmtree(trash, ignore_errors=True)
+        _remove_all(trash, ignore_errors=True)
+
+
+def _remove_all(path: bytes, *, ignore_errors: bool = False) -> None:
+    """Does ``shutil.rmtree``. A folder of plain files does not need that module, which loads three compressors."""
+    with contextlib.suppress(OSError):
+        fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
+        try:
+            for name in os.listdir(fd):
+                os.unlink(name, dir_fd=fd)
+        finally:
+            os.close(fd)
+        os.rmdir(path)
+        return
+    try:
+        import shutil
+    except OSError:  # no descriptor is left
+        if ignore_errors:
+            return
+        raise
+    shutil.rmtree(path, ignore_errors=ignore_errors)
 
 
 def _trash_in(folder: bytes) -> bytes:

@@ -2,7 +2,6 @@
 
 import fcntl
 import os
-import shutil
 import stat
 import subprocess
 import sys
@@ -52,15 +51,15 @@ def test_removing_twice_is_harmless(tmp):
 
 
 def test_a_signal_in_the_middle_of_removing_does_not_stop_it(tmp, monkeypatch):
-    work, real, calls = temporary(tmp), shutil.rmtree, []
+    work, real, calls = temporary(tmp), os.rmdir, []
 
-    def interrupted(path, ignore_errors=False):
+    def interrupted(path):
         calls.append(path)
         if len(calls) == 1:
             raise KeyboardInterrupt
-        real(path, ignore_errors=ignore_errors)
+        real(path)
 
-    monkeypatch.setattr(shutil, "rmtree", interrupted)
+    monkeypatch.setattr(os, "rmdir", interrupted)
     with pytest.raises(KeyboardInterrupt):
         work.remove()
     assert os.listdir(tmp) == []

@@ -25,6 +25,7 @@ from mrcore.engine.expr.expressions import (
     set_of,
     show,
 )
+from mrcore.engine.expr.float_bounds import compared_exactly
 from mrcore.engine.expr.wide_types import common_wide, is_wide, typed_wide, widened
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import WIDE_TYPES
@@ -77,8 +78,6 @@ def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
 
 def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
     """Returns a call as :func:`typed` does, and its type, given the same of its arguments."""
-    from mrcore.engine.expr.float_bounds import compared_exactly
-
     if is_wide(expression.operation, made):
         return typed_wide(expression, made, typed_call)
     if expression.operation == IS_IN:

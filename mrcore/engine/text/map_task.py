@@ -12,7 +12,6 @@ import msgspec
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
 from mrcore.engine.spec import IndexKeys, ShuffleWrite, SketchWrite, TaskResult, TextSource
 from mrcore.engine.text.combiner import Combiner, Scheme
-from mrcore.engine.text.indexer import SAMPLE_BYTES, Indexer
 from mrcore.engine.text.keys import KeyFeed, is_copied, is_plain, table_keys
 from mrcore.engine.text.text_feed import feed_span
 from mrcore.formats.compressed import CompressedError
@@ -23,6 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskSpec
+    from mrcore.engine.text.indexer import Indexer
 
 EXPANDED_BYTES = 1 << 20  # for the buffers into which expanders write keys before they are counted
 
@@ -40,7 +40,7 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         *table_keys(source.keys), partitions, target.splitters, memory, target.sample_splitters_online, target.buckets
     )
     postings = isinstance(spec.operator, IndexKeys)
-    sink: Indexer | Combiner = env.take(Indexer, scheme) if postings else env.take(Combiner, scheme)
+    sink = _take_indexer(scheme, env) if postings else env.take(Combiner, scheme)
     feed = KeyFeed(source.keys, sink)
     kind = "posting" if postings else "sum" if target.buckets is None else "unsorted sum"
     with RunWriter(
@@ -48,7 +48,7 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         compress=target.compress,
     ) as run:  # fmt: skip
         sink.begin(run)
-        bytes_in = _index(source, sink, feed, env) if isinstance(sink, Indexer) else _feed_all(source, feed, env)
+        bytes_in = _feed_all(source, feed, env) if isinstance(sink, Combiner) else _index(source, sink, feed, env)
         sink.finish()
     splitters = sink.splitters if isinstance(sink, Combiner) and target.sample_splitters_online else None
     result = TaskResult(
@@ -63,7 +63,15 @@ def _feed_all(source: TextSource, feed: KeyFeed, env: TaskEnv) -> int:
     return sum(feed_text(feed, span, source, env, copied=is_copied(source.keys)) for span in source.spans)
 
 
+def _take_indexer(scheme: Scheme, env: TaskEnv) -> Indexer:
+    from mrcore.engine.text.indexer import Indexer
+
+    return env.take(Indexer, scheme)
+
+
 def _index(source: TextSource, sink: Indexer, feed: KeyFeed, env: TaskEnv) -> int:
+    from mrcore.engine.text.indexer import SAMPLE_BYTES
+
     left = SAMPLE_BYTES  # the first text is fed twice: before it is indexed, it is a sample for the sort's key ranges
     sink.begin_sample()
     for span in source.spans:

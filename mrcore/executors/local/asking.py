@@ -15,6 +15,7 @@ from mrcore.config import SMALL_INPUT
 from mrcore.errors import MrcoreError
 from mrcore.formats.arrow_library import NumPy
 from mrcore.formats.row_form import Columnar, file_format
+from mrcore.gc_pause import PausedGC
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -104,10 +105,11 @@ def _ask(question: Question, *, may_start: bool) -> Answer | None:
         return None
     answers = queue.SimpleQueue[bytes]()
     pool.loop.soon(lambda: pool.ask(question, answers.put, may_start=may_start))
-    for name in _LATER if may_start else ():
-        if not answers.empty():
-            break
-        importlib.import_module(f"mrcore.{name}")
+    with PausedGC():
+        for name in _LATER if may_start else ():
+            if not answers.empty():
+                break
+            importlib.import_module(f"mrcore.{name}")
     while pool.loop.is_alive:
         try:
             found = answers.get(timeout=_LOOK_S)

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import os
 import stat
+import sys
+from types import FunctionType
 
 from mrcore import resources
 from mrcore.config import EQUAL_SPLIT_MIN, SMALL_INPUT
@@ -17,6 +19,9 @@ from mrcore.executors.job_modules import EVERY_JOB, FUNCTIONS, ROWS
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
+
+    from mrcore.plan.nodes import Node
+    from mrcore.plan.options import Options
 
 _LOOKS_MAX = 100  # most files whose size is looked at
 
@@ -28,6 +33,20 @@ def start_for_rows(paths: Sequence[str | bytes]) -> None:
 
         if not can_fork():
             _start(size, None, (*EVERY_JOB, *ROWS))
+
+
+def start_for_plan(plan: Node, options: Options) -> None:
+    """Spawns workers for a program's first job, if it runs user functions on files that are not small."""
+    from mrcore.plan.nodes import Apply, Batches, RowBatches, Scan, Table, walk
+
+    if "mrcore.executors.local.pool" in sys.modules or options.cluster is not None or options.attachments is not None:
+        return
+    nodes = walk(plan)
+    codes = [node.code for node in nodes if isinstance(node, Apply | Batches | RowBatches)]
+    if any(isinstance(code, FunctionType) and not str(code.__module__).startswith("mrcore.") for code in codes):
+        paths = [path for node in nodes if isinstance(node, Scan | Table) for path in node.paths]
+        if _size_of(paths) > SMALL_INPUT:
+            start_for_functions(paths, options.workers)
 
 
 def start_for_functions(paths: Sequence[str | bytes], workers: int | None) -> None:

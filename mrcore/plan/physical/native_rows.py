@@ -11,8 +11,7 @@ from typing import Any
 import msgspec
 
 from mrcore.engine import row_spec
-from mrcore.engine.expr import expressions
-from mrcore.engine.expr.expressions import SET, Col, Lit, columns_in, is_native, show
+from mrcore.engine.expr.expressions import Col, Lit, columns_in, is_native, show
 from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, take_step, with_last_named
 from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
@@ -28,14 +27,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.physical.stages import Source, Stage
 
 Columns = tuple[Column, ...]
-COLUMN_BYTES = 17 << 10  # of a batch
-COLUMNS_FREE = 1000  # that a task may read before their batch counts
-CALL_BYTES, VALUE_BYTES = 2 << 10, 200  # objects for an operation and for a value of a set, in both tiers
-TEXT_COPIES = 8  # of a set, in messages, specs and programs
 LEFT_ROWS = "rows that native code cannot process"
 """Why a stage needs functions although native code does its work: :mod:`mrcore.engine.rows.row_output` has such rows.
 """
@@ -98,28 +92,6 @@ def steps_of(source: Source) -> tuple[Columns, tuple[RowStep, ...]] | None:
     columns, _ = columns_read(source)
     found = _steps(source.chain.calls, source.chain.hooks, columns)
     return None if found is None else (columns, found[0])
-
-
-def bytes_of_steps(stage: Stage) -> int:
-    """Returns about how many bytes a task holds for computed columns, very wide rows and the values of ``is_in``."""
-    most = 0
-    for source in stage.sources:
-        steps = [*getattr(source.read, "steps", ()), *[call.code for call in (*source.chain.calls, *stage.after.calls)]]
-        named = [pair for step in steps if isinstance(step, row_spec.Select | Computed) for pair in step.columns]
-        made: list[Expression] = [one for _, one in named if not isinstance(one, Col)]
-        columns = min(len(made), len(dict(named)))
-        if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
-            columns += max(0, len(columns_read(source)[0]) - COLUMNS_FREE)
-        made += [step.condition for step in steps if isinstance(step, row_spec.Where)]
-        made += [step.expression for step in steps if isinstance(step, Condition)]
-        most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, made)))
-    return most
-
-
-def _bytes_of(expression: Expression) -> int:
-    if isinstance(expression, Lit) and expression.kind.startswith(SET) and isinstance(text := expression.value, str):
-        return VALUE_BYTES * text.count(",") + TEXT_COPIES * len(text)
-    return CALL_BYTES + sum(map(_bytes_of, expression.arguments)) if isinstance(expression, expressions.Call) else 0
 
 
 def is_taken(source: Source) -> bool:

@@ -317,7 +317,7 @@ def _steps_bytes(graph: StageGraph) -> int:
     """Returns the bytes that each task holds for long chains and large expressions; 0 if they are few."""
     if not any(isinstance(read, Rows) for read in graph.inputs):
         return 0
-    from mrcore.plan.physical.native_rows import bytes_of_steps
+    from mrcore.plan.physical.step_memory import bytes_of_steps
 
     most = max(map(bytes_of_steps, graph.stages))
     return most if most > config.MIB else 0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import heapq
 import itertools
 from typing import Any
 
@@ -192,6 +191,8 @@ class Delivery:
 
 def best_lines(parts: Sequence[TaskResult], limit: int) -> list[bytes]:
     """Returns the ``key TAB count LF`` lines with the largest counts. Each part has its best lines in this order."""
+    import heapq
+
     best: list[tuple[int, bytes]] = []
     for part in parts:
         with open(part.output, "rb") as file:

@@ -19,7 +19,6 @@ from mrcore.engine.spec import (
 )
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.physical.stages import Number, Top
-from mrcore.storage.documents import write_documents
 from mrcore.storage.mapped import shown_name
 
 TYPE_CHECKING = False
@@ -101,6 +100,8 @@ class NativeTasks:
 
     def _write_documents(self) -> bytes:
         """Writes the names of the input files, which an index needs, into a file; returns its name."""
+        from mrcore.storage.documents import write_documents
+
         path = self._work.file("documents")
         with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
             os.unlink(path)

@@ -1,0 +1,45 @@
+"""Estimates the memory that the steps on rows take in a task."""
+
+from __future__ import annotations
+
+from mrcore.engine.expr.expressions import SET, Call, Col, Lit
+from mrcore.engine.row_spec import Select, Where
+from mrcore.plan.physical.stages import LeftRows, Rows
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.physical.stages import Stage
+
+COLUMN_BYTES = 17 << 10  # of a batch
+COLUMNS_FREE = 1000  # that a task may read before their batch counts
+CALL_BYTES, VALUE_BYTES = 2 << 10, 200  # objects for an operation and for a value of a set, in both tiers
+TEXT_COPIES = 8  # of a set, in messages, specs and programs
+
+
+def bytes_of_steps(stage: Stage) -> int:
+    """Returns about how many bytes a task holds for computed columns, very wide rows and the values of ``is_in``."""
+    most = 0
+    for source in stage.sources:
+        steps = getattr(source.read, "steps", ())
+        named = [pair for step in steps if isinstance(step, Select) for pair in step.columns]
+        conditions = [step.condition for step in steps if isinstance(step, Where)]
+        if codes := [call.code for call in (*source.chain.calls, *stage.after.calls)]:
+            from mrcore.plan.functions.row_functions import Computed, Condition
+
+            named += [pair for code in codes if isinstance(code, Computed) for pair in code.columns]
+            conditions += [code.expression for code in codes if isinstance(code, Condition)]
+        made: list[Expression] = [one for _, one in named if not isinstance(one, Col)]
+        columns = min(len(made), len(dict(named)))
+        if isinstance(source.read, Rows | LeftRows) and len(source.read.columns) > COLUMNS_FREE:
+            from mrcore.plan.physical.native_rows import columns_read
+
+            columns += max(0, len(columns_read(source)[0]) - COLUMNS_FREE)
+        most = max(most, COLUMN_BYTES * columns + sum(map(_bytes_of, (*made, *conditions))))
+    return most
+
+
+def _bytes_of(expression: Expression) -> int:
+    if isinstance(expression, Lit) and expression.kind.startswith(SET) and isinstance(text := expression.value, str):
+        return VALUE_BYTES * text.count(",") + TEXT_COPIES * len(text)
+    return CALL_BYTES + sum(map(_bytes_of, expression.arguments)) if isinstance(expression, Call) else 0
