@@ -155,7 +155,12 @@ def _show_value(value: object) -> str:
 def check_segment(reader: RunReader, segment: Segment) -> None:
     """Reads a segment and checks its checksums, its records, their order and their number."""
     from mrcore.kernels.merge import Merge
+    from mrcore.storage.runfile import UNSORTED
 
+    if reader.kind in UNSORTED:
+        if (records := sum(1 for _ in read_records(reader, segment))) != segment.records:
+            raise reader.corrupt(segment.offset, f"{records} records, and the footer says {segment.records}")
+        return
     name = f"corrupt run file: {shown(reader.path)}, byte {segment.offset}, in this segment"
     kind = "values" if reader.kind == "states" else reader.kind  # only their job knows what the states are
     merge = Merge([reader.blocks(segment)], "nothing", names=[name], kind=kind)
@@ -186,6 +191,10 @@ def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, o
         try:
             if reader.kind == "sum":
                 yield from decode(block)
+            elif reader.kind == "unsorted sum":
+                yield from (pair for chunk in _chunks(bytes(block)) for pair in decode(chunk))
+            elif reader.kind == "unsorted lines":
+                yield from (pair for chunk in _chunks(bytes(block)) for pair in _bytes_records(chunk))
             elif reader.kind == "posting":
                 yield from ((key, decode_postings(value)) for key, value in _bytes_records(bytes(block)))
             elif reader.kind == "states":
@@ -194,6 +203,17 @@ def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, o
                 yield from ((key, tuple(decode_values(value, _Pickle))) for key, value in _bytes_records(bytes(block)))
         except CorruptionError as error:
             raise reader.corrupt(at, str(error)) from error
+
+
+def _chunks(block: bytes) -> Iterator[bytes]:
+    """Yields the records of each chunk in a block of the distribution shuffle."""
+    at = 0
+    while at < len(block):
+        end = at + 8 + int.from_bytes(block[at + 4 : at + 8], "little")
+        if not at + 8 < end <= len(block):
+            raise CorruptionError("a chunk that does not parse")
+        yield block[at + 8 : end]
+        at = end
 
 
 def _bytes_records(block: bytes) -> Iterator[tuple[bytes, bytes]]:

@@ -32,6 +32,7 @@ int main(void)
         {"seen", check_seen},
         {"sessions", check_sessions},
         {"line_key", check_line_key},
+        {"distribute", check_distribute},
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

@@ -113,5 +113,6 @@ void check_windows(void);
 void check_seen(void);
 void check_sessions(void);
 void check_line_key(void);
+void check_distribute(void);
 
 #endif

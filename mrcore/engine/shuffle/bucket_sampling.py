@@ -94,9 +94,10 @@ def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout) 
     weighted: list[tuple[Sampled, float]] = []
     for place in _places(inputs, places, max(LINE_WINDOW, 128 * each)):
         lines = _lines_at(place, order, each, WINDOWS_BYTES // places)
+        size = sum([len(line) + 1 for _, line in lines])  # each place stands for the same number of bytes
         for offset, line in lines:
             position = (0, 0) if order.unique else (place.document, offset)
-            weighted.append(((key_of(line)[:KEY_MAX], *position), 1 / len(lines)))
+            weighted.append(((key_of(line)[:KEY_MAX], *position), (len(line) + 1) / size))
     weighted.sort()
     ranks = list(itertools.accumulate([weight for _, weight in weighted]))
     return _buckets([key for key, _ in weighted], ranks, min(wanted, len(weighted)), layout, total)

@@ -1,0 +1,70 @@
+"""Jobs with the distribution shuffle: reduce tasks follow the workers, and the bytes of the parts do not."""
+
+import random
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from xxhash import xxh3_64_intdigest
+
+import mrcore as mr
+from mrcore.engine.shuffle import bucket_sampling
+from mrcore.executors.local.executor import LocalExecutor
+from mrcore.runtime.stages import distribution
+
+
+@pytest.fixture
+def lines(tmp_path, monkeypatch):
+    """Half of them are equal, and the others have a long prefix."""
+    monkeypatch.setattr(bucket_sampling, "BUCKET_BYTES", 4 << 10)
+    monkeypatch.setattr(distribution, "TASK_BYTES_MIN", 4 << 10)
+    draw = random.Random(9)
+    made = [b"p" * 40 + b"%x" % draw.getrandbits(16) if draw.random() < 0.5 else b"half" for _ in range(30_000)]
+    (tmp_path / "in").write_bytes(b"\n".join(made))
+    return made
+
+
+def parts_of(result):
+    return [Path(path).read_bytes() for path in result.outputs]
+
+
+def counted(lines, parts):
+    counts = sorted(Counter(lines).items())
+    return [
+        b"".join(b"%s\t%d\n" % pair for pair in counts if xxh3_64_intdigest(pair[0]) % parts == part)
+        for part in range(parts)
+    ]
+
+
+@pytest.mark.parametrize(("workers", "tasks"), [(0, 2), (3, 4)])
+def test_a_word_count_has_a_task_for_each_worker_and_its_parts_by_hash(tmp_path, lines, workers, tasks):
+    counts = mr.read_text(tmp_path / "in").words().count()
+    result = counts.write_tsv(tmp_path / "out", reducers=2, executor=mr.Local(workers=workers))
+    assert (parts_of(result), result.counters["reduce_tasks"]) == (counted(lines, 2), tasks)
+
+
+def test_ordered_parts_are_even_and_the_same_for_any_workers_splits_and_memory(tmp_path, lines):
+    ordered, found = mr.read_text(tmp_path / "in").sort(), []
+    for name, split, executor in [("a", None, mr.Local(workers=0)), ("b", 50_000, mr.Local(4, memory="32MiB"))]:
+        found.append(parts_of(ordered.write_text(tmp_path / name, reducers=3, split=split, executor=executor)))
+    assert found[0] == found[1]
+    assert b"".join(found[0]) == b"".join(line + b"\n" for line in sorted(lines))
+    assert max(map(len, found[0])) < 1.4 * sum(map(len, found[0])) / 3
+
+
+@pytest.mark.parametrize("done", [3, 41], ids=["between map tasks", "between reduce tasks"])
+def test_a_resumed_job_keeps_its_buckets_with_other_workers_and_memory(tmp_path, lines, monkeypatch, done):
+    counts, run = mr.read_text(tmp_path / "in").words().count(), LocalExecutor.run
+    split = (tmp_path / "in").stat().st_size // 40 + 1
+
+    def interrupted(*arguments):
+        for number, result in enumerate(run(*arguments)):
+            if number == done:
+                raise KeyboardInterrupt
+            yield result
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(LocalExecutor, "run", interrupted)
+        counts.write_tsv(tmp_path / "out", split=split, executor=mr.Local(workers=3))
+    result = counts.write_tsv(tmp_path / "out", split=split, resume=True, executor=mr.Local(1, memory="8MiB"))
+    assert (parts_of(result), result.counters["reduce_tasks"]) == (counted(lines, 1), 3)
