@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import sys
 
 
 class PausedGC:
@@ -12,9 +13,13 @@ class PausedGC:
     """
 
     def __enter__(self) -> None:
-        self._was_enabled = gc.isenabled()
+        self._was_enabled, self._modules = gc.isenabled(), len(sys.modules)
         gc.disable()
 
     def __exit__(self, *error: object) -> None:
-        if self._was_enabled:
-            gc.enable()
+        if not self._was_enabled:
+            return
+        if len(sys.modules) > self._modules and not gc.get_freeze_count():  # what the program has frozen stays so
+            gc.freeze()
+            gc.unfreeze()  # all objects are in the oldest generation now; else the next collection would visit them
+        gc.enable()

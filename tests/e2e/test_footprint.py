@@ -23,8 +23,7 @@ def test_a_native_job_loads_nothing_heavy_in_any_of_its_processes(shell, text, w
     shell.write("x", text)
     shell.env["PYTHONPROFILEIMPORTTIME"] = "1"
     loaded = loaded_modules(shell.run("wordcount", "-j", workers, "--split", "50K", "x", "-o", "out"))
-    processes = loaded.count("mrcore.engine.text.map_task")
-    assert processes == 1 if workers == "0" else 2 <= processes <= 3, "the first worker may have done it all"
+    assert loaded.count("mrcore.engine.text.map_task") == 1, "workers are forked after the engine is loaded"
     shell.command = [shell.command[0], "-P", "-c", "import traceback"]  # on Python 3.15 that loads pathlib
     always = loaded_modules(shell.run())  # an editable installation has a finder, which loads some
     assert {name.partition(".")[0] for name in set(loaded) - set(always)} & HEAVY == set()

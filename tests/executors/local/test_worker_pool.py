@@ -205,21 +205,22 @@ def test_clones_that_are_being_made_end_with_the_pool(after_s):
 def test_clones_end_with_their_parent(tmp_path):
     parquet = pytest.importorskip("pyarrow.parquet")
     rows = {"n": list(range(1 << 20))}
-    parquet.write_table(importlib.import_module("pyarrow").table(rows), tmp_path / "n.parquet", compression="none")
+    parquet.write_table(importlib.import_module("pyarrow").table(rows), tmp_path / "n.parquet", row_group_size=1 << 17)
     program = (
         "import sys, time, mrcore as mr\n"
         "from mrcore import resources\n"
-        "mr.read_parquet(sys.argv[1]).agg(n=mr.sum('n')).collect(mr.Local(2), split='1MiB')\n"
+        "total = mr.read_parquet(sys.argv[1]).agg(n=mr.sum('n'))\n"
+        "total.write_csv('sum.csv', executor=mr.Local(2), split='1MiB')\n"
         "print(*resources.children(__import__('os').getpid()), flush=True)\n"
         "time.sleep(60)\n"
     )
     process = subprocess.Popen(
-        [sys.executable, "-P", "-c", program, tmp_path / "n.parquet"], stdout=subprocess.PIPE, text=True
+        [sys.executable, "-P", "-c", program, tmp_path / "n.parquet"], stdout=subprocess.PIPE, text=True, cwd=tmp_path
     )  # fmt: skip
     workers = [int(pid) for pid in process.stdout.readline().split()]
     process.kill()
     process.communicate()
-    assert len(workers) >= 2
+    assert len(workers) == 3, "the template and its clones"
     assert all(map(gone, workers))
 
 
