@@ -3,11 +3,13 @@
 import contextlib
 import gzip
 
+import pytest
 from compared_jobs import digests, write_jobs
 
 from tests.distributed.small_cluster import SmallCluster
 
 
+@pytest.mark.slow
 def test_a_cluster_sorts_files_and_datasets(shell, tmp_path):
     write_jobs(shell.folder)
     text = (shell.folder / "in").read_bytes()

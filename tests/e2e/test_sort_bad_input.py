@@ -50,6 +50,12 @@ def test_an_input_survives_when_its_disk_has_no_room_for_the_output(shell, small
     assert os.listdir(small_disk) == ["data"] and (small_disk / "data").read_bytes() == text
 
 
+def test_a_full_directory_of_part_files(shell, small_disk):
+    shell.write("data", TEXT * 8)
+    assert shell.run("sort", "-o", f"{small_disk}/out/", "--reducers", "2", "data").failed(2, "no space left")
+    assert os.listdir(small_disk) == []
+
+
 @pytest.mark.parametrize("source", ["file", "pipe"])
 def test_a_full_temporary_directory(shell, small_disk, source):
     text = random.Random(1).randbytes(2_000_000).hex("\n", 20).encode()
