@@ -6,10 +6,13 @@ import os
 import pytest
 
 import mrcore as mr
+from mrcore import config
 from mrcore.distributed.dask_ray import engines
+from mrcore.plan.physical import input_splits, sizing
 from mrcore.plan.physical.sizing import CLUSTER_SLOTS, size_for_cluster
 from mrcore.runtime import driver
 from mrcore.runtime.job_scope import JobScope
+from mrcore.runtime.stages.stage_steps import StageSteps
 from tests.distributed.dask_ray.test_foreign_jobs import ThreadPools
 from tests.distributed.small_cluster import SmallCluster, wait_for
 
@@ -80,3 +83,51 @@ def test_a_job_on_a_cluster_without_workers_is_planned_for_a_default(write, tmp_
 def test_a_job_has_the_slots_of_another_engine(write, tmp_path, monkeypatch):
     monkeypatch.setattr(engines, "pool_of", lambda place: ThreadPools(tmp_path, nodes=3))
     assert write(mr.Dask("tcp://127.0.0.1:1")) == (3, 3)
+
+
+# ---- the output of earlier stages ---------------------------------------------------------------------
+
+
+@pytest.fixture
+def later_tasks(tmp_path, monkeypatch):
+    """Runs jobs whose last stage reads one file; returns their results, and the map tasks of each last stage."""
+    monkeypatch.setattr(config.split_count, "__defaults__", (config.KIB, config.GIB))
+    monkeypatch.setattr(input_splits, "PYTHON_EQUAL_MIN", config.KIB)
+    (tmp_path / "a.csv").write_text("n,s\n" + "".join(f'{n},"{n % 7}\n1,""x""\n{n % 2},y\n"\n' for n in range(900)))
+    (tmp_path / "a.txt").write_text(" ".join(f"word-{n}" for n in range(900)))
+    counted, run = [], StageSteps.run
+
+    def count_tasks(steps, stage, step, *arguments, **how):
+        if step.name == "map" and stage == len(steps.graph.stages) - 1:
+            counted.append(len(step.tasks))
+        return run(steps, stage, step, *arguments, **how)
+
+    def run_jobs(executor):
+        rows = mr.read_csv(tmp_path / "a.csv").group_by("n").agg(s=mr.first("s"))
+        words = mr.read_text(tmp_path / "a.txt").words().count()
+        counted.clear()
+        return [
+            rows.group_by("s").agg(first=mr.first("n"), last=mr.last("n"), rows=mr.count()).collect(executor),
+            rows.map(lambda row: (row["s"], row["n"])).reduce_by_key(mr.Collect()).collect(executor),
+            words.map(lambda pair: (len(pair[0]), pair[0])).reduce_by_key(mr.Collect()).collect(executor),
+            words.map(lambda pair: (0, 1 / len(pair[0]))).reduce_by_key(lambda a, b: a + b).collect(executor),
+        ], list(counted)
+
+    monkeypatch.setattr(StageSteps, "run", count_tasks)
+    return run_jobs
+
+
+def test_a_large_file_of_an_earlier_stage_is_divided_unless_a_combiner_could_tell(later_tasks, monkeypatch):
+    expected, tasks = later_tasks(mr.Inline())
+    assert tasks == [1, 1, 1, 1]
+    monkeypatch.setattr(sizing, "_local_slots", lambda *arguments, **how: 5)
+    found, tasks = later_tasks(mr.Inline())
+    assert found == expected and tasks[-3:] == [5, 5, 1] and set(tasks[:-3]) == {5}
+
+
+@pytest.mark.slow
+def test_a_file_that_stays_on_a_worker_is_divided_too(later_tasks, tmp_path):
+    expected, _ = later_tasks(mr.Inline())
+    with contextlib.closing(SmallCluster(tmp_path, workers=2)) as cluster:
+        found, tasks = later_tasks(executor_of(cluster))
+    assert found == expected and tasks[-3:] == [2, 2, 1]

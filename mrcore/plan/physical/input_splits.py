@@ -17,7 +17,7 @@ from mrcore.formats.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
 from mrcore.formats.paths import Operands
 from mrcore.formats.row_form import Columnar, Csv, file_format
-from mrcore.plan.physical.stages import Rows, Text
+from mrcore.plan.physical.stages import LeftRows, Rows, Text
 from mrcore.storage import streams
 from mrcore.storage.mapped import FileState, shown_name
 
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from mrcore.formats.line_order import LineOrder
     from mrcore.formats.packed_blocks import Entry
     from mrcore.plan.options import Options
+    from mrcore.plan.physical.stages import Source, Stage
 
 TASKS_MAX = 1 << 20
 SLOW_BYTES = 64 * config.MIB  # of a compressed file that takes seconds to unpack
@@ -81,6 +82,15 @@ def equal_count(input_bytes: int, slots: int, *, is_native: bool) -> int:
     if is_native:
         return config.split_count(input_bytes, slots)
     return config.split_count(input_bytes, slots, PYTHON_EQUAL_MIN, PYTHON_SPLIT_MAX)
+
+
+def is_read_natively(stage: Stage, source: Source) -> bool:
+    """Whether map tasks run no Python function for each record of a source."""
+    if stage.is_native or not isinstance(source.read, Rows | LeftRows):
+        return stage.is_native
+    from mrcore.plan.physical.native_rows import batches_of, doing_of
+
+    return doing_of(stage, source) is not None and batches_of(source) is None
 
 
 def find_source(

@@ -29,7 +29,7 @@ from mrcore.formats.row_form import Columnar
 from mrcore.plan.key_checks import check_keys
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
-from mrcore.plan.physical.input_splits import Splits, find_source, split_inputs
+from mrcore.plan.physical.input_splits import Splits, find_source, is_read_natively, split_inputs
 from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import Exchange, Files, Lines, Rows, Runs, Text, Top
@@ -128,7 +128,7 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
     for at, stage, source, read in _file_sources(graph):
         splits[at] = split_inputs(
             splits[at], read, options.split, None if slots == LEGACY or _has_visible_splits(graph, at[0]) else slots,
-            is_native=_is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
+            is_native=is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
             order=stage.line_order, is_grouped=stage.grouping is not None,
         )  # fmt: skip
     workers = _workers(graph, splits, options)
@@ -262,14 +262,6 @@ def _has_visible_splits(graph: StageGraph, index: int) -> bool:
     from mrcore.plan.physical.task_bounds import has_visible_splits
 
     return has_visible_splits(graph, index)
-
-
-def _is_read_natively(stage: Stage, source: Source) -> bool:
-    if stage.is_native or not isinstance(source.read, Rows):
-        return stage.is_native
-    from mrcore.plan.physical.native_rows import batches_of, doing_of
-
-    return doing_of(stage, source) is not None and batches_of(source) is None
 
 
 # ---- workers and memory ---------------------------------------------------------------------

@@ -11,7 +11,7 @@ import heapq
 from msgspec.structs import replace
 
 from mrcore import config
-from mrcore.engine.spec import NO_DOCUMENT, PartWrite, RowSource, Span, TextSource
+from mrcore.engine.spec import PartWrite, RowSource, Span, TextSource
 from mrcore.formats.inputs import LOOK_BYTES
 from mrcore.plan.physical.input_splits import PYTHON_SPLIT_MIN
 from mrcore.plan.physical.programs import is_ours_alone
@@ -69,8 +69,8 @@ def _is_divisible(steps: StageSteps, index: int) -> bool:
 
 
 def _size(spans: Sequence[Span]) -> int:
-    """Returns the bytes of input files that can be divided among tasks."""
-    if any(span.is_stream or span.piece is not None or span.document == NO_DOCUMENT for span in spans):
+    """Returns the bytes of files that can be divided among tasks."""
+    if any(span.is_stream or span.piece is not None for span in spans):
         return 0
     return sum(span.stop - span.start for span in spans)
 

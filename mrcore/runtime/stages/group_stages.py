@@ -104,11 +104,15 @@ class GroupStages:
         return run(may_guess=False)
 
     def _tasks(self, index: int) -> Sequence[tuple[Span, ...]]:
-        """Returns what each map task reads: spans of files, or a part that an earlier stage left."""
+        """Returns what each map task reads: spans of input files, or of the output of an earlier stage."""
         read = self._graph.stages[index].sources[0].read
         if not isinstance(read, LeftRows):
             return self._steps.sizing.splits[index, 0].tasks
-        return [(span_of(part),) for part in self._steps.left.read_by(index, read.stage)]
+        from mrcore.runtime.stages.left_splits import split_left
+
+        files = [span_of(part) for part in self._steps.left.read_by(index, read.stage)]
+        spans = split_left(files, self._graph, index, self._graph.stages[index].sources[0], self._steps.sizing.slots)
+        return [(span,) for span in spans]
 
     def _partitions(self, index: int) -> tuple[int, tuple[bytes, ...] | None]:
         """Returns the number of partitions, and the keys at which they begin if they are ranges, else None."""

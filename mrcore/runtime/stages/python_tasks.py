@@ -38,6 +38,7 @@ from mrcore.plan.physical.programs import calls_users_code, programs_of
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import LeftRows, Lines, Objects, Output, Rows, Runs, Shuffled, Stored, Text
 from mrcore.runtime.stages.left_parts import side_sources, span_of
+from mrcore.runtime.stages.left_splits import split_left
 from mrcore.runtime.stages.native_tasks import text_sources
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 
@@ -284,17 +285,26 @@ class PythonTasks:
                 yield ElementSource((elements,))
         elif isinstance(source.read, LeftRows):
             columns, _ = columns_read(source)
-            for part in self._left.read_by(index, source.read.stage):
-                if part.size:
-                    sides = side_sources(self._left, index, source.sides)
-                    yield RowSource((span_of(part),), source.read.form, columns, certain=True, sides=sides)
+            files = [span_of(part) for part in self._left.read_by(index, source.read.stage) if part.size]
+            sides = side_sources(self._left, index, source.sides)
+            for span in split_left(files, self._graph, index, source, self._sizing.slots):
+                yield RowSource((span,), source.read.form, columns, sides=sides)
         elif isinstance(source.read, Output):
-            is_text = self._graph.stages[source.read.stage].is_native
-            for part in self._left.read_by(index, source.read.stage):
-                yield from _sources_of(os.path.basename(part.path), part, is_text=is_text)
+            left = [(os.path.basename(part.path), part) for part in self._left.read_by(index, source.read.stage)]
+            yield from self._elements(index, source, left, is_text=self._graph.stages[source.read.stage].is_native)
         elif isinstance(source.read, Stored):
-            for stored in source.read.parts:
-                yield from _sources_of(stored.path, stored, is_text=source.read.read is not None)
+            stored = [(part.path, part) for part in source.read.parts]
+            yield from self._elements(index, source, stored, is_text=source.read.read is not None)
+
+    def _elements(
+        self, index: int, source: Source, parts: Sequence[tuple[bytes, LeftPart | StoredPart]], *, is_text: bool
+    ) -> list[TextSource] | list[ElementSource]:
+        """Returns what each task reads of the named files of a stage: lines, or a partition of a run file."""
+        if not is_text:
+            return [ElementSource((Elements(name, at),)) for name, part in parts for at in range(part.partitions)]
+        files = [Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True) for name, part in parts]
+        spans = split_left(files, self._graph, index, source, self._sizing.slots)
+        return [TextSource((span,) if span.size else ()) for span in spans]
 
     def _write_items(self, at: tuple[int, int], items: tuple[Any, ...], sent: dict[str, Any]) -> None:
         path = self._fresh(f"items-{len(self._items)}")
@@ -322,20 +332,6 @@ class PythonTasks:
 
 def _folders(stage: Stage) -> tuple[str, ...]:
     return tuple([column.name for column in stage.emit.folders]) if isinstance(stage.emit, Lines) else ()
-
-
-def _sources_of(name: bytes, part: LeftPart | StoredPart, *, is_text: bool) -> Iterator[TextSource | ElementSource]:
-    """Yields what the tasks read of a stage's output, one source for each: its text, or a partition of a run file."""
-    if is_text:
-        yield _lines_of(name, part.size)
-        return
-    for partition in range(part.partitions):
-        yield ElementSource((Elements(name, partition),))
-
-
-def _lines_of(name: bytes, size: int) -> TextSource:
-    """Returns the source for text that a native stage left, to be read as lines."""
-    return TextSource((Span(name, 0, size, size, NO_DOCUMENT, raw=True),) if size else ())
 
 
 def _encoded(items: tuple[Any, ...], sent: dict[str, Any]) -> Iterator[bytes]:
