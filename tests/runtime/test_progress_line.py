@@ -82,6 +82,13 @@ def test_tasks_that_an_earlier_run_had_done_are_done(now):
     assert (control.meter.now().share, control.meter.tasks) == (0.75, {"map": (3, 4)})
 
 
+def test_a_stage_that_begins_again_is_counted_once(now):
+    control = JobControl()
+    control.say(StageBegan("reduce", "p0", 1, 4, 1))
+    control.say(StageBegan("reduce", "p0", 1, 4))
+    assert (control.meter.now().share, control.meter.tasks) == (0, {"reduce": (0, 4)})
+
+
 def test_a_scan_adds_to_the_planned_stages(now):
     control = JobControl()
     control.say(Planned(1000, 2))

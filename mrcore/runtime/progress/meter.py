@@ -102,9 +102,7 @@ class ProgressMeter:
                 self._current = self._stages.get((attempt.job, attempt.stage), self._current)
             case StageBegan():
                 self._planned += event.name == "scan" and (event.step, event.stage) not in self._stages  # never planned
-                self._stages[event.step, event.stage] = stage = _Stage(event.name, event.tasks, event.done)
-                self._count(stage, event.done, event.tasks)
-                self._current = self._current if self._current and event.stage else stage
+                self._begin_stage(event)
             case WorkerBegan(worker):
                 self._workers[worker] = None
             case WorkerEnded(worker):
@@ -118,6 +116,13 @@ class ProgressMeter:
                 self._input_bytes, self._planned = event.input_bytes, event.stages
             case Ended():
                 self._ended_s = time.monotonic()
+
+    def _begin_stage(self, event: StageBegan) -> None:
+        """A stage may begin again, for example after a wrong guess of its tasks. It then keeps its place."""
+        stage = self._stages.setdefault((event.step, event.stage), _Stage(event.name, 0, 0))
+        self._count(stage, event.done - stage.done, event.tasks - stage.tasks)
+        stage.tasks, stage.done, stage.share = event.tasks, event.done, 0.0
+        self._current = self._current if self._current and event.stage else stage
 
     def _end_attempt(self, event: AttemptEnded) -> None:
         self._failed += event.outcome in ("failed", "lost")

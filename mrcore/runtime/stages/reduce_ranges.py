@@ -165,7 +165,8 @@ class _Ranges:
         self._steps, self._index, self._runs, self._is_joined = steps, index, runs, is_joined
         self._partitions, self._tasks, self._target = partitions, tasks, target
         self._path = steps.execution.work.file(f"ranges-{index}")
-        self._chosen: tuple[KeyRange, ...] | None = None
+        self._scheme = partitions, tasks, _group_columns(steps.graph.stages[index])
+        self._chosen = self._stored() if steps.execution.is_resumed else None
 
     def run(self, step: Step, take: Take | None, *, may_guess: bool) -> Reduced:
         steps, merge, target = self._steps, step.merge, self._target
@@ -204,10 +205,14 @@ class _Ranges:
             return self._specs(made, (*(whole if is_void else self._choose(maps)), *idle)[: self._tasks])
 
         def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
-            made = (merge.specs if merge.is_known else merge.guess)(maps)
-            return None if made is None else self._specs(made, (*whole, *idle)[: self._tasks])
+            made = merge.guess(maps)
+            return None if made is None else self._specs(made, (*self._choose(()), *idle)[: self._tasks])
 
-        return Merge(merge.name, self._tasks, specs, guess=guess)
+        cluster = self._steps.options.cluster
+        if self._chosen is None and not getattr(cluster, "detaches", False):
+            return Merge(merge.name, self._tasks, specs)
+        self._choose(())  # a driver that detaches submits the reduce tasks before there are samples: it divides nothing
+        return Merge(merge.name, self._tasks, specs, merge.is_known, guess)
 
     def _specs(self, specs: Sequence[TaskSpec], ranges: Sequence[KeyRange]) -> list[TaskSpec]:
         """Returns a spec for each range, from those of the partitions."""
@@ -227,21 +232,22 @@ class _Ranges:
 
     def _choose(self, maps: Sequence[TaskResult]) -> tuple[KeyRange, ...]:
         """Returns the ranges, which are the same whenever the step is repeated or resumed."""
-        if self._chosen is not None:
-            return self._chosen
-        from mrcore.storage.sealed import read_sealed, write_sealed
-
-        scope = self._steps.execution
-        scheme = self._partitions, self._tasks, _group_columns(self._steps.graph.stages[self._index])
-        if scope.is_resumed and (data := read_sealed(self._path)) is not None:
-            stored = msgspec.msgpack.decode(data, type=_StoredRanges)
-            self._chosen = stored.ranges if stored.scheme == scheme else None
         if self._chosen is None:
             samples = [sample for file in (*self._runs, *maps) for sample in file.samples or ()]
-            self._chosen = choose_ranges(samples, *scheme)
-            if scope.is_resumable:
-                write_sealed(self._path, msgspec.msgpack.encode(_StoredRanges(scheme, self._chosen)))
+            self._chosen = choose_ranges(samples, *self._scheme)
+            if self._steps.execution.is_resumable:
+                from mrcore.storage.sealed import write_sealed
+
+                write_sealed(self._path, msgspec.msgpack.encode(_StoredRanges(self._scheme, self._chosen)))
         return self._chosen
+
+    def _stored(self) -> tuple[KeyRange, ...] | None:
+        """Returns the ranges that the interrupted run has chosen, if it has."""
+        from mrcore.storage.sealed import read_sealed
+
+        data = read_sealed(self._path)
+        stored = None if data is None else msgspec.msgpack.decode(data, type=_StoredRanges)
+        return stored.ranges if stored is not None and stored.scheme == self._scheme else None
 
     def _by_partition(self, pieces: Sequence[TaskResult]) -> list[list[TaskResult]]:
         """Returns the pieces of each partition, after checking that they cover every key exactly once."""
