@@ -47,6 +47,21 @@ def load_module(name: str) -> None:
             importlib.import_module(name if name in _DECOMPRESSORS.values() else f"mrcore.{name}")
 
 
+def warm_up() -> None:
+    """Does the work that libraries put off until their first use, which every clone would repeat."""
+    import hmac
+
+    import msgspec
+
+    from mrcore.engine.spec import TaskSpec
+    from mrcore.ids import parse_attempt
+
+    msgspec.msgpack.Decoder(TaskSpec)  # evaluates the annotations of all its classes, which keep the result
+    hmac.digest(b"key", b"", "sha256")
+    with contextlib.suppress(ValueError):
+        parse_attempt("")  # compiles its pattern
+
+
 def modules_of(graph: StageGraph, packings: Iterable[str], *, has_user_code: bool) -> tuple[str, ...]:
     """Returns the modules that the tasks of a graph need.
 

@@ -32,7 +32,7 @@ from mrcore.executors.attach import FREE, Attach, decode_attach
 from mrcore.executors.beginning import bind_to, take_no_requests
 from mrcore.executors.departure import depart
 from mrcore.executors.forked import SignalsGivenBack
-from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, PYARROW, load_module
+from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, PYARROW, load_module, warm_up
 from mrcore.executors.process_state import process_state
 from mrcore.executors.questions import CLONES_MAX, MARK, answer, decode_question, encode_clones
 from mrcore.executors.task_log import TaskLog
@@ -95,6 +95,8 @@ class Worker:
             self._load(name)
         lines = list(zip(question.clones, passed[::2], passed[1::2], strict=True))
         if not self._modules.is_prepared:  # else users' functions have run here
+            if lines:
+                warm_up()
             gc.freeze()
             for mark, control, page in lines:
                 try:
@@ -130,7 +132,7 @@ class Worker:
         os.environ[MARK_VARIABLE] = mark
         if "random" in sys.modules:
             sys.modules["random"].seed()  # else users' functions would draw the same numbers in all clones
-        self._state = process_state()
+        self._state = self._state._replace(variables=self._state.variables | {MARK_VARIABLE: mark})
         if not bind_to(self._parent):
             depart(0)
 
@@ -172,7 +174,7 @@ class Worker:
             self._session = peer.fileno()
             WorkerClient(peer, attach, runner, self._log).serve()
         self._session = -1
-        if end_children() or threading.active_count() > 1 or self._state != process_state():
+        if end_children() or threading.active_count() > 1 or (runner.has_user_code and self._state != process_state()):
             depart(0)  # users' functions left something behind: the next job gets a clean process
         self._log.direct(b"")
         runner.forget()
