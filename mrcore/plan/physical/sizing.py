@@ -399,7 +399,8 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
     if runs * (BLOCK_SIZE + merging.RUN_BYTES) > sizing.share // 2 or runs > merging.FAN_IN_MAX:
         estimate += 2 * records
     is_left = isinstance(stage.emit, Lines) and stage.emit.format == "rows"
-    if (stage.exchange != Exchange("range") and not is_left) or isinstance(stage.emit, Runs):
+    has_pieces = isinstance(stage.emit, Lines) and sizing.slots > partitions and sizing.tmp_limit is None
+    if (stage.exchange != Exchange("range") and not is_left and not has_pieces) or isinstance(stage.emit, Runs):
         return estimate
     if stage.fold is not None and isinstance(stage.fold.aggregate, Postings):
         counts = stage.fold.aggregate.counts  # the parts are intermediate too: each word with its files' names
