@@ -2,8 +2,6 @@
 
 :class:`LineWriter` writes batches as text (``csrc/mr_lines.h``).
 """
-import json
-
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memcpy
 
@@ -15,6 +13,12 @@ from mrcore.kernels.memory cimport Pages
 BATCH = _c.MR_BATCH
 cdef enum:
     ROW = 0xFFFFFFFF  # a fault of the row itself, as MR_CSV_ROW and MR_JSON_NONE
+
+
+def _load_json(text):
+    import json  # jobs on text load this module, too
+
+    return json.loads(text)
 
 
 cdef object value_at(mr_column *column, size_t row, object decode):
@@ -44,7 +48,7 @@ cdef class Columns:
         rows: number of rows that the columns hold now.
     """
 
-    def __init__(self, types, decode=json.loads, formats=()):
+    def __init__(self, types, decode=_load_json, formats=()):
         cdef size_t at, column
         self.types, self.decode = tuple(types), decode
         self.count = len(self.types)
@@ -267,6 +271,8 @@ cdef class LineWriter:
         if form == "tabs":
             form, delimiter = "csv", b"\t"
         self.out = bytearray(room)
+        import json
+
         texts = [(b"," if index else b"{") + json.dumps(name, ensure_ascii=False).encode() + b":" for index, name in enumerate(names)]
         self.keys, self.before = b"".join(texts), bytearray((len(texts) + 1) * sizeof(mr_string))
         before, key = <mr_string *><uint8_t *>self.before, <const uint8_t *><const char *>self.keys

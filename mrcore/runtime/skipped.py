@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 from typing import Any, NamedTuple
 
@@ -32,6 +31,8 @@ class Skipped(NamedTuple):
 
     def lines(self) -> bytes:
         """Returns the rows as lines of JSON."""
+        import json
+
         return b"".join([json.dumps(row, ensure_ascii=False).encode() + b"\n" for row in self.rows])
 
 
@@ -51,6 +52,8 @@ def skipped_of(reports: Iterable[SkipReport], count: int) -> Skipped:
 
 def read_skipped(folder: bytes) -> tuple[dict[str, Any], ...]:
     """Returns the rows that the job left out whose output is in a folder."""
+    import json
+
     path = os.path.join(folder, OUTPUT_SKIPPED)
     if not os.path.isfile(path):
         return ()

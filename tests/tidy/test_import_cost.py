@@ -78,6 +78,15 @@ def test_a_native_job_loads_nothing_heavy(job: str, workers: int, tmp_path: Path
     assert ("mrcore.kernels.hyperloglog" in modules) == (job == "distinct --approx")
 
 
+def test_a_small_word_count_loads_few_modules(tmp_path: Path) -> None:
+    """What msgspec loads is left out of the count, because it depends on other packages and on Python's version."""
+    (tmp_path / "text").write_bytes(b"to be or not to be")
+    modules = loaded_by("from mrcore.cli.main import main; main(['wordcount', 'text'])", tmp_path)
+    assert "mrcore.engine.task" in modules
+    assert len(modules - loaded_by("import msgspec", tmp_path)) <= 250
+    assert not {"mrcore.formats.parquet", "mrcore.windowing.windows", "mrcore.wire", "mrcore.engine.udf"} & modules
+
+
 def test_a_native_dataset_loads_nothing_heavy(tmp_path: Path) -> None:
     (tmp_path / "text").write_bytes(b"to be or not to be")
     ask = "import mrcore as mr; mr.read_text('text').words().count().top(1).collect(mr.Inline())"

@@ -5,7 +5,6 @@ Only Python computes them. Users do not name them: :mod:`mrcore.plan.rewrite.jso
 
 from __future__ import annotations
 
-import json
 from decimal import Decimal
 from typing import Any
 
@@ -29,6 +28,8 @@ def key_of(value: Any) -> str:
         return f"s{value}"
     if type(value) is bool:
         return "b true" if value else "b false"
+    import json
+
     if type(value) is float and value.is_integer() and abs(value) <= 2.0**64:
         value = int(value)
     if type(value) is int or type(value) is float:
@@ -46,11 +47,15 @@ def _ordered(number: Decimal) -> str:
 
 def value_of_key(key: str) -> Any:
     """Returns the value that :func:`key_of` has made a string of."""
+    import json
+
     return key[1:] if key[0] == "s" else json.loads(key.partition(" ")[2])
 
 
 def text_of(value: Any) -> str:
     """Returns a string as it is, and any other value as JSON."""
+    import json
+
     return value if type(value) is str else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
