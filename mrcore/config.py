@@ -16,7 +16,7 @@ _UNITS = {
 
 SPLIT_MIN, SPLIT_MAX, SPLITS_AIM = 64 * MIB, 512 * MIB, 8
 EQUAL_SPLIT_MIN = 4 * MIB  # a smaller split combines little, and takes about as long as it takes to schedule
-SECOND_WAVE = 4  # a slot gets two splits only if each is this many times the smallest
+SECOND_WAVE = 8  # a slot gets two splits only if each is this many times the smallest: every task repeats the keys
 BYTES_A_REDUCER, REDUCERS_MAX = 256 * MIB, 256
 PARTITIONS_LIMIT = 4096  # the largest number that -R takes
 

@@ -36,7 +36,6 @@ TASKS_MAX = 1 << 20
 SLOW_BYTES = 64 * config.MIB  # of a compressed file that takes seconds to unpack
 DENSITY = 2  # as many bytes of text take as long as one of a compressed column
 STREAM_BYTES = 256 * config.MIB  # what a stream of rows is taken for that does not end soon
-GROUPED_SPLIT_MIN = 32 * config.MIB  # for a second split per slot: each task builds and writes its groups anew
 
 PYTHON_SPLIT_MIN, PYTHON_SPLIT_MAX = config.MIB, 64 * config.MIB
 """Python takes about a hundred times as long per byte as native code, so its splits are smaller."""
@@ -145,7 +144,7 @@ def find_source(
 
 def split_inputs(
     found: Splits, files: Text | Rows, split: int | None, slots: int | None, *, is_native: bool, is_index: bool,
-    in_order: bool = False, order: LineOrder | None = None, is_grouped: bool = False,
+    in_order: bool = False, order: LineOrder | None = None,
 ) -> Splits:  # fmt: skip
     """Divides the inputs that :func:`find_source` found among map tasks.
 
@@ -155,7 +154,6 @@ def split_inputs(
         is_native: native code reads them, so the splits are large.
         in_order: one task reads each file, because rows depend on those before them.
         order: by which the lines are sorted, if they are.
-        is_grouped: native code groups the rows.
 
     Raises:
         UsageError: the splits would be too many.
@@ -187,8 +185,6 @@ def split_inputs(
         )  # fmt: skip
     else:
         count = equal_count((total + FILE_COST * len(inputs)) * density, slots, is_native=is_native)
-        if is_grouped and total * density < 2 * slots * GROUPED_SPLIT_MIN:
-            count = min(count, slots)
         equal = max(1, -(-total // count))
         tapered = slots if count > 2 * slots > 2 else 0
         tasks = plan_equal_splits(
