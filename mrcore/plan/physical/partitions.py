@@ -38,7 +38,7 @@ def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: 
         return 1  # the result must be sorted by key as a whole, not partition by partition
     is_native = _merges_rows(stage)
     if stage.ordered and stage.lines is not None and is_native:
-        return 1  # one task merges rows in native code, and functions would merge the lines of several
+        return 1  # native code writes no keys to merge by; the reduce tasks divide the partition into key ranges
     return _inner_parts(read_bytes, ROWS_PART_BYTES if is_native else PART_BYTES) if known else STREAM_RANGES
 
 
