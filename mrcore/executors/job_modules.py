@@ -22,7 +22,7 @@ _DECOMPRESSORS = {
 }  # fmt: skip
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
 EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task")
-ROWS = ("engine.rows.group_tasks", "engine.scan.row_reader", "engine.aggregates.registry", "storage.run_index")
+ROWS = ("engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index")
 COLUMNAR = (PYARROW, *ROWS, "engine.scan.parquet_rows", "engine.expr.expression_types")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",

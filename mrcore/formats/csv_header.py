@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column, Csv
     from mrcore.kernels.columns import Columns
 
-HEADER_BYTES = 64 << 10  # read at first
+_PAGE = 4 << 10  # bytes that are read at first, because planning checks the header of every file
+HEADER_BYTES = 64 << 10  # read unless the first line is the header
 HEADER_BYTES_MAX = 16 << 20  # with all lines above it
 TITLE_LINES_MAX = 50  # above a header, besides comments
 _SEP = re.compile(rb'"?sep=(.)"?[,;\t]*\r?\n', re.IGNORECASE)
@@ -103,10 +104,13 @@ def read_header(fd: int, path: bytes, form: Csv, *, may_grow: bool = False) -> H
     """
     if form.is_left and form.names:
         return Header(form.names, 0)
-    size = HEADER_BYTES
+    size = _PAGE
     while True:
         head = read_at(fd, size, 0)
         found = None if form.implied_header else _header_of_line(head[: head.find(b"\n") + 1], form)
+        if not found and len(head) == size == _PAGE:
+            size = HEADER_BYTES
+            continue
         if found := found or header_in(head, path, form, is_whole=len(head) < size and not may_grow):
             return found
         if len(head) < size:

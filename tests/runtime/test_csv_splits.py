@@ -178,3 +178,14 @@ def test_a_resumed_job_does_not_scan_again(tmp_path):
     resume()
     assert "scan" not in ended
     assert (tmp_path / "out" / "part-00000").read_text().split() == [str(number) for number in range(100)]
+
+
+def test_planning_reads_one_page_of_each_file_beyond_those_that_give_the_types(tmp_path):
+    def cost(count):
+        paths = [write(tmp_path / f"{number:03}.csv", [(1, "a" * 999)] * 70) for number in range(count)]
+        before = bytes_read()
+        mr.read_csv(paths)
+        return bytes_read() - before
+
+    fewer = cost(100)
+    assert cost(200) - fewer < 100 * 10_000

@@ -201,7 +201,7 @@ def _quoted(text: bytes | bytearray) -> str:
 
 def fault_end(reader: TextReader, buffer: bytearray, held: int, *, final: bool) -> int:
     """Returns the offset behind the faulty row at which a reader stopped; 0: more text is needed to know it."""
-    return reader.fault_end or buffer.find(b"\n", reader.next, held) + 1 or (held if final else 0)
+    return min(reader.fault_end, held) or buffer.find(b"\n", reader.next, held) + 1 or (held if final else 0)
 
 
 def count_rows(fd: int, form: Csv, header: Header, at: int, stop: int, size: int = -1) -> tuple[int, int]:

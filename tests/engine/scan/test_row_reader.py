@@ -55,6 +55,14 @@ def test_each_cut_gives_each_row_once_or_ranges_that_do_not_meet(quoted, monkeyp
     assert (wrong == 0) == (look_behind > size)
 
 
+def test_a_faulty_last_row_without_a_line_end_may_fill_the_window(tmp_path, monkeypatch):
+    monkeypatch.setattr(row_reader, "WINDOW", 64)
+    path = tmp_path / "in.csv"
+    path.write_bytes(b"n,text\n1,a\n" + b"2" * 60)
+    found, reader = rows_of(RowSource((), Csv(), COLUMNS, skips=1), os.fsencode(path), 0, path.stat().st_size)
+    assert (found, reader.skipped) == ([(1, "a")], 1)
+
+
 def test_long_rows_and_small_windows(tmp_path, monkeypatch):
     monkeypatch.setattr(row_reader, "WINDOW", 64)
     path = os.fsencode(tmp_path / "long.csv")
