@@ -13,7 +13,7 @@ import stat
 import threading
 import time
 
-from mrcore.errors import DiskFullError, InputError, MrcoreError, OutputExistsError, reason, shown
+from mrcore.errors import BudgetError, DiskFullError, InputError, MrcoreError, OutputExistsError, reason, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -79,6 +79,8 @@ def read_error(path: bytes, error: OSError) -> MrcoreError:
     """Returns the error for a read of ``path`` that the system refused."""
     if error.errno in TOO_MANY:
         return _too_many(path)
+    if error.errno == errno.ENOMEM:  # no addresses are left for a mapping
+        return BudgetError(f"out of memory: cannot read {shown(path)}: lower -j, or raise the limit (ulimit -v)")
     return InputError(f"cannot read: {shown(path)}: {reason(error)}")
 
 
