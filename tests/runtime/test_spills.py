@@ -13,6 +13,7 @@ from mrcore.engine.shuffle import reduce_input
 from mrcore.engine.shuffle.merging import Limits
 from mrcore.engine.spec import KeyExtraction
 from mrcore.plan.options import Options
+from mrcore.runtime.stages import native_stages
 
 WORD = 13  # bytes of a word of 12 letters and a space
 
@@ -40,7 +41,7 @@ def counters(job, **options):
     return result.counters
 
 
-@each(("mebibytes", "spills"), [(6, 5), (8, 3), (12, 2), (24, 1), (64, 0)])
+@each(("mebibytes", "spills"), [(6, 4), (8, 3), (12, 2), (24, 1), (64, 0)])
 def test_counts_are_spilled_as_often_as_memory_is_full(million, mebibytes, spills):
     found = counters(counts((million,)), memory=mebibytes * MIB)
     assert (found["spills"], found["merge_passes"], found["merged_bytes"]) == (spills, 1, 0)
@@ -68,6 +69,8 @@ PASSES = {  # runs: passes of a merge of 4 at a time, and runs that it merges be
 
 @pytest.fixture
 def four_at_a_time(monkeypatch):
+    """Also makes counts write sorted runs, as they do for a pipe."""
+    monkeypatch.setattr(native_stages, "is_distributed", lambda steps, index: False)
     monkeypatch.setattr(reduce_input, "Limits", functools.partial(Limits, runs=4))
 
 
@@ -98,7 +101,7 @@ def test_passes_of_other_jobs(tmp_path, four_at_a_time, job):
 
 @pytest.mark.parametrize(("memory", "passes"), [(4 * MIB + 4096, 2), (16 * MIB, 1)])
 def test_memory_decides_the_fan_in(tmp_path, memory, passes):
-    """A run holds its block of 64 KiB: in 4 MiB there is room for some 50."""
+    """A run holds its block of 64 KiB: in 4 MiB there is room for some 25 beside a bucket."""
     path = tmp_path / "in"
     path.write_text(random.Random(3).randbytes(6 * 600_000).hex(" ", 6))
     found = counters(counts((str(path),)), split=WORD * 6_000, memory=memory)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.engine.shuffle.merging import RUN_BYTES, Merging
+from mrcore.engine.shuffle.merging import RUN_BYTES, Merging, fan_in, merge_memory
 from mrcore.kernels.bucket_sort import BucketSorter, lines_of
 from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.line_key import LineKeys
 
 OUT_BYTES = 256 << 10  # with the bucket, it stays in the cache
+RUNS_MAX = 4096  # read at once; each bucket looks at all of them
 ENTRY_BYTES = 32  # to sort a record
 
 
@@ -77,23 +78,20 @@ class BucketSorting:
         self._exit.close()
 
     def _groups(self) -> Iterator[list[RunSegment]]:
-        """Yields consecutive runs, as many at a time as can be open."""
-        limits = self._source.limits
-        group, files, held = list["RunSegment"](), set[bytes](), 0
-        for run in self._source.runs:
-            files.add(run.path)
-            held += run.segment.block_max + RUN_BYTES
-            if group and (held > limits.memory // 4 or len(files) > limits.files):
-                yield group
-                group, files, held = [], {run.path}, run.segment.block_max + RUN_BYTES
-            group.append(run)
-        if group:
-            yield group
+        """Yields consecutive runs, as many at a time as a merge could read with half the memory."""
+        runs, limits = self._source.runs, self._source.limits
+        limits = limits._replace(memory=limits.memory // 2, runs=RUNS_MAX)
+        at = 0
+        while at < len(runs):
+            count = max(1, fan_in(runs[at : at + RUNS_MAX], limits))
+            yield runs[at : at + count]
+            at += count
 
     def _sorter(self, runs: list[RunSegment]) -> BucketSorter:
         source, largest = self._source, max(run.segment.block_max for run in runs)
         needed = max(sum(run.segment.raw_bytes for run in runs), ENTRY_BYTES * sum(run.segment.records for run in runs))
-        memory = min(2 * needed + 2 * ENTRY_BYTES * BLOCK_SIZE, source.limits.memory // 2 - largest // 2)
+        held = merge_memory(runs, source.limits)
+        memory = min(2 * needed + 2 * ENTRY_BYTES * BLOCK_SIZE, source.limits.memory - held - largest)
         blocks, names = source.blocks_of(runs), [run.name for run in runs]
         return BucketSorter(blocks, max(0, memory), largest, lines=self._lines, unique=self._is_unique, names=names)
 

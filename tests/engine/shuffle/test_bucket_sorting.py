@@ -31,7 +31,7 @@ CASES = {  # splitters, map tasks, whether the reduce task has to merge
     "good sample": (GOOD, 3, False),
     "one large bucket": (LATE, 3, True),
     "misleading sample": (MISLEADING, 3, True),
-    "many runs": (GOOD, 40, True),
+    "many runs": (GOOD, 150, True),
 }
 
 
