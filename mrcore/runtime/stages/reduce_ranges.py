@@ -233,7 +233,8 @@ class _Ranges:
     def _choose(self, maps: Sequence[TaskResult]) -> tuple[KeyRange, ...]:
         """Returns the ranges, which are the same whenever the step is repeated or resumed."""
         if self._chosen is None:
-            samples = [sample for file in (*self._runs, *maps) for sample in file.samples or ()]
+            files = [run.samples for run in self._runs] + [result.samples for result in maps]
+            samples = [sample for some in files for sample in some or ()]
             self._chosen = choose_ranges(samples, *self._scheme)
             if self._steps.execution.is_resumable:
                 from mrcore.storage.sealed import write_sealed
