@@ -61,6 +61,10 @@ class ServedJob:
             self._check_inputs(arguments)
             if self._order.submission.verb == "run":
                 self._prepare_code(arguments.job)
+            elif arguments.executor == "local" and not arguments.dry_run:  # the thread prevents a fork
+                from mrcore.executors.local.early import start_for_native
+
+                start_for_native(arguments.paths, arguments.workers)
             return perform(arguments, closed)
         except BaseException as error:
             self._error = error

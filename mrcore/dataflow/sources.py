@@ -11,7 +11,7 @@ from typing import Any, TypeVar, overload
 
 from mrcore.dataflow.arguments import Path, paths_of, types_of
 from mrcore.errors import UsageError
-from mrcore.executors.local.early import start_for_rows
+from mrcore.executors.local.early import start_for_native
 from mrcore.formats.paths import table_paths, text_paths
 from mrcore.gc_pause import PausedGC
 
@@ -120,7 +120,7 @@ def read_csv(
         InputError: a file cannot be read, is empty, or has other columns.
     """
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    start_for_rows(found)
+    start_for_native(found)
     with PausedGC():
         from mrcore.formats.compressed import is_raw
         from mrcore.formats.csv_dialect import CsvOptions
@@ -170,7 +170,7 @@ def read_jsonl(
         InputError: a file cannot be read.
     """
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    start_for_rows(found)
+    start_for_native(found)
     with PausedGC():
         from mrcore.formats.compressed import is_raw
         from mrcore.plan.tables import json_table

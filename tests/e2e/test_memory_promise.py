@@ -35,7 +35,7 @@ def test_every_verb_keeps_it(shell, watch, request, job, text_kind):
     path = request.getfixturevalue(text_kind)
     watched = watch(*JOBS[job], "--memory", "16MiB", "-j", "2", "--split", "8MiB", path)
     check(watched)
-    assert watched.processes == 3
+    assert watched.processes == 4, "the driver, the template and two workers"
 
 
 @pytest.mark.parametrize("verb", some(["wordcount", "index", "ngrams"], 1))

@@ -26,13 +26,13 @@ if TYPE_CHECKING:
 _LOOKS_MAX = 100  # most files whose size is looked at
 
 
-def start_for_rows(paths: Sequence[str | bytes]) -> None:
-    """Spawns workers for a native job on the rows of these files, if it will need some and cannot fork them."""
-    if (size := _size_of(paths)) > SMALL_INPUT:
+def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -> None:
+    """Spawns workers for a native job on these files, if it will need some and cannot fork them."""
+    if workers != 0 and (size := _size_of(paths)) > (0 if workers else SMALL_INPUT):
         from mrcore.executors.program_fork import can_fork
 
         if not can_fork():
-            _start(size, None, (*EVERY_JOB, *ROWS))
+            _start(size, workers, (*EVERY_JOB, *ROWS))
 
 
 def start_for_plan(plan: Node, options: Options) -> None:
