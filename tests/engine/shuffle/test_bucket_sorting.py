@@ -8,6 +8,7 @@ import pytest
 from task_specs import LINES, WORDS, run_spec
 
 from mrcore.cli.inspect import run_lines
+from mrcore.engine.shuffle import bucket_sorting
 from mrcore.engine.spec import (
     Buckets,
     CountKeys,
@@ -31,8 +32,13 @@ CASES = {  # splitters, map tasks, whether the reduce task has to merge
     "good sample": (GOOD, 3, False),
     "one large bucket": (LATE, 3, True),
     "misleading sample": (MISLEADING, 3, True),
-    "many runs": (GOOD, 150, True),
+    "many runs": (GOOD, 20, True),
 }
+
+
+@pytest.fixture(autouse=True)
+def few_runs(monkeypatch):
+    monkeypatch.setattr(bucket_sorting, "RUNS_MAX", 12)
 
 
 def shuffled(tmp_path, text, operator, splitters, maps, memory=4 * MIB, top=None, disk=None):
