@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import sys
 import time
@@ -33,6 +32,7 @@ from mrcore.storage.files import open_standard, skip_syncs_for, take_sync_times
 from mrcore.storage.partfile import file_check
 from mrcore.storage.remote_files import set_reader
 from mrcore.storage.runfile import RunReader
+from mrcore.storage.work_files import remove_output
 from mrcore.wire.cluster_fields import PATH_BYTES_MAX, TEXT_MAX, TRACEBACK_MAX, InputFile, RecordPosition, clipped
 
 TYPE_CHECKING = False
@@ -235,19 +235,6 @@ def class_of(error: MrcoreError) -> FailureClass:
     if isinstance(error, _FINAL):
         return FailureClass.BAD_INPUT
     return FailureClass.DEFECT
-
-
-def remove_output(path: bytes) -> int:
-    """Removes an attempt's file and what else it left beside it; returns the number of bytes that they had."""
-    folder, name = os.path.split(path)
-    freed = 0
-    with contextlib.suppress(FileNotFoundError):
-        for entry in os.scandir(folder):
-            if entry.name == name or entry.name.startswith((name + b".merge-", name + b".part-")):
-                with contextlib.suppress(FileNotFoundError, IsADirectoryError):  # a folder is not ours
-                    freed += entry.stat(follow_symlinks=False).st_size
-                    os.unlink(entry.path)
-    return freed
 
 
 def _move(output: bytes, place: tuple[bytes, bytes, bytes]) -> tuple[int, int] | None:

@@ -98,7 +98,7 @@ def _run_and_exit(work: Callable[[], None]) -> NoReturn:
         contextvars.Context().run(work)
         status = 0
     except BaseException:
-        sys.__excepthook__(*sys.exc_info())  # type: ignore[arg-type]
+        sys.__excepthook__(*sys.exc_info())
     finally:
         os._exit(status)
 

@@ -174,3 +174,16 @@ def _is_known(name: bytes) -> bool:
 
 def _names(fd: int) -> list[bytes]:
     return sorted(os.fsencode(name) for name in os.listdir(fd) if not is_leftover(name))
+
+
+def remove_output(path: bytes) -> int:
+    """Removes an attempt's file and what else it left beside it; returns the number of bytes that they had."""
+    folder, name = os.path.split(path)
+    freed = 0
+    with contextlib.suppress(FileNotFoundError):
+        for entry in os.scandir(folder):
+            if entry.name == name or entry.name.startswith((name + b".merge-", name + b".part-")):
+                with contextlib.suppress(FileNotFoundError, IsADirectoryError):  # a folder is not ours
+                    freed += entry.stat(follow_symlinks=False).st_size
+                    os.unlink(entry.path)
+    return freed

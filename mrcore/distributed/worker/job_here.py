@@ -26,12 +26,13 @@ from mrcore.engine.environment import name_apart, slice_name, traceparent_of
 from mrcore.engine.needs import inputs_of, with_inputs, with_modules
 from mrcore.engine.spec import encode_spec
 from mrcore.errors import MrcoreError
-from mrcore.executors.attempt_runner import class_of, remove_output
+from mrcore.executors.attempt_runner import class_of
 from mrcore.executors.local.pool import ProcessEnvironment
 from mrcore.executors.worker_process import environment
 from mrcore.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.storage.attachments import unpack
 from mrcore.storage.files import link_or_copy, writing
+from mrcore.storage.work_files import remove_output
 from mrcore.transfer.fetch_events import Input, ReportLost, input_of
 from mrcore.transfer.fetcher import Fetched, Fetcher
 from mrcore.wire import cluster_messages as wire

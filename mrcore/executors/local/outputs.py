@@ -8,6 +8,7 @@ import re
 from typing import Protocol
 
 from mrcore.storage.files import publish
+from mrcore.storage.work_files import remove_output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -62,8 +63,6 @@ class SharedFolder:
 
     def discard(self, attempt: AttemptId) -> None:
         """See :class:`OutputStore`."""
-        from mrcore.executors.attempt_runner import remove_output
-
         self._give(remove_output(self._file(str(attempt))))
 
     def sweep(self, step: str, known: Collection[bytes]) -> None:

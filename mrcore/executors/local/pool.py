@@ -115,9 +115,9 @@ class WorkerPool:
         """
         wanted = ProcessEnvironment(environment(), places)
         missing = processes - sum(one.fits(wanted) for one in self._idle)
-        for process, asked in self._asked.items():
-            if _fits(process, asked.environment, wanted):
-                missing -= len(asked.lines) + (not self._is_template(process))
+        for maker, asked in self._asked.items():
+            if _fits(maker, asked.environment, wanted):
+                missing -= len(asked.lines) + (not self._is_template(maker))
         if missing <= 0:
             return
         process = self._free_template(wanted)
