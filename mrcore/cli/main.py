@@ -69,7 +69,22 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     return status
 
 
+def _load_msgspec() -> None:
+    """Imports msgspec without typing_extensions, which is optional and loads a dozen more modules.
+
+    mrcore's own structs do not need that package, but those of a user's job might.
+    """
+    if "typing_extensions" not in sys.modules:
+        sys.modules["typing_extensions"] = None  # type: ignore[assignment]  # an import of it fails
+        try:
+            import msgspec  # noqa: F401
+        finally:
+            del sys.modules["typing_extensions"]
+
+
 def _get_ready(arguments: argparse.Namespace) -> None:
+    if arguments.requests.is_installed and "paths" in arguments and "job_arguments" not in arguments:
+        _load_msgspec()
     if getattr(arguments, "executor", "") == "cluster":
         from mrcore.cli.options import place_of
         from mrcore.distributed.driver.input_finder import look_through

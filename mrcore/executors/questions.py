@@ -11,7 +11,7 @@ import msgspec
 
 from mrcore import errors
 from mrcore.formats.inputs import Input
-from mrcore.formats.row_form import Column, ColumnarForm, file_format
+from mrcore.formats.row_form import Column, ColumnarForm, Parquet, file_format
 from mrcore.storage.mapped import FileState
 
 MARK = b"?"  # with which the frame of a question begins, and that of its clones
@@ -43,6 +43,11 @@ class Question(msgspec.Struct, frozen=True):
     def is_asked(self) -> bool:
         """Whether something is asked, for which pyarrow is needed."""
         return self.form is not None or bool(self.keys)
+
+    @property
+    def starts_threads(self) -> bool:
+        """Whether pyarrow may start threads for the answer. For the schema of Parquet it does not."""
+        return not isinstance(self.form, Parquet)
 
 
 class Answer(msgspec.Struct, frozen=True):

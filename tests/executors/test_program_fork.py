@@ -84,6 +84,16 @@ def test_a_clone_imports_nothing(tmp_path, job):
     assert program.workers == [["socket.connect"]] * 2
 
 
+@pytest.mark.slow
+def test_the_threads_that_read_an_arrow_schema_do_not_prevent_clones(tmp_path):
+    arrow = pytest.importorskip("pyarrow")
+    table = arrow.table({"k": [row % 50 for row in range(3000)], "v": range(3000)})
+    with arrow.ipc.new_file(tmp_path / "rows.arrow", table.schema) as file:
+        file.write_table(table, 500)
+    program = Program(tmp_path, f"how = dict(executor=mr.Local(2), split='4KiB')\nmr.read_ipc('rows.arrow'){GROUPS}\n")
+    assert (program.starts, len(program.workers)) == (["os.fork"], 2)
+
+
 def test_a_fork_leaves_the_files_handlers_and_objects_of_the_program_alone(tmp_path):
     program = Program(tmp_path, """
         import atexit, gc, select

@@ -19,7 +19,7 @@ import threading
 import time
 from typing import NamedTuple
 
-from mrcore.executors.job_modules import EVERY_JOB
+from mrcore.executors.job_modules import EVERY_JOB, PYARROW
 from mrcore.executors.worker_process import Line, WorkerProcess, environment
 from mrcore.net.event_loop import EventLoop
 from mrcore.wire.frames import FrameDecoder
@@ -142,7 +142,10 @@ class WorkerPool:
         """
         wanted = ProcessEnvironment(environment(), None)
         self._await_clones(wanted)
-        process = self._free_template(wanted) or self._take_idle(lambda one: one.fits(wanted))
+        process = self._take_idle(lambda one: one.fits(wanted))
+        if process is None and question.starts_threads:  # after which the template could make no clones
+            process = self._clone_template(wanted, (PYARROW,))
+        process = process or self._free_template(wanted)
         if process is None and may_start:
             with contextlib.suppress(OSError):
                 process = WorkerProcess()
@@ -251,12 +254,12 @@ class WorkerPool:
             process = self._take_idle(lambda one: one.fits(wanted)) or self._clone_template(wanted)
         return process or WorkerProcess(has_stream=fresh, variables=wanted.variables)
 
-    def _clone_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
+    def _clone_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...] = ()) -> WorkerProcess | None:
         from mrcore.executors.questions import Question
 
         if (template := self._free_template(wanted)) is None:
             return None
-        self._ask(template, wanted, 1, Question())
+        self._ask(template, wanted, 1, Question(modules=modules))
         self._await_clones(wanted)
         if (process := self._take_idle(lambda one: one.fits(wanted))) is not None:
             process.jobs = 0  # like a spawned one: if it ends before it registers, that is a failed start
