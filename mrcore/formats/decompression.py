@@ -685,6 +685,9 @@ def open_start(source: Input, most: int) -> Iterator[Reading]:
         with open_text(source) as read:
             yield read
         return
+    if (small := small_text(source, source.path, min(most, _SMALL_FILE))) is not None:
+        yield io.BytesIO(small).readinto
+        return
     with open_packed(source) as fd:
         read, is_packed = reader_of(fd), memory_of(source.packing) > 0
         yield Decompressor(read, source.packing, source.path, may_grow=True).readinto if is_packed else read

@@ -115,10 +115,11 @@ def is_beside_tables(name: bytes, *, is_folder: bool = False) -> bool:
     """Whether a name is hidden, or that of documentation, a description of a dataset, a lock file or a backup."""
     if name.startswith((b".", b"_", b"~$")):
         return not (is_folder and b"=" in name)
+    if is_folder or re.fullmatch(_BESIDE_TABLES, name) is None:
+        return False
     plain = os.path.splitext(name)[0] if has_packed_name(name) else name
     suffix = os.path.splitext(plain)[1].lower()
-    is_table = suffix in SUFFIXES and suffix != b".json"  # which descriptions of datasets have, too
-    return not is_folder and not is_table and re.fullmatch(_BESIDE_TABLES, name) is not None
+    return suffix not in SUFFIXES or suffix == b".json"  # which descriptions of datasets have, too
 
 
 def some_of(paths: Iterable[bytes]) -> str:
