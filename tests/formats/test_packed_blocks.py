@@ -9,6 +9,7 @@ import sys
 import pytest
 from packed_text import bgzip, frames
 
+from mrcore.engine.scan.splits import plan_equal_splits
 from mrcore.formats.decompression import Decompressor, reader_of
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.packed_blocks import APART, Entry, find_entries
@@ -66,3 +67,12 @@ def test_damaged_numbers_do_no_harm(tmp_path, cut):
         data = data[:cut] + bytes([data[cut] ^ 0xFF]) + data[cut + 1 :]
         found = entries_of(tmp_path / name, data)
         assert found == sorted(found)
+
+
+def test_each_of_many_splittable_files_gets_its_share_of_equal_splits(tmp_path):
+    for number in range(5):
+        (tmp_path / f"{number}.gz").write_bytes(BGZIP)
+    (tmp_path / "5.gz").write_bytes(GZIP)
+    tasks = plan_equal_splits(find_inputs([os.fsencode(tmp_path)]), 12, 1 << 20, entries_of=find_entries)
+    half = -(-len(TEXT) // 2)
+    assert [span.piece for (span,) in tasks] == [(0, half), (half, -1)] * 5 + [None]
