@@ -132,6 +132,9 @@ class Loop:
             for lock in self.folder.glob("tmp/*/lock"):  # the next job removes a dead one's files only if they are old
                 os.utime(lock, (0, 0))
             self.counts["restarts"] += 1
+            if gave_up:  # a job that fails removes its work
+                self.counts["start-ups failed"] += 1
+                committed.clear()
             committed |= self._committed()
         self.counts["runs"] += 1
         self._check_clean()
