@@ -78,6 +78,8 @@ def modules_of(graph: StageGraph, packings: Iterable[str], *, has_user_code: boo
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
     if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in graph.inputs):
         names += ["engine.text.regex"]
+    if any(isinstance(read, Text) and read.keys.ngrams for read in graph.inputs):
+        names += ["kernels.ngrams"]
     if any(map(is_index, graph.stages)):
         names += ["engine.text.indexer", "storage.documents"]
     if any(stage.is_sketched for stage in graph.stages):

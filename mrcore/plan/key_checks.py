@@ -18,8 +18,6 @@ def check_keys(keys: KeyExtraction) -> None:
     Raises:
         UsageError: the message names the value and what to write instead.
     """
-    from mrcore.kernels.ngrams import NGRAMS_MAX
-
     try:
         keys.tokenizer.encode()
     except UnicodeEncodeError:
@@ -30,6 +28,10 @@ def check_keys(keys: KeyExtraction) -> None:
         compile_tokens(keys.tokenizer.removeprefix(REGEX))
     elif keys.tokenizer != "lines":
         check_words(keys.tokenizer)
+    if type(keys.n_min) is type(keys.n_max) is int and keys.n_min == keys.n_max == 1:
+        return
+    from mrcore.kernels.ngrams import NGRAMS_MAX
+
     if type(keys.n_min) is not int or type(keys.n_max) is not int or not 1 <= keys.n_min <= keys.n_max <= NGRAMS_MAX:
         raise UsageError(f"n-grams out of range: {keys.n_min} to {keys.n_max}: write 1 to {NGRAMS_MAX}, as in 2 or 1-3")
     if keys.ngrams and keys.tokenizer == "lines":

@@ -15,7 +15,6 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.engine.rows.untimed import check_times, left_out_of_windows
 from mrcore.errors import BadRecordError, CorruptionError, InputError, JobCancelledError, UserCodeError, shown
 from mrcore.executors.job_events import Planned
 from mrcore.formats.growing import IncompleteLineError, Snapshots
@@ -143,9 +142,13 @@ def _run_ends(
                 raise Rerun("an input with an incomplete last line grew: the job reruns without that line") from error
             raise InputError(str(error)) from None
         counters = [steps.counters.counted(one.records, one.bytes) for one in steps.deliveries.values()]
-        findings = steps.counters.findings.take()
-        check_times(findings)
-        for found in (*findings, *left_out_of_windows(counters[0])):
+        findings = [*steps.counters.findings.take()]
+        if any(stage.grouping is not None or not stage.is_native for stage in graph.stages):  # else it has no windows
+            from mrcore.engine.rows.untimed import check_times, left_out_of_windows
+
+            check_times(findings)
+            findings += left_out_of_windows(counters[0])
+        for found in findings:
             if found.kind.is_told:
                 note(found.text())
         jobs = [

@@ -17,7 +17,6 @@ from typing import Protocol
 
 from mrcore.engine.spec import REGEX, KeyExtraction
 from mrcore.engine.text.combiner import TokenTooLong
-from mrcore.kernels.ngrams import NgramExpander
 from mrcore.kernels.table import CountTable
 from mrcore.kernels.unicode import UnicodeExpander
 
@@ -182,6 +181,8 @@ def _stages(keys: KeyExtraction) -> list[Expander]:
 
         stages.append(RegexExpander(keys.tokenizer.removeprefix(REGEX), keys.lower, marked))
     if keys.ngrams:
+        from mrcore.kernels.ngrams import NgramExpander
+
         tokenizer, lower, newlines = ("lines", False, 2) if stages else (keys.tokenizer, keys.lower, 1)
         stages.append(NgramExpander(tokenizer, keys.n_min, keys.n_max, lower, 0 if keys.cross_lines else newlines))
     return stages
