@@ -10,6 +10,7 @@ import dataclasses
 import gzip
 import itertools
 import random
+import re
 import shutil
 
 import pytest
@@ -44,7 +45,10 @@ def many_lines(draw: random.Random, options: Options, count: int) -> list[bytes]
         frequent = min(lines[:10], key=len)
         lines = [line if draw.random() < 0.5 else frequent for line in lines]
     for _ in range(draw.choice([0, 0, 0, 0, 1, 3])):
-        lines[draw.randrange(count)] += draw.choice([b"x", b"1", b"a "]) * draw.choice([8_192, 65_536, 500_000])
+        size = draw.choice([8_192, 65_536, 500_000])
+        if options.order.keys:  # GNU sort may scan a long line once for every other line, which takes minutes
+            size = min(size, 10**9 // count)
+        lines[draw.randrange(count)] += draw.choice([b"x", b"1", b"a "]) * size
     lines = arranged(draw, options, lines)
     if draw.random() < 0.1:
         lines[0] = draw.choice(STARTS).replace(bytes([options.order.terminator]), b"") + lines[0]
@@ -74,7 +78,7 @@ def execution(draw: random.Random, size: int) -> list[str]:
     split = max(draw.choice([100, 5_000, 1 << 20]), size // draw.choice([3, 10, 40]))
     return [
         *draw.choice([[], ["--parallel=1"], ["-j0"], ["-j1"], ["-j2"], ["-j2"], ["-j3"], ["-j5"]]),
-        *draw.choice([[], [], ["-S1"], ["-S1"], ["-S", "100M"], ["-S", "300M"]]),
+        *draw.choice([[], [], ["-S1"], ["-S1"], ["-S100M"], ["-S300M"]]),
         *draw.choice([[], [f"--split={split}"]]),
     ]
 
@@ -184,7 +188,12 @@ class Case:
         assert_same(done.out, bytes.fromhex(expected.decode()), case)
 
     def run(self, arguments: list[str], stdin: bytes):
+        """GNU sort exceeds -S for a long line, which mrcore refuses. Such a case is repeated without -S."""
         done = self.shell.run("sort", *arguments, stdin_bytes=stdin)
+        refused = re.match(rb"mrcore: a (?:line|record) of ([\d,]+) bytes .* guaranteed to fit", done.err)
+        if done.status == 2 and refused and int(refused[1].replace(b",", b"")) >= 65_536:
+            shutil.rmtree(self.ours / "parts", ignore_errors=True)
+            done = self.shell.run("sort", *(word for word in arguments if word[:2] != "-S"), stdin_bytes=stdin)
         case = f"seed {self.seed}, {self.count} lines: sort {arguments[:20]}"
         assert not list(self.shell.tmp.iterdir()), case
         return done, case
