@@ -5,6 +5,7 @@
 #define SMALL 40     /* up to this size, insertion is faster than counting                */
 #define TIES 0.125   /* expected ties for each entry at which no further byte gets a pass */
 #define COPY 16      /* bytes of a key that are copied at once                            */
+#define AHEAD 12     /* entries ahead whose records are prefetched                        */
 #define OVERHEAD 48  /* most bytes written for a record besides its key and value         */
 
 typedef mr_bucket_entry entry;
@@ -179,6 +180,8 @@ static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int6
         const entry record = entries[*next];
         if ((*want = (size_t)record.len + OVERHEAD) > (size_t)(end - *out))
             return MR_NEED_FLUSH;
+        if (*next + AHEAD < sorter->count)
+            __builtin_prefetch(sorter->data + entries[*next + AHEAD].at + entries[*next + AHEAD].len);
         int64_t sum = 0;
         do {
             uint64_t count;
@@ -213,10 +216,9 @@ static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int6
 static mr_status write_lines(const mr_bucket_sorter *sorter, mr_emit emit, uint8_t **out, const uint8_t *end,
                              size_t *next, uint64_t *records, size_t *want)
 {
-    enum { AHEAD = 8 };
     for (; *next < sorter->count; ++*next) {
         const entry *record = &sorter->entries[*next];
-        if (*next + AHEAD < sorter->count) { /* for buckets beyond the cache */
+        if (*next + AHEAD < sorter->count) {
             __builtin_prefetch(sorter->data + record[AHEAD].at);
             __builtin_prefetch(sorter->data + record[AHEAD].at + record[AHEAD].len);
         }

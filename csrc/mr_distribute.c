@@ -7,7 +7,7 @@
 
 /* Stands before the records of a chunk. */
 typedef struct {
-    uint32_t next; /* the records of the next chunk; 0: this is the newest, which ends at the chain's `at` */
+    uint32_t next; /* the records of the next chunk; 0: this is the newest, which ends at the tail's `at` */
     uint32_t size;
 } link;
 
@@ -17,13 +17,16 @@ void mr_distribute_clear(mr_distributor *to)
 {
     size_t buckets = (size_t)to->hashed * (to->splitters.count + 1);
     memset(to->chains, 0, buckets * sizeof *to->chains);
-    memset(to->sizes, 0, buckets * sizeof *to->sizes);
+    memset(to->tails, 0, buckets * sizeof *to->tails);
     to->used = 0;
     to->tokens = 0;
 }
 
-static __attribute__((noinline)) int open_chunk(mr_distributor *to, mr_chain *chain, size_t size)
+/* Begins a chunk with a record of `size` bytes; see reserve(). */
+static __attribute__((noinline)) uint8_t *open_chunk(mr_distributor *to, uint32_t bucket, size_t size)
 {
+    mr_chain *chain = &to->chains[bucket];
+    mr_chain_tail *tail = &to->tails[bucket];
     size_t bytes = (sizeof(link) + size + COPY + 63) & ~(size_t)63;
     if (bytes < to->chunk_bytes)
         bytes = to->chunk_bytes;
@@ -33,25 +36,29 @@ static __attribute__((noinline)) int open_chunk(mr_distributor *to, mr_chain *ch
     }
     uint32_t records = (uint32_t)(to->used + sizeof(link));
     if (chain->first)
-        *link_of(to, chain->last) = (link){records, chain->at - chain->last};
+        *link_of(to, chain->last) = (link){records, tail->at - chain->last};
     else
         chain->first = records;
     *link_of(to, records) = (link){0, 0};
     to->used += bytes;
-    chain->at = chain->last = records;
-    chain->end = (uint32_t)(to->used - COPY);
-    return 1;
+    chain->last = records;
+    chain->records += tail->records;
+    *tail = (mr_chain_tail){records + (uint32_t)size, (uint16_t)(bytes - sizeof(link) - COPY - size), 1};
+    mr_bytes_prefetch(to->pool + records + 64);
+    return to->pool + records;
 }
 
 /* Returns the place for a record of `size` bytes, or NULL if the pool is full. */
 static inline uint8_t *reserve(mr_distributor *to, uint32_t bucket, size_t size)
 {
-    mr_chain *chain = &to->chains[bucket];
-    if (chain->end - chain->at < size && !open_chunk(to, chain, size))
-        return 0;
-    uint8_t *at = to->pool + chain->at;
-    chain->at += (uint32_t)size;
-    to->sizes[bucket].records++;
+    mr_chain_tail tail = to->tails[bucket];
+    if (__builtin_expect(tail.room < size, 0))
+        return open_chunk(to, bucket, size);
+    uint8_t *at = to->pool + tail.at;
+    tail.at += (uint32_t)size;
+    tail.room -= (uint16_t)size;
+    tail.records++;
+    to->tails[bucket] = tail;
     mr_bytes_prefetch(at + size + 64);
     return at;
 }
@@ -111,6 +118,7 @@ mr_status mr_distribute_tokens(mr_distributor *to, mr_tokenize_fn tokenize, cons
             for (size_t i = 0; i < batch.count; i++) {
                 batch.key[i] = copy + block.start[first + i];
                 batch.len[i] = (size_t)(block.end[first + i] - block.start[first + i]);
+                __builtin_prefetch(base + MR_TOKEN_BLOCK + block.start[first + i]);
             }
             size_t added = add_tokens(to, &batch);
             if (added < batch.count) {
@@ -208,7 +216,7 @@ mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, cons
                 return MR_NEED_ROOM;
             }
             mr_bytes_copy(mr_varint_put(record, batch.len[i]), batch.key[i], sizes[i]);
-            to->sizes[batch.range[i]].text_bytes += lines[i] + !order->record_size;
+            to->chains[batch.range[i]].text_bytes += lines[i] + !order->record_size;
             to->tokens++;
         }
         *consumed = at;
@@ -223,7 +231,7 @@ size_t mr_distribute_block(mr_distributor *to, uint32_t *bucket, uint32_t stop, 
         mr_chain *chain = &to->chains[*bucket];
         while (chain->first) {
             link chunk = *link_of(to, chain->first);
-            uint32_t size = chunk.next ? chunk.size : chain->at - chain->first;
+            uint32_t size = chunk.next ? chunk.size : to->tails[*bucket].at - chain->first;
             *want = MR_CHUNK_HEAD + (size_t)size;
             if (*want > room - filled)
                 return filled;

@@ -22,15 +22,17 @@
 #define MR_CHUNK_RECORDS (MR_CHUNK_MAX / 2)
 #define MR_DISTRIBUTE_SLACK 128 /* bytes after the pool that may be read and written */
 
-/* Offsets in the pool. All are 0 in an empty bucket. */
+/* The newest chunk of a bucket: all that an append touches. Positions are offsets in the pool. */
 typedef struct {
-    uint32_t at, end;     /* room in the newest chunk             */
-    uint32_t first, last; /* the records of the first and the newest chunk */
-} mr_chain;
+    uint32_t at;
+    uint16_t room, records;
+} mr_chain_tail;
 
 typedef struct {
-    uint64_t records, text_bytes; /* text_bytes: of lines, with their terminators */
-} mr_chain_size;
+    uint32_t first, last; /* the records of the first and the newest chunk; 0: there is none */
+    uint64_t records;     /* in the chunks before the newest                                  */
+    uint64_t text_bytes;  /* of lines, with their terminators                                 */
+} mr_chain;
 
 typedef struct {
     uint8_t *pool;
@@ -40,7 +42,7 @@ typedef struct {
     uint32_t hashed;      /* number of hash partitions                                                        */
     mr_splitters splitters;
     mr_chain *chains;     /* hashed * (splitters.count + 1) buckets                                           */
-    mr_chain_size *sizes; /* as many                                                                          */
+    mr_chain_tail *tails; /* as many                                                                          */
     uint64_t tokens;      /* tokens or lines that were fed                                                    */
     size_t long_size;     /* after MR_NEED_ROOM: what the next token or line needs, or 0 if the pool is full  */
 } mr_distributor;

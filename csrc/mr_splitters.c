@@ -1,7 +1,5 @@
 #include "mr_splitters.h"
 
-#define LANES 8 /* keys that descend the tree at once */
-
 static void index_group(mr_splitters *splitters, uint32_t level, uint32_t low, uint32_t high)
 {
     const mr_splitter *keys = splitters->keys, *first = &keys[low], *last = &keys[high - 1];
@@ -22,15 +20,16 @@ static void index_group(mr_splitters *splitters, uint32_t level, uint32_t low, u
 
 void mr_splitters_index(mr_splitters *splitters)
 {
-    if (splitters->count)
-        index_group(splitters, 0, 0, splitters->count);
-    for (splitters->height = 0; splitters->count >> splitters->height; splitters->height++)
-        ;
-    for (uint32_t level = 0; level < splitters->height; level++) {
-        for (uint32_t i = 0; i < 1u << level; i++) {
-            uint32_t rank = ((2 * i + 1) << (splitters->height - level - 1)) - 1;
-            splitters->tree[(1u << level) + i] = rank < splitters->count ? splitters->words[rank].word : UINT64_MAX;
-        }
+    const uint32_t count = splitters->count;
+    if (!count)
+        return;
+    index_group(splitters, 0, 0, count);
+    for (uint32_t i = 0; i < count + MR_SPLITTER_PAD; i++)
+        splitters->top[i] = i < count ? splitters->words[i].word : UINT64_MAX;
+    for (uint32_t bytes = 0, below = 0; bytes < MR_SPLITTER_TABLE; bytes++) {
+        while (below < count && splitters->top[below] >> 48 < bytes)
+            below++;
+        splitters->below[bytes] = (uint16_t)below;
     }
 }
 
@@ -92,34 +91,27 @@ static inline uint64_t first_word(const uint8_t *key, size_t len, const uint8_t 
 
 void mr_splitters_find_all(const mr_splitters *splitters, mr_key_batch *batch)
 {
-    const uint32_t count = splitters->count, height = splitters->height;
-    const size_t n = batch->count;
+    const size_t count = splitters->count, n = batch->count;
     if (!count) {
         memset(batch->range, 0, n * sizeof *batch->range);
         return;
     }
-    const mr_splitter_word *top = splitters->words;
-    const uint64_t *tree = splitters->tree;
-    uint64_t words[MR_KEY_BATCH + LANES];
-    for (size_t i = 0; i < n; i++)
-        words[i] = first_word(batch->key[i], batch->len[i], splitters->keys[0].key, top[0].depth);
-    memset(words + n, 0, LANES * sizeof *words);
-    for (size_t i = 0; i < n; i += LANES) {
-        size_t node[LANES] = {1, 1, 1, 1, 1, 1, 1, 1};
-        for (uint32_t level = 0; level < height; level++) {
-#pragma GCC unroll 8
-            for (size_t lane = 0; lane < LANES; lane++)
-                node[lane] = 2 * node[lane] + (tree[node[lane]] < words[i + lane]);
-        }
-#pragma GCC unroll 8
-        for (size_t lane = 0; lane < LANES; lane++)
-            batch->range[i + lane] = (uint32_t)node[lane] - (1u << height);
-    }
+    const uint64_t *top = splitters->top;
+    const uint16_t *below = splitters->below;
+    const uint8_t *prefix = splitters->keys[0].key;
+    const size_t depth = splitters->words[0].depth;
     for (size_t i = 0; i < n; i++) {
-        uint32_t low = batch->range[i];
-        if (low < count && top[low].word == words[i]) {
+        uint64_t word = first_word(batch->key[i], batch->len[i], prefix, depth);
+        size_t low = below[word >> 48];
+        for (size_t left = below[(word >> 48) + 1] - low; left >= MR_SPLITTER_PAD; left /= 2)
+            low += (left - left / 2) & -(size_t)(top[low + (left - 1) / 2] < word);
+        low += 4 * (size_t)(top[low + 3] < word);
+        low += 2 * (size_t)(top[low + 1] < word);
+        low += top[low] < word;
+        if (top[low] == word && low < count) {
             mr_splitter key = {batch->key[i], batch->len[i], batch->document, batch->offset[i]};
-            batch->range[i] = find_in(splitters, 1, low, top[low].end, &key);
+            low = find_in(splitters, 1, (uint32_t)low, splitters->words[low].end, &key);
         }
+        batch->range[i] = (uint32_t)low;
     }
 }

@@ -5,8 +5,8 @@
  *
  * The search compares prefix words (mr_key.h) and skips the bytes that all remaining splitters share. Splitters with the
  * key's word are searched again at the next level, behind their own common prefix, so long common prefixes cost little.
- * The first level is an implicit tree, which several keys descend at once without branches (Sanders and Winkel, "Super
- * scalar sample sort", ESA 2004).
+ * At the first level, a table indexed by the first two bytes of the word leaves few splitters, which are searched
+ * without branches.
  */
 #ifndef MR_SPLITTERS_H
 #define MR_SPLITTERS_H
@@ -14,6 +14,8 @@
 #include "mr_key.h"
 
 #define MR_SPLITTER_LEVELS 4 /* below these, whole keys are compared */
+#define MR_SPLITTER_TABLE 65537
+#define MR_SPLITTER_PAD 8
 #define MR_KEY_BATCH 256
 
 typedef struct {
@@ -31,10 +33,10 @@ typedef struct {
 
 typedef struct {
     const mr_splitter *keys; /* ascending by key and position; each shorter than 4 GiB */
-    uint32_t count;
+    uint32_t count;          /* less than 65536                                        */
     mr_splitter_word *words; /* room for MR_SPLITTER_LEVELS * count                    */
-    uint64_t *tree;          /* room for 2 * count + 1                                 */
-    uint32_t height;
+    uint64_t *top;           /* the words of the first level, and MR_SPLITTER_PAD more */
+    uint16_t *below;         /* MR_SPLITTER_TABLE: how many of them begin with less    */
 } mr_splitters;
 
 /* Keys of one input. Eight bytes must be readable at the start of each. */
@@ -47,7 +49,7 @@ typedef struct {
     uint32_t range[MR_KEY_BATCH];
 } mr_key_batch;
 
-/* Fills `words`, `tree` and `height`. */
+/* Fills `words`, `top` and `below`. */
 void mr_splitters_index(mr_splitters *splitters);
 
 /* Returns the range of one key. Reads only key[0, len). */

@@ -1065,7 +1065,7 @@ cdef extern from "mr_line_record.h" nogil:
                                size_t value_len, uint8_t *out)
 
 cdef extern from "mr_splitters.h" nogil:
-    const int MR_SPLITTER_LEVELS
+    const int MR_SPLITTER_LEVELS, MR_SPLITTER_TABLE, MR_SPLITTER_PAD
     ctypedef struct mr_splitter:
         const uint8_t *key
         size_t len
@@ -1076,15 +1076,16 @@ cdef extern from "mr_splitters.h" nogil:
         const mr_splitter *keys
         uint32_t count
         mr_splitter_word *words
-        uint64_t *tree
+        uint64_t *top
+        uint16_t *below
     void mr_splitters_index(mr_splitters *splitters)
     uint32_t mr_splitters_find(const mr_splitters *splitters, const mr_splitter *key)
 
 cdef extern from "mr_distribute.h" nogil:
     const int MR_CHUNK_HEAD, MR_CHUNK_MAX, MR_CHUNK_RECORDS, MR_DISTRIBUTE_SLACK
+    ctypedef struct mr_chain_tail:
+        uint16_t records
     ctypedef struct mr_chain:
-        pass
-    ctypedef struct mr_chain_size:
         uint64_t records, text_bytes
     ctypedef struct mr_distributor:
         uint8_t *pool
@@ -1092,7 +1093,7 @@ cdef extern from "mr_distribute.h" nogil:
         uint32_t chunk_bytes, hashed
         mr_splitters splitters
         mr_chain *chains
-        mr_chain_size *sizes
+        mr_chain_tail *tails
         uint64_t tokens
     ctypedef struct mr_line_feed:
         mr_line_format format

@@ -5,7 +5,7 @@ The order of calls: ``feed`` and ``take`` until it is ``full``; then the blocks 
 from libc.string cimport memchr, memset
 
 from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport uint8_t, uint32_t, uint64_t
+from mrcore.kernels._c cimport uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.cpu cimport dispatch
 from mrcore.kernels.fault cimport guard_call, guard_install
 from mrcore.kernels.line_key cimport LineKeys
@@ -101,21 +101,25 @@ cdef class Distributor:
         self.splitters, self.firsts = tuple(buckets.splitters), (0, *buckets.cuts, count + 1)
         positions = buckets.positions or ((0, 0),) * count
         ordered = list(zip(self.splitters, positions, strict=True))
-        if ordered != sorted(ordered) or list(self.firsts) != sorted(self.firsts) or not 0 < hashed * (count + 1) < 1 << 24:
-            raise ValueError("splitters and cuts must ascend, and make 1 to 2^24 buckets")
+        if ordered != sorted(ordered) or list(self.firsts) != sorted(self.firsts):
+            raise ValueError("splitters and cuts must ascend")
+        if not (0 < hashed < 1 << 16 and count < 1 << 16):
+            raise ValueError(f"too many or too few buckets: {hashed} partitions of {count + 1}")
         cdef size_t chains = hashed * (count + 1), words = _c.MR_SPLITTER_LEVELS * count
-        self.index = Pages(chains * (sizeof(_c.mr_chain) + sizeof(_c.mr_chain_size)) + count * sizeof(_c.mr_splitter)
-                           + words * sizeof(_c.mr_splitter_word) + (2 * count + 1) * sizeof(uint64_t))
+        self.index = Pages(chains * (sizeof(_c.mr_chain) + sizeof(_c.mr_chain_tail)) + count * sizeof(_c.mr_splitter)
+                           + words * sizeof(_c.mr_splitter_word) + (count + _c.MR_SPLITTER_PAD) * sizeof(uint64_t)
+                           + _c.MR_SPLITTER_TABLE * sizeof(uint16_t))
         self.to.hashed = hashed
         self.to.chains = <_c.mr_chain *>self.index.address
-        self.to.sizes = <_c.mr_chain_size *>(self.to.chains + chains)
-        cdef _c.mr_splitter *splitters = <_c.mr_splitter *>(self.to.sizes + chains)
+        self.to.tails = <_c.mr_chain_tail *>(self.to.chains + chains)
+        cdef _c.mr_splitter *splitters = <_c.mr_splitter *>(self.to.tails + chains)
         for i in range(count):
             key = self.splitters[i]
             splitters[i] = _c.mr_splitter(key, len(key), positions[i][0], positions[i][1])
         self.to.splitters.keys, self.to.splitters.count = splitters, count
         self.to.splitters.words = <_c.mr_splitter_word *>(splitters + count)
-        self.to.splitters.tree = <uint64_t *>(self.to.splitters.words + words)
+        self.to.splitters.top = <uint64_t *>(self.to.splitters.words + words)
+        self.to.splitters.below = <uint16_t *>(self.to.splitters.top + count + _c.MR_SPLITTER_PAD)
         _c.mr_splitters_index(&self.to.splitters)
 
     cdef void set_pool(self, size_t size) except *:
@@ -247,8 +251,8 @@ cdef class Distributor:
         stop = part * (self.to.splitters.count + 1) + self.firsts[within + 1]
         self.records = self.text_bytes = 0
         for i in range(bucket, stop):
-            self.records += self.to.sizes[i].records
-            self.text_bytes += self.to.sizes[i].text_bytes
+            self.records += self.to.chains[i].records + self.to.tails[i].records
+            self.text_bytes += self.to.chains[i].text_bytes
         while bucket < stop:
             if <size_t>len(self.out) < room:
                 self.out = bytearray(room)

@@ -164,5 +164,5 @@ def test_a_mapped_file_that_shrinks_is_an_error(tmp_path, lines):
     "buckets", [(1, (b"b", b"a"), (), ()), (0, (), (), ()), (1, (b"a",), (), (3,)), (1, (b"a",), ((0, 0),) * 2, ())]
 )
 def test_invalid_buckets_are_refused(buckets):
-    with pytest.raises(ValueError, match=r"ascend|zip"):
+    with pytest.raises(ValueError, match=r"ascend|zip|too few"):
         Distributor(MIB, Buckets(*buckets, MIB))

@@ -14,10 +14,11 @@ static void start(mr_distributor *to, dice *dice, const words *all)
     }
     *to = (mr_distributor){.room = 16384 + roll(dice, 30000), .chunk_bytes = 64u << roll(dice, 7), .hashed = 1};
     to->splitters = (mr_splitters){keys, count, fresh(MR_SPLITTER_LEVELS * count * sizeof(mr_splitter_word)),
-                                   fresh((2 * count + 1) * sizeof(uint64_t)), 0};
+                                   fresh((count + MR_SPLITTER_PAD) * sizeof(uint64_t)),
+                                   fresh(MR_SPLITTER_TABLE * sizeof(uint16_t))};
     to->pool = fresh(to->room + MR_DISTRIBUTE_SLACK);
     to->chains = fresh((count + 1) * sizeof *to->chains);
-    to->sizes = fresh((count + 1) * sizeof *to->sizes);
+    to->tails = fresh((count + 1) * sizeof *to->tails);
     mr_splitters_index(&to->splitters);
     mr_distribute_clear(to);
 }
@@ -26,7 +27,8 @@ static void end(mr_distributor *to)
 {
     for (uint32_t i = 0; i < to->splitters.count; i++)
         free((void *)to->splitters.keys[i].key);
-    void *blocks[] = {(void *)to->splitters.keys, to->splitters.words, to->splitters.tree, to->pool, to->chains, to->sizes};
+    void *blocks[] = {(void *)to->splitters.keys, to->splitters.words, to->splitters.top, to->splitters.below,
+                      to->pool, to->chains, to->tails};
     for (size_t i = 0; i < sizeof blocks / sizeof *blocks; i++)
         free(blocks[i]);
 }
