@@ -67,6 +67,41 @@ static void insertion_sort(entry *entries, size_t n)
     }
 }
 
+/* Sorts by whole words in one counting pass if there are few different ones, as in names with common parts. Otherwise
+ * it soon returns 0. */
+static __attribute__((noinline)) int sort_few_words(entry *entries, size_t n, entry *scratch)
+{
+    enum { BITS = 8, SLOTS = 1 << BITS, WORDS_MAX = 64 };
+    uint64_t words[SLOTS] = {0};
+    uint32_t places[SLOTS] = {0};
+    entry found[WORDS_MAX];
+    size_t count = 0;
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t word = entries[i].word;
+        size_t slot = word * 0x9E3779B97F4A7C15u >> (64 - BITS);
+        for (; words[slot] != word; slot = (slot + 1) % SLOTS) {
+            if (words[slot])
+                continue;
+            if (count == WORDS_MAX)
+                return 0;
+            words[slot] = word;
+            found[count++] = (entry){word, (uint32_t)slot, 0};
+            break;
+        }
+        places[slot]++;
+        scratch[i] = (entry){slot, entries[i].at, entries[i].len};
+    }
+    insertion_sort(found, count);
+    for (uint32_t i = 0, before = 0; i < count; i++) {
+        uint32_t size = places[found[i].at];
+        places[found[i].at] = before;
+        before += size;
+    }
+    for (size_t i = 0; i < n; i++)
+        entries[places[scratch[i].word]++] = (entry){words[scratch[i].word], scratch[i].at, scratch[i].len};
+    return 1;
+}
+
 /* Sorts by the leading bytes of the words, and returns the number of lower bits that it has ignored.
  * `differing` has the bits in which some words differ. */
 static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry *scratch, uint64_t differing)
@@ -142,7 +177,7 @@ static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scr
         int ignored = 0;
         if (n <= SMALL)
             insertion_sort(entries, n);
-        else
+        else if (!sort_few_words(entries, n, scratch))
             ignored = radix_sort(entries, n, scratch, differing);
         size_t large = 0, large_size = 0;
         for (size_t from = 0, to; from < n; from = to) {

@@ -63,13 +63,13 @@ static inline uint8_t *reserve(mr_distributor *to, uint32_t bucket, size_t size)
     return at;
 }
 
-/* Replaces the ranges of the batch by buckets. */
-static void find_buckets(const mr_distributor *to, mr_key_batch *batch)
+/* Replaces the ranges of the batch by buckets. `hashes` has the XXH3 of each key, or is NULL. */
+static void find_buckets(const mr_distributor *to, mr_key_batch *batch, const uint64_t *hashes)
 {
     const uint32_t hashed = to->hashed, ranges = to->splitters.count + 1;
     mr_splitters_find_all(&to->splitters, batch);
     for (size_t i = 0; hashed > 1 && i < batch->count; i++) {
-        uint64_t hash = mr_hash_xxh3(batch->key[i], batch->len[i], 0);
+        uint64_t hash = hashes ? hashes[i] : mr_hash_xxh3(batch->key[i], batch->len[i], 0);
         batch->range[i] += (uint32_t)(hashed & (hashed - 1) ? hash % hashed : hash & (hashed - 1)) * ranges;
     }
 }
@@ -78,7 +78,7 @@ static void find_buckets(const mr_distributor *to, mr_key_batch *batch)
 static size_t add_tokens(mr_distributor *to, mr_key_batch *batch)
 {
     size_t i = 0;
-    find_buckets(to, batch);
+    find_buckets(to, batch, 0);
     for (; i < batch->count; i++) {
         size_t len = batch->len[i];
         uint8_t *at = reserve(to, batch->range[i], len + 2 + (len > 0x7F));
@@ -141,31 +141,42 @@ mr_status mr_distribute_tokens(mr_distributor *to, mr_tokenize_fn tokenize, cons
 mr_status mr_distribute_table(mr_distributor *to, const mr_table *table, mr_table_cursor *cursor)
 {
     mr_key_batch batch = {0};
-    uint8_t scratch[MR_KEY_BATCH][MR_TABLE_SCRATCH] = {{0}};
+    uint8_t words[MR_KEY_BATCH][8];
+    uint64_t slots[MR_KEY_BATCH], hashes[MR_KEY_BATCH];
     int64_t counts[MR_KEY_BATCH];
-    do {
-        mr_table_cursor before = *cursor;
-        size_t n = 0, i = 0;
-        while (n < MR_KEY_BATCH && (batch.key[n] = mr_table_next(table, cursor, scratch[n], &batch.len[n], &counts[n])))
-            n++;
-        batch.count = n;
-        find_buckets(to, &batch);
-        for (; i < n; i++) {
+    while (cursor->part <= MR_PART_LONG) {
+        const mr_table_part part = (mr_table_part)cursor->part;
+        const void *all = table->part[part].slots;
+        const size_t n = batch.count = mr_table_used_slots(table, cursor, slots, MR_KEY_BATCH);
+        for (size_t i = 0; i < n && part == MR_PART_SHORT; i++) {
+            const mr_slot_short *slot = (const mr_slot_short *)all + slots[i];
+            mr_word_store(slot->word, words[i]);
+            batch.key[i] = words[i], batch.len[i] = mr_word_length(slot->word), counts[i] = slot->count;
+        }
+        for (size_t i = 0; i < n && part == MR_PART_MIDDLE; i++) {
+            const mr_slot_middle *slot = (const mr_slot_middle *)all + slots[i];
+            batch.key[i] = slot->key, batch.len[i] = slot->key[15], counts[i] = slot->count;
+        }
+        for (size_t i = 0; i < n && part == MR_PART_LONG; i++) {
+            const mr_slot_long *slot = (const mr_slot_long *)all + slots[i];
+            batch.key[i] = mr_ref_key(slot->ref, &batch.len[i]), counts[i] = slot->count, hashes[i] = slot->hash;
+            __builtin_prefetch(batch.key[i]);
+            __builtin_prefetch(batch.key[i] + batch.len[i] - 1);
+        }
+        find_buckets(to, &batch, part == MR_PART_LONG ? hashes : 0);
+        for (size_t i = 0; i < n; i++) {
             size_t len = batch.len[i];
             uint64_t count = mr_zigzag(counts[i]);
             uint8_t *at = reserve(to, batch.range[i], mr_varint_size(len) + len + mr_varint_size(count));
-            if (!at)
-                break;
+            if (!at) {
+                *cursor = (mr_table_cursor){part, slots[i], 0};
+                return MR_NEED_ROOM;
+            }
             at = mr_varint_put(at, len);
             mr_key_copy(at, batch.key[i], len);
             mr_varint_put(at + len, count);
         }
-        if (i < n) {
-            for (*cursor = before; i; i--)
-                mr_table_next(table, cursor, scratch[0], &batch.len[0], &counts[0]);
-            return MR_NEED_ROOM;
-        }
-    } while (batch.count == MR_KEY_BATCH);
+    }
     return MR_OK;
 }
 
@@ -208,7 +219,7 @@ mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, cons
         if (!n)
             return to->long_size ? MR_NEED_ROOM : MR_OK;
         batch.count = n;
-        find_buckets(to, &batch);
+        find_buckets(to, &batch, 0);
         for (size_t i = 0; i < n; i++) {
             uint8_t *record = reserve(to, batch.range[i], mr_varint_size(batch.len[i]) + sizes[i]);
             if (!record) {

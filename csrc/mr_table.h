@@ -100,6 +100,10 @@ typedef struct {
 const uint8_t *mr_table_next(const mr_table *table, mr_table_cursor *cursor, uint8_t scratch[MR_TABLE_SCRATCH],
                              size_t *len, int64_t *count);
 
+/* Writes the numbers of up to `room` next occupied slots of the cursor's part, and returns how many. At the end of the
+ * part, the cursor moves to the next one. Unlike mr_table_next(), it has no branch for each slot. */
+size_t mr_table_used_slots(const mr_table *table, mr_table_cursor *cursor, uint64_t *numbers, size_t room);
+
 /* Writes up to n prefix words of keys, from all parts in proportion to their sizes. Returns how many it wrote. */
 size_t mr_table_sample(const mr_table *table, uint64_t *words, size_t n);
 

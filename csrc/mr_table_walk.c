@@ -69,6 +69,24 @@ const uint8_t *mr_table_next(const mr_table *table, mr_table_cursor *cursor, uin
     return 0;
 }
 
+size_t mr_table_used_slots(const mr_table *table, mr_table_cursor *cursor, uint64_t *numbers, size_t room)
+{
+    const mr_slots *part = &table->part[cursor->part];
+    const uint64_t end = part->used ? (uint64_t)1 << part->bits : 0;
+    const size_t size = mr_table_slot_size((mr_table_part)cursor->part);
+    /* The word, the second half of a middle key, or the reference: each is 0 only in an empty slot. */
+    const uint8_t *marks = (const uint8_t *)part->slots + (cursor->part == MR_PART_SHORT ? 0 : 8);
+    uint64_t slot = cursor->slot;
+    size_t n = 0;
+    for (; slot < end && n < room; slot++) {
+        numbers[n] = slot;
+        n += mr_load64(marks + slot * size) != 0;
+    }
+    cursor->part += slot == end;
+    cursor->slot = slot == end ? 0 : slot;
+    return n;
+}
+
 size_t mr_table_sample(const mr_table *table, uint64_t *words, size_t n)
 {
     uint64_t used = mr_table_used(table);

@@ -21,7 +21,8 @@ cdef enum:
     POOL_MIN = 64 << 10
     POOL_MAX = 1 << 30
     SCRATCH_BYTES = 64 << 10  # for the records of a batch of lines, unless one needs more
-    BLOCK_BYTES = 64 << 10
+    BLOCK_MIN = 64 << 10
+    BLOCK_MAX = 256 << 10     # each block costs a few calls in Python, on both sides
 
 cdef struct feed_call:
     _c.mr_distributor *to
@@ -72,7 +73,7 @@ cdef class Distributor:
     cdef Pages pool, index, scratch
     cdef tuple splitters, firsts
     cdef bytearray out
-    cdef size_t pool_bytes, line_max, high
+    cdef size_t pool_bytes, block_bytes, line_max, high
     cdef uint64_t base
     cdef int tokenizer
     cdef bint lower, is_begun
@@ -86,7 +87,8 @@ cdef class Distributor:
         self.tokenizer, self.lower, self.keys = TOKENIZERS.index(tokenizer), lower, lines
         self.set_buckets(buckets)
         cdef size_t count = self.to.hashed * (self.to.splitters.count + 1)
-        cdef size_t fixed = self.index.size + SCRATCH_BYTES + BLOCK_BYTES
+        self.block_bytes = min(max(bytes_max // 256, <size_t>BLOCK_MIN), <size_t>BLOCK_MAX)
+        cdef size_t fixed = self.index.size + SCRATCH_BYTES + self.block_bytes
         self.pool_bytes = max(POOL_MIN, min(bytes_max - min(fixed, bytes_max), buckets.run_bytes, POOL_MAX))
         self.to.chunk_bytes = min(max(self.pool_bytes // count // CHUNKS_A_BUCKET // CHUNK_MIN, 1) * CHUNK_MIN,
                                   <size_t>_c.MR_CHUNK_MAX)
@@ -239,9 +241,9 @@ cdef class Distributor:
         is_due, self.is_begun = self.to.used and not self.is_begun, True
         return bool(is_due)
 
-    def blocks(self, uint32_t partition, size_t block_size=BLOCK_BYTES):
+    def blocks(self, uint32_t partition):
         """Yields the blocks of a partition, once. Each is a view of one buffer, which the next block overwrites."""
-        cdef size_t size, want = 0, room = block_size
+        cdef size_t size, want = 0, room = self.block_bytes
         cdef uint32_t bucket, stop, i
         cdef uint8_t *out
         if partition >= self.partitions:
@@ -259,7 +261,7 @@ cdef class Distributor:
             out = self.out
             with nogil:
                 size = _c.mr_distribute_block(&self.to, &bucket, stop, out, room, &want)
-            room = block_size if size else want
+            room = self.block_bytes if size else want
             if size:
                 yield memoryview(self.out)[:size]
 
@@ -268,13 +270,13 @@ cdef class Distributor:
         self.high = min(max(self.high, self.to.used), self.pool_bytes)
         self.full = self.is_begun = False
         _c.mr_distribute_clear(&self.to)
-        if self.to.room != self.pool_bytes or self.lines.room != SCRATCH_BYTES or len(self.out) != BLOCK_BYTES:
+        if self.to.room != self.pool_bytes or self.lines.room != SCRATCH_BYTES or len(self.out) != self.block_bytes:
             self.release()
 
     def release(self):
         """Gives the memory of the records back to the system. It must be empty."""
         if self.to.used:
             raise ValueError("the buckets hold records")
-        self.out, self.high = bytearray(BLOCK_BYTES), 0
+        self.out, self.high = bytearray(self.block_bytes), 0
         self.set_scratch(SCRATCH_BYTES)
         self.set_pool(self.pool_bytes)

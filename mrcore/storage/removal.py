@@ -11,15 +11,21 @@ import contextlib
 import errno
 import os
 import re
+import threading
 import time
 from typing import AnyStr
 
 from mrcore.storage.ownership import open_own_folder
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
 _TRASH = b".mrcore-trash-%d"  # one for each user, who may share /tmp
 _LEFTOVER = rb"\.(?:nfs|fuse_hidden|smb|__smb|__afs)[0-9A-Fa-f]{4,}|\.mrcore-trash-[0-9]+"
 _IN_USE = (errno.ENOTEMPTY, errno.EEXIST, errno.EBUSY)
 _PAUSES_S = (0.001, 0.004, 0.02)  # a placeholder goes a moment after the close has returned
+_THREAD_BYTES, _THREADS_MAX = 32 << 20, 16  # of files that justify a thread
 
 
 def is_leftover(name: str | bytes) -> bool:
@@ -110,3 +116,33 @@ def _remove_in_use(path: bytes) -> None:
         os.rename(path, os.urandom(8).hex(), dst_dir_fd=fd)
     finally:
         os.close(fd)
+
+
+def remove_files(paths: Iterable[bytes]) -> int:
+    """Removes those of the files that exist; returns the bytes that they had.
+
+    Freeing cached pages takes a tenth of a second for each GiB, so several threads remove large files.
+    """
+    sizes: dict[bytes, int] = {}
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):
+            sizes[path] = os.path.getsize(path)
+    left = list(sizes)
+
+    def remove() -> None:
+        with contextlib.suppress(IndexError, OSError):  # the loop below reports what remains
+            while True:
+                os.unlink(left.pop())
+
+    count = min(len(left), sum(sizes.values()) // _THREAD_BYTES, _THREADS_MAX, os.cpu_count() or 1)
+    threads = [threading.Thread(target=remove, daemon=True) for _ in range(count if count > 1 else 0)]
+    with contextlib.suppress(RuntimeError):  # no further thread can be started
+        for thread in threads:
+            thread.start()
+    for thread in threads:
+        if thread.ident is not None:
+            thread.join()
+    for path in sizes:
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(path)
+    return sum(sizes.values())

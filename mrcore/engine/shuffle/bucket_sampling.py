@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from mrcore.formats.line_order import LineOrder
 
 BUCKET_BYTES = 256 * KIB  # of input for each bucket, which is then sorted inside the L2 cache
+FEW_BUCKETS, LINE_FACTOR = 256, 4  # beyond so many, buckets of lines are so much larger: they need fewer entries
 BUCKETS_MAX = 4096  # a map task appends to all of them at once
 OVERSAMPLING = 4  # sampled keys for each bucket
 PLACES_MIN, PLACES_MAX, PLACE_EVERY = 24, 512, 2 * MIB  # each place is a seek
@@ -89,7 +90,7 @@ def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout) 
     """Returns buckets with about equally many bytes. Equal keys may span buckets, unless only one of them is kept."""
     from mrcore.kernels.line_key import LineKeys
 
-    total, wanted, places = _sizes(inputs, layout)
+    total, wanted, places = _sizes(inputs, layout, LINE_FACTOR)
     key_of, each = LineKeys(order).full_key, -(-OVERSAMPLING * wanted // max(1, places))
     weighted: list[tuple[Sampled, float]] = []
     for place in _places(inputs, places, max(LINE_WINDOW, 128 * each)):
@@ -103,10 +104,10 @@ def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout) 
     return _buckets([key for key, _ in weighted], ranks, min(wanted, len(weighted)), layout, total)
 
 
-def _sizes(inputs: Sequence[Input], layout: Layout) -> tuple[int, int, int]:
+def _sizes(inputs: Sequence[Input], layout: Layout, factor: int = 1) -> tuple[int, int, int]:
     """Returns the bytes of the input, how many key ranges they call for, and at how many places to sample them."""
     total = sum(source.bytes for source in inputs)
-    wanted = min(BUCKETS_MAX, total // BUCKET_BYTES)
+    wanted = min(BUCKETS_MAX, total // BUCKET_BYTES, max(FEW_BUCKETS, total // BUCKET_BYTES // factor))
     wanted = wanted // layout.parts if layout.by_hash else max(wanted, layout.parts)
     places = min(PLACES_MAX, max(PLACES_MIN, total // PLACE_EVERY, 0 if layout.by_hash else 8 * layout.parts))
     return total, wanted, places if wanted > 1 and total else 0

@@ -45,9 +45,12 @@ class BucketSorting:
             from mrcore.kernels import line_key
 
             self._lines = line_key.LineKeys(order)
-        self._kind = "sum" if order is None else "values"  # of sorted runs
         self._is_unique = order is not None and order.unique
-        self._path = source.name + b".sorted"
+        self._merging = Merging(
+            [], source.limits, source.name, kind="sum" if order is None else "values", disk=source.disk,
+            keeps_first=self._is_unique,
+        )  # fmt: skip
+        self._path = self._merging.next_path()  # of the sorted runs, if there are any
         self._exit = contextlib.ExitStack()
         self.records_in = self.records_out = 0
 
@@ -103,7 +106,7 @@ class BucketSorting:
         source.memory_peak = max(source.memory_peak, held + sorter.memory_bytes)
 
     def _open_spill(self) -> RunWriter:
-        return RunWriter(self._path, 1, kind=self._kind, sync=False, disk=self._source.disk)
+        return RunWriter(self._path, 1, kind=self._merging.kind, sync=False, disk=self._source.disk)
 
     def _write_runs(self, sorter: BucketSorter, spill: RunWriter) -> None:
         """Writes what is loaded and all that follows. Buckets ascend, so only a partial load ends a run."""
@@ -119,8 +122,7 @@ class BucketSorting:
             spill.end(0, sorter.records_out - before)
 
     def _merged(self, spill: RunWriter) -> Iterable[bytes | memoryview]:
-        source, lines, kind = self._source, self._lines, self._kind
-        merging = Merging([], source.limits, source.name, kind=kind, disk=source.disk, keeps_first=self._is_unique)
+        source, lines, merging = self._source, self._lines, self._merging
         self._exit.enter_context(merging).add([self._path], 0)
         is_text = lines is not None and self._emit == "lines"
         merge = merging.final("records" if is_text else self._emit, self.value_min, self._out_bytes)

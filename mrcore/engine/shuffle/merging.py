@@ -213,12 +213,16 @@ class Merging:
             f"bytes, and the task has {self.limits.memory:,}: raise --memory, or lower -j"
         )
 
+    def next_path(self) -> bytes:
+        """Returns an unused name for an intermediate file, of the kind that is removed after a crash."""
+        self._made += 1
+        return b"%s.merge-%d" % (self.name, self._made - 1)
+
     def _merge_to_file(self, group: list[RunSegment]) -> list[RunSegment]:
         """Returns the merged run; none if the runs had no record in their key range."""
         if len(group) == 1:
             return group
-        path = b"%s.merge-%d" % (self.name, self._made)
-        self._made += 1
+        path = self.next_path()
         merge = self._merge(group, "records", None, min(self.limits.out_bytes, BLOCK_SIZE))  # a chunk is a block
         partition = group[0].segment.partition
         with RunWriter(path, partition + 1, kind=self.kind, sync=False, disk=self.disk) as file:

@@ -288,7 +288,8 @@ class Combiner:
         self.memory_peak = max(self.memory_peak, self.memory_bytes)
         while buffer.begin_run():
             for p in range(buffer.partitions):
-                run.segment(p, buffer.blocks(p, BLOCK_SIZE), lambda: buffer.records)
+                blocks = buffer.blocks(p, BLOCK_SIZE) if isinstance(buffer, SortBuffer) else buffer.blocks(p)
+                run.segment(p, blocks, lambda: buffer.records)
                 written += buffer.records
         buffer.clear()
         return written

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 from typing import Protocol
 
 from mrcore.storage.files import publish
+from mrcore.storage.removal import remove_files
 from mrcore.storage.work_files import remove_output
 
 TYPE_CHECKING = False
@@ -75,11 +75,7 @@ class SharedFolder:
 
     def remove(self, paths: Iterable[bytes]) -> None:
         """Removes those of the files that exist."""
-        for path in paths:
-            with contextlib.suppress(FileNotFoundError):
-                size = os.path.getsize(path)
-                os.unlink(path)
-                self._give(size)
+        self._give(remove_files(paths))
 
     def _file(self, name: str) -> bytes:
         return os.path.join(self.path, name.encode())
