@@ -3,6 +3,7 @@
 #include "mr_number.h"
 
 #define SMALL 40     /* up to this size, insertion is faster than counting                */
+#define TINY 4       /* up to this size, equal words are followed by whole comparisons    */
 #define TIES 0.125   /* expected ties for each entry at which no further byte gets a pass */
 #define COPY 16      /* bytes of a key that are copied at once                            */
 #define AHEAD 12     /* entries ahead whose records are prefetched                        */
@@ -155,6 +156,25 @@ static size_t skip_common(const uint8_t *data, const entry *entries, size_t n, s
     }
 }
 
+/* Sorts a few entries whose keys agree before `depth` by the rest of their keys, however many words that takes. */
+static void sort_by_keys(const uint8_t *data, entry *entries, size_t n, size_t depth)
+{
+    for (size_t i = 1; i < n; i++) {
+        entry moved = entries[i];
+        size_t j = i;
+        int order = 1;
+        for (; j; j--) {
+            const entry *before = &entries[j - 1];
+            order = mr_bytes_compare(data + before->at + depth, before->len - depth, data + moved.at + depth,
+                                     moved.len - depth);
+            if (order <= 0)
+                break;
+            entries[j] = *before;
+        }
+        entries[j] = (entry){order != 0, moved.at, moved.len};
+    }
+}
+
 /* Sorts entries whose keys agree before `depth`, and which hold their words there. */
 static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scratch, size_t depth)
 {
@@ -166,6 +186,10 @@ static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scr
         if (!differing && mr_word_is_whole(first)) {
             for (size_t i = 1; i < n; i++)
                 entries[i].word = 0;
+            return;
+        }
+        if (!differing && n <= TINY) {
+            sort_by_keys(data, entries, n, depth + MR_WORD_BYTES);
             return;
         }
         if (!differing) {

@@ -130,7 +130,7 @@ ALWAYS_INLINE void feed_tokens(mr_table *table, queues *q, const uint8_t *text, 
         size_t kept = len < MR_WORD_BYTES ? len : MR_WORD_BYTES;
         uint64_t word = mr_word_short(to_big_endian(bytes), kept);
         uint64_t hash = hash_short(word);
-        PREFETCH(short_slots + home(hash, bits));
+        PREFETCH(short_slots + (home(hash, bits) & -(uint64_t)(len <= MR_WORD_BYTES)));
         q->word[n_short] = word;
         q->hash[n_short] = hash;
         n_short += len <= MR_WORD_BYTES;
@@ -140,14 +140,19 @@ ALWAYS_INLINE void feed_tokens(mr_table *table, queues *q, const uint8_t *text, 
     for (size_t i = 0; i < n_short; i++)
         count_short(shorts, q->word[i], q->hash[i]);
 
-    bits = middles->bits;
     for (size_t i = 0; i < n_longer; i++) {
+        uint16_t at = q->longer[i];
+        size_t len = (size_t)end[at] - start[at];
+        q->tail[n_long] = (long_token){text + start[at], len, 0};
+        n_long += len > 15;
+        q->longer[n_middle] = at;
+        n_middle += len <= 15;
+    }
+
+    bits = middles->bits;
+    for (size_t i = 0; i < n_middle; i++) {
         const uint8_t *token = text + start[q->longer[i]];
         size_t len = (size_t)end[q->longer[i]] - start[q->longer[i]];
-        if (len > 15) {
-            q->tail[n_long++] = (long_token){token, len, 0};
-            continue;
-        }
         uint64_t first = load(token, limit, safe);
         uint64_t second = 0;
         if (!safe || len > 8) /* two shifts, because one shift by 64 would be undefined for a length of 8 */
@@ -159,9 +164,9 @@ ALWAYS_INLINE void feed_tokens(mr_table *table, queues *q, const uint8_t *text, 
         second |= (uint64_t)len << 56;
         uint64_t hash = hash_middle(first, second);
         PREFETCH(middle_slots + home(hash, bits));
-        q->first[n_middle] = first;
-        q->second[n_middle] = second;
-        q->hash[n_middle++] = hash;
+        q->first[i] = first;
+        q->second[i] = second;
+        q->hash[i] = hash;
     }
     for (size_t i = 0; i < n_middle; i++)
         count_middle(middles, q->first[i], q->second[i], q->hash[i]);
