@@ -391,6 +391,8 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
         return fixed + (len(splits.tasks) << 14)
     if stage.grouping is not None:
         records = splits.size * 2  # a short number takes less space in a row than its sum in a state
+    elif stage.line_order is not None:
+        records = splits.size * (5 + 8 * len(stage.line_order.keys)) // 4  # the key of a short number is twice its line
     else:
         tokens = sum(range(stage.text.keys.n_min, stage.text.keys.n_max + 1))
         records = splits.size * tokens * 5 // 4
