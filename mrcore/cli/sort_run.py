@@ -69,6 +69,9 @@ def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) 
     with contextlib.ExitStack() as stack:
         held_bytes = spooled_bytes = 0
         pipes = [source.path for source in inputs if source.is_stream]
+        if pipes and arguments.resume:
+            what = f"--resume cannot read a pipe again: {shown(pipes[0])}"
+            raise UsageError(f"{what}: save it as a file, or remove --resume")
         if pipes and not arguments.dry_run and arguments.executor == "local":  # a job on a cluster refuses them
             from mrcore.formats.spool import Spool
 

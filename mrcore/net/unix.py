@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import select
+import socket
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    import socket
     from collections.abc import Callable
 
 RECEIVE_BYTES = 1 << 18
@@ -26,7 +27,7 @@ class LocalConnection:
 
     def __init__(self, peer: socket.socket, watch: Callable[[int, int], None]) -> None:
         self.fd = peer.fileno()
-        self._peer, self._watch = peer, watch
+        self._peer, self._watch, self._pid = peer, watch, os.getpid()
         self._queue = bytearray()
         self._open, self._ending = True, False
         watch(self.fd, select.POLLIN)
@@ -80,4 +81,7 @@ class LocalConnection:
         if self._open:
             self._open = False
             self._watch(self.fd, 0)
+            if os.getpid() == self._pid:  # a child that the program has forked would keep the connection open
+                with contextlib.suppress(OSError):
+                    self._peer.shutdown(socket.SHUT_RDWR)
             self._peer.close()

@@ -216,6 +216,12 @@ def test_part_files_are_totally_ordered_and_the_same_for_any_splits(sort, tmp_pa
     assert b"".join(found[0]) == b"".join(sorted(lines))
 
 
+def test_a_resume_is_refused_for_a_pipe(sort):
+    os.mkfifo("pipe")
+    status, _, err = sort("--resume", "-o", "out/", "pipe")
+    assert status == 2 and b"cannot read a pipe again: pipe: save it as a file" in err
+
+
 def test_a_resume_is_refused_for_another_order(sort):
     assert sort("-k2", "-o", "out/", "in")[0] == 0
     assert json.loads(sort("-k2", "-o", "out/", "--resume", "--json", "in")[1])["was_complete"]
