@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 
 PROGRAM_BYTES_MAX = 64 << 20
 """The most private memory of a program that is forked. Its workers would keep alive whatever it frees later."""
+PROGRAM_FILES_MAX = 64
+"""The most descriptors of such a program. They count against the limit of each of its workers."""
 _PATCHING = ("_pytest", "unittest.mock", "gevent", "eventlet")
 """Modules that replace the functions of others. A patch would stay in the workers after the program has undone it."""
 
@@ -42,6 +44,8 @@ def can_fork() -> bool:
         with open("/proc/self/statm", "rb") as file:
             resident, shared = map(int, file.read().split()[1:3])
         threads = len(os.listdir("/proc/self/task"))
+        if len(resources.open_files()) > PROGRAM_FILES_MAX:
+            return False
     except (OSError, ValueError):
         return False
     return threads == 1 and (resident - shared) * os.sysconf("SC_PAGESIZE") <= PROGRAM_BYTES_MAX

@@ -253,6 +253,7 @@ def test_a_large_pipe_is_copied_and_divided_among_tasks(shell):
 
 def test_a_small_sort_loads_neither_planner_nor_executor(shell):
     program = "import sys; from mrcore.cli.main import main; main(['sort']); print(*sys.modules, file=sys.stderr)"
-    done = subprocess.run([sys.executable, "-c", program], input=TEXT, env=shell.env, capture_output=True, check=True)
+    command = [sys.executable, "-P", "-c", program]
+    done = subprocess.run(command, input=TEXT, env=shell.env, capture_output=True, check=True)
     assert done.stdout == SORTED
     assert [name for name in done.stderr.split() if name.startswith((b"mrcore.plan", b"mrcore.executors"))] == []

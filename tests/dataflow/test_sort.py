@@ -74,7 +74,7 @@ def test_a_pipe_is_sorted_and_cached():
         "import mrcore as mr; lines = mr.read_text('-').sort().cache()\n"
         "print(lines.collect(mr.Inline()), lines.collect(mr.Inline()))"
     )
-    done = subprocess.run([sys.executable, "-c", program], input=b"b\na", capture_output=True, check=False)
+    done = subprocess.run([sys.executable, "-P", "-c", program], input=b"b\na", capture_output=True, check=False)
     assert (done.stdout, done.stderr) == (b"[b'a', b'b'] [b'a', b'b']\n", b"")
 
 

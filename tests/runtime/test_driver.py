@@ -62,6 +62,7 @@ def test_an_ordered_result_is_sorted_as_a_whole_for_any_number_of_ranges(
     source, whole, tmp, count_lines, monkeypatch, workers, partitions
 ):
     monkeypatch.setattr(sizes, "RANGE_BYTES", max(1, 300_000 // partitions))
+    monkeypatch.setattr("mrcore.engine.shuffle.bucket_sampling.BUCKET_BYTES", 2000)
     monkeypatch.setattr(config, "SMALL_INPUT", 0)
     sink = MemorySink()
     result = run_verb(counts((str(source),)), Options(workers, tmp=tmp, split=30_000), sink)

@@ -56,6 +56,8 @@ class BucketSorting:
 
     def __iter__(self) -> Iterator[bytes | memoryview]:
         groups, spill = list(self._groups()), None
+        if len(groups) > 1:
+            self._source.close_files()
         with contextlib.ExitStack() as writing:
             for group in groups:
                 sorter = self._sorter(group)

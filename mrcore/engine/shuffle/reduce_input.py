@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.grouping import States
 
-DESCRIPTORS_KEPT = 24  # descriptors that are left for other things than run files
+DESCRIPTORS_KEPT = 12  # for other things than run files, beside those that are open already
 
 
 @contextlib.contextmanager
@@ -28,7 +28,7 @@ def open_merge(spec: TaskSpec, env: TaskEnv, memory: int, kind: str, states: Sta
     """
     source = spec.source
     assert isinstance(source, RunSource)
-    limits = Limits(memory, max(2, resources.descriptors() - DESCRIPTORS_KEPT))
+    limits = Limits(memory, max(2, resources.descriptors() - len(resources.open_files()) - DESCRIPTORS_KEPT))
     with Merging([], limits, env.output, kind=kind, disk=env.disk, states=states) as merging:
         for partition in range(source.whole) or (spec.partition,):
             before = [env.run_file(name, partition) for name in source.names]

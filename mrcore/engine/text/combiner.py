@@ -139,7 +139,7 @@ class Combiner:
     @property
     def window(self) -> int:
         """Bytes of text to feed at a time."""
-        return WINDOW if self._look_ratio is None or self._bypass else FIRST_WINDOW
+        return WINDOW if self._look_ratio is None else FIRST_WINDOW
 
     @property
     def memory_bytes(self) -> int:

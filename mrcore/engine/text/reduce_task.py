@@ -42,7 +42,11 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             size, check = 0, ""
         else:
             assert isinstance(target, PartWrite)
+            chunks = iter(chunks)
+            first = next(chunks, b"")  # passes over temporary files come before it, and may need every descriptor
             with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
+                part.write(first)
+                del first
                 for chunk in chunks:
                     part.write(chunk)
                     env.progress(0)

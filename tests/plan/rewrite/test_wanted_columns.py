@@ -5,7 +5,6 @@ import json
 import pytest
 
 import mrcore as mr
-from mrcore.plan import rewrite
 from mrcore.plan.nodes import Collect
 from mrcore.plan.physical import lower
 from mrcore.plan.physical.native_rows import columns_read
@@ -58,7 +57,7 @@ def test_the_results_are_the_same(monkeypatch, sides, case):
     make, _ = CASES[case]
     found = make(*sides).collect(mr.Inline())
     assert found
-    monkeypatch.setattr(rewrite, "leave_out_columns", lambda plan: plan)
+    monkeypatch.setattr("mrcore.plan.rewrite.wanted_columns.leave_out_columns", lambda plan: plan)
     assert make(*sides).collect(mr.Inline()) == found
 
 
