@@ -196,6 +196,7 @@ mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, cons
     enum { BATCH_BYTES = 16 << 10, SHORT_LINE = 1 << 10 };
     const mr_line_order *order = feed->format.order;
     const size_t short_room = mr_line_key_bound(order, SHORT_LINE);
+    const int is_plain = !order->field_count && !feed->format.reverse; /* the key is the line, and needs no copy */
     mr_key_batch batch = {.document = feed->document};
     size_t sizes[MR_KEY_BATCH], lines[MR_KEY_BATCH];
     to->long_size = 0;
@@ -210,9 +211,15 @@ mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, cons
                 break;
             }
             __builtin_prefetch(text + at + 2048);
-            batch.key[n] = feed->scratch + filled;
+            __builtin_prefetch(text + at + 2048 + 64);
             batch.offset[n] = feed->offset + at;
-            sizes[n] = mr_line_record(&feed->format, text + at, lines[n], feed->scratch + filled, &batch.len[n]);
+            if (is_plain && len - at >= 8) {
+                batch.key[n] = text + at;
+                sizes[n] = (batch.len[n] = lines[n]) + 1;
+            } else {
+                batch.key[n] = feed->scratch + filled;
+                sizes[n] = mr_line_record(&feed->format, text + at, lines[n], feed->scratch + filled, &batch.len[n]);
+            }
             filled += sizes[n++];
             at += step;
         }
@@ -226,7 +233,10 @@ mr_status mr_distribute_lines(mr_distributor *to, const mr_line_feed *feed, cons
                 *consumed = (size_t)(batch.offset[i] - feed->offset);
                 return MR_NEED_ROOM;
             }
-            mr_bytes_copy(mr_varint_put(record, batch.len[i]), batch.key[i], sizes[i]);
+            mr_bytes_prefetch(record + sizes[i] + 128);
+            record = mr_varint_put(record, batch.len[i]);
+            record[sizes[i] - 1] = 0; /* the empty value of a plain line */
+            mr_bytes_copy(record, batch.key[i], sizes[i] - (size_t)is_plain);
             to->chains[batch.range[i]].text_bytes += lines[i] + !order->record_size;
             to->tokens++;
         }

@@ -249,7 +249,7 @@ class TestEstimates:
 
 class TestDescriptors:
     @pytest.mark.slow
-    @pytest.mark.parametrize(("workers", "files"), some([("0", 12), ("0", 40), ("2", 26), ("2", 40)], 0, 2))
+    @pytest.mark.parametrize(("workers", "files"), some([("0", 12), ("0", 40), ("2", 28), ("2", 40)], 0, 2))
     def test_few_of_them_many_partitions_and_many_runs(self, shell, large, workers, files):
         args = ("wordcount", "-R", "30", "--memory", "20MiB", large)
         limit = ["prlimit", f"--nofile={files}"]

@@ -44,6 +44,7 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             assert isinstance(target, PartWrite)
             chunks = iter(chunks)
             first = next(chunks, b"")  # passes over temporary files come before it, and may need every descriptor
+            env.progress(0)
             with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
                 part.write(first)
                 del first
