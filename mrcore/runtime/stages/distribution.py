@@ -60,7 +60,7 @@ def run_distribution(
             targets = delivery.place(spec.target, [sum(one.sizes[task] for one in maps) for task in range(count)])
         return [replace(spec, task=task, target=target) for task, target in enumerate(targets)]
 
-    # Compression costs more than the page cache, but less than a network or a disk.
+    # Blocks that stay in the page cache are not compressed.
     compress = steps.options.cluster is not None or 2 * splits.size > resources.available_memory()
     shuffle = ShuffleWrite(count, buckets=buckets, compress=compress or steps.options.tmp_limit is not None)
     merge = Merge("reduce", count, reduce_specs, is_known=not is_placed)
