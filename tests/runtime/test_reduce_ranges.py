@@ -309,5 +309,5 @@ def test_a_detached_job_submits_its_reduce_tasks_before_there_are_samples(run, t
             patch.setattr(driver, "run_ends", lambda graph, options, *others: run_ends(
                 graph, options._replace(cluster=options.cluster._replace(detaches=True)), *others
             ))  # fmt: skip
-            run(Largest, 1, "out", executor)
-        assert run(Largest, 1, "out", executor, resume=True) == run(Largest, 1, "here")
+            run("functions", 1, "out", executor)
+        assert run("functions", 1, "out", executor, resume=True) == run("functions", 1, "here")
