@@ -17,6 +17,7 @@ _UNITS = {
 SPLIT_MIN, SPLIT_MAX, SPLITS_AIM = 64 * MIB, 512 * MIB, 8
 EQUAL_SPLIT_MIN = 4 * MIB  # a smaller split combines little, and takes about as long as it takes to schedule
 SECOND_WAVE = 8  # a slot gets two splits only if each is this many times the smallest: every task repeats the keys
+TAPER = 3  # the last of several waves of splits is smaller by this factor, so that the slots end together
 BYTES_A_REDUCER, REDUCERS_MAX = 256 * MIB, 256
 PARTITIONS_LIMIT = 4096  # the largest number that -R takes
 
@@ -48,7 +49,7 @@ def split_size(input_bytes: int) -> int:
 
 
 def split_count(input_bytes: int, slots: int, least: int = EQUAL_SPLIT_MIN, most: int = SPLIT_MAX) -> int:
-    """Returns into how many equal splits an input is divided: two for each slot, if the sizes allow it.
+    """Returns into how many splits an input is divided: two for each slot, if the sizes allow it.
 
     The number is a multiple of the slots, unless there is less than a smallest split for each.
 
@@ -58,7 +59,7 @@ def split_count(input_bytes: int, slots: int, least: int = EQUAL_SPLIT_MIN, most
     """
     if input_bytes < 2 * slots * SECOND_WAVE * least:
         return max(1, min(slots, input_bytes // least))
-    return slots * max(2, -(-input_bytes // (slots * most)))
+    return slots * max(2, 1 - (slots * most - TAPER * input_bytes) // (TAPER * slots * most))
 
 
 def reducers(input_bytes: int) -> int:

@@ -4,14 +4,17 @@ Tasks are numbered in input order, and small files share a task. There are two r
 given number of tasks with equal work. :func:`plan_splits` cuts each file at multiples of a given size; jobs without a
 shuffle have a part file for each of these splits, so that rule must not change.
 
-Both can *taper*: the last splits have half the size, so that the workers end at about the same time (after guided
+Both can *taper*: the last splits are smaller, so that the workers end at about the same time (after guided
 self-scheduling: Polychronopoulos and Kuck, IEEE Transactions on Computers C-36(12), 1987).
 """
 
 from __future__ import annotations
 
+from itertools import accumulate
+
 from msgspec.structs import replace
 
+from mrcore.config import TAPER
 from mrcore.engine.scan.packed_splits import equal_pieces_of, pieces_of
 from mrcore.engine.spec import Span
 from mrcore.formats.inputs import LOOK_BYTES, Input
@@ -43,14 +46,14 @@ def plan_equal_splits(
 
     Args:
         piece_bytes: most text in a piece of a compressed file that only one process can decompress.
-        tapered: how many of the last splits are halved.
+        tapered: how many of the last splits are smaller by the factor :data:`mrcore.config.TAPER`.
         whole, entries_of, uncut: as for :func:`plan_splits`.
     """
     total = sum([source.bytes for source in inputs])
     work = total + FILE_COST * sum([1 for source in inputs if source.size])
     share = max(1, work // count)
-    halves = [*range(2, 2 * (count - tapered), 2), *range(max(1, 2 * (count - tapered)), 2 * count)]
-    filler = _Filler([work * half // (2 * count) for half in halves])
+    *ends, weight = accumulate([TAPER] * (count - tapered) + [1] * tapered)
+    filler = _Filler([work * end // weight for end in ends])
     for document, source in enumerate(inputs):
         size, span = source.bytes, _whole_span(source, document)
         own = [span] if source.size is None else []

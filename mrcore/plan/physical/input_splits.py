@@ -186,7 +186,7 @@ def split_inputs(
     else:
         count = equal_count((total + FILE_COST * len(inputs)) * density, slots, is_native=is_native)
         equal = max(1, -(-total // count))
-        tapered = slots if count > 2 * slots > 2 else 0
+        tapered = slots if count >= 2 * slots > 2 else 0
         tasks = plan_equal_splits(
             inputs, count, min(size, equal), tapered=tapered, whole=whole, entries_of=entries_of, uncut=uncut
         )

@@ -105,9 +105,9 @@ def test_plain_files_of_any_sizes_make_as_many_equal_tasks_as_are_asked_for(size
     assert len(found) == count and max(found) - min(found) <= 4 * SLACK + len(sizes) * FILE_COST + 1
 
 
-def test_the_last_wave_of_equal_splits_is_halved():
-    found = bytes_of(plan_equal_splits(inputs_of([60 * MIB]), 6, MIB, tapered=2))
-    assert [round(size / MIB) for size in found] == [10, 10, 10, 10, 5, 5, 5, 5]
+def test_the_last_wave_of_equal_splits_has_a_third_of_the_size():
+    found = bytes_of(plan_equal_splits(inputs_of([70 * MIB]), 6, MIB, tapered=2))
+    assert [round(size / MIB) for size in found] == [15, 15, 15, 15, 5, 5]
 
 
 def test_tiny_files_count_as_work_and_are_shared_equally():

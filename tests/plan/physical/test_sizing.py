@@ -64,7 +64,7 @@ def test_all_follows_from_names_and_sizes(source):
 
 def test_large_input_gets_workers_and_small_native_jobs_none(large, source):
     sizing = size(counts((large,)))
-    assert (sizing.workers, len(sizing.splits[0, 0].tasks), sizing.partitions) == (4, 8, {0: 16})
+    assert (sizing.workers, len(sizing.splits[0, 0].tasks), sizing.partitions) == (4, 12, {0: 16})
     assert size(counts(("/dev/null",))).workers == 0
     assert size(counts(("/dev/null", "/dev/zero"))).workers == 4
     assert size(counts((large,)), Options(workers=0), ordered=True).partitions == {0: 64}

@@ -53,13 +53,13 @@ def test_the_map_phase_has_a_task_for_every_worker(tmp_path, size, workers):
         assert len(tasks_of(result.collect(run=False), workers)) in (workers, 2 * workers)
 
 
-def test_splits_taper_only_if_there_are_more_than_two_waves(tmp_path):
+def test_splits_taper_if_there_are_several_waves(tmp_path):
     def sizes(size):
         tasks = tasks_of(mr.read_text(sparse(tmp_path / "text", size, b"a\n" * 999)).words().size(run=False), 2)
         return [round((span.stop - span.start) / MIB) for (span,) in tasks]
 
-    assert sizes(2000 * MIB) == [500] * 4
-    assert sizes(3000 * MIB) == [500] * 4 + [250] * 4
+    assert sizes(100 * MIB) == [50] * 2 and sizes(1024 * MIB) == [384, 384, 128, 128]
+    assert sizes(3000 * MIB) == [450] * 6 + [150] * 2
 
 
 @each("make", [
