@@ -88,6 +88,7 @@ static void feed_long(mr_table *table, long_token *tokens, size_t n, int lower)
 {
     const mr_slots *part = &table->part[MR_PART_LONG];
     const mr_slot_long *slots = part->slots;
+    table->long_tokens += n;
     if (lower) { /* the folded copy is made where the arena would keep it */
         for (size_t i = 0; i < n; i++) {
             uint8_t *copy = table->arena + (tokens[i].len >= MR_REF_LONG ? 8 : 0);
@@ -301,5 +302,5 @@ void mr_table_clear(mr_table *table)
             memset(table->part[part].slots, 0, mr_table_slot_size(part) << table->part[part].bits);
         table->part[part].used = 0;
     }
-    table->tokens = 0;
+    table->tokens = table->long_tokens = 0;
 }

@@ -51,6 +51,7 @@ typedef struct {
     mr_table_part want; /* with MR_NEED_ROOM: the part that must grow                    */
     size_t want_bytes;  /* if that is the arena: most bytes that the next block may need */
     uint64_t tokens;    /* tokens counted since the table was cleared                    */
+    uint64_t long_tokens; /* those of 16 bytes or more among them                        */
 } mr_table;
 
 #define MR_TABLE_BITS_MIN 13 /* a part of this size holds at least the tokens of one block under its load limit */

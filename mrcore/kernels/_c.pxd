@@ -204,7 +204,7 @@ cdef extern from "mr_table.h" nogil:
         size_t arena_room
         mr_table_part want
         size_t want_bytes
-        uint64_t tokens
+        uint64_t tokens, long_tokens
     size_t mr_table_slot_size(mr_table_part part)
     uint64_t mr_table_used(const mr_table *table)
     mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t size, int final,

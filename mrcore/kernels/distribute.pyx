@@ -215,9 +215,11 @@ cdef class Distributor:
         self.full = status == _c.MR_NEED_ROOM and not self.long_size
         return start
 
-    def take(self, CountTable table not None):
+    def take(self, CountTable table not None, *, bint long_only=False):
         """Adds the table's keys with their counts. If that leaves it :attr:`full`, clear it and repeat the call."""
         cdef _c.mr_status status
+        if long_only:
+            self.taken.part = _c.MR_PART_LONG
         self.to.long_size = 0
         while True:
             with nogil:

@@ -14,6 +14,7 @@ cdef class CountTable:
     cdef readonly size_t token_bytes_wanted
     cdef unsigned start_bits
     cdef bint small
+    cdef public bint long_limited
     cdef list first  # the first slots, kept if `small`
     cdef dict larger  # (part, bits) -> zeroed slots, kept for a text that needs more
     cdef void shrink(self) except *

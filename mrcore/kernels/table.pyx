@@ -17,6 +17,7 @@ from mrcore.kernels.tokenize import TOKENIZERS
 cdef enum:
     START_BITS = 13           # 512 KiB of slots, so that the start touches little memory
     SMALL_BITS = 11           # 128 KiB of slots, enough for a text of 10 KiB
+    LIMITED_BITS = 15         # 768 KiB of slots for long keys, which stay in the cache with their bytes
     ARENA_CHUNK = 1 << 20     # size of the first chunk; each further one doubles, up to
     ARENA_CHUNK_MAX = 64 << 20
     SKIP_STEP = 32 << 20
@@ -106,6 +107,16 @@ cdef class CountTable:
     def tokens(self):
         """The number of tokens counted since the table was cleared."""
         return self.table.tokens
+
+    @property
+    def long_ratio(self):
+        """Distinct keys per token among those of 16 bytes or more."""
+        return self.table.part[<int>_c.MR_PART_LONG].used / max(1.0, <double>self.table.long_tokens)
+
+    @property
+    def long_full(self):
+        """Whether the table is :attr:`full` because of :meth:`limit_long`."""
+        return self.full and self.long_limited and self.table.want == _c.MR_PART_LONG
 
     @property
     def memory_bytes(self):
@@ -200,6 +211,8 @@ cdef class CountTable:
         """Gives more room to the part that is too small. Returns False if that would exceed the limit."""
         if self.table.want == _c.MR_PART_ARENA:
             return self.grow_arena()
+        if self.long_limited and self.table.want == _c.MR_PART_LONG:
+            return False
         cdef int part = self.table.want
         cdef unsigned bits = self.table.part[part].bits
         # A small part grows to four times its size, so that its keys are moved less often. A large part doubles.
@@ -269,12 +282,26 @@ cdef class CountTable:
             heads.append((<const char *>head)[:min(_c.mr_word_length(word[i]), 7)])
         return heads
 
-    def clear(self):
-        """Empties the table. Keeps its slots and its arena, except chunks made for a giant token."""
+    def limit_long(self):
+        """Shrinks an empty table to few slots for keys of 16 bytes or more, until :attr:`long_limited` is reset."""
+        cdef int part = _c.MR_PART_LONG
         cdef Pages pages
+        if self.table.part[part].bits > LIMITED_BITS and not self.table.part[part].used:
+            self.slots[part] = pages = Pages(_c.mr_table_slot_size(_c.MR_PART_LONG) << LIMITED_BITS)
+            self.table.part[part].slots, self.table.part[part].bits = pages.address, LIMITED_BITS
+            self.long_limited = True
+            del self.arena[1:]
+
+    def clear(self, *, bint long_only=False):
+        """Empties the table. Keeps its slots and its arena, except chunks made for a giant token."""
+        cdef Pages pages = self.slots[_c.MR_PART_LONG]
         self.full = False
         with nogil:
-            _c.mr_table_clear(&self.table)
+            if long_only:
+                memset(pages.address, 0, pages.size)
+                self.table.part[<int>_c.MR_PART_LONG].used = self.table.long_tokens = 0
+            else:
+                _c.mr_table_clear(&self.table)
         self.arena = [pages for pages in self.arena if pages.size <= ARENA_CHUNK_MAX]
         self.arena_used = 0
         self.table.arena = NULL

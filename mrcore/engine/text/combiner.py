@@ -4,8 +4,8 @@ A table that is small enough to be fast counts the tokens. When it is full, its 
 full, it is written as a run, and both start again in the same memory. If the input could be sampled, the buffer only
 distributes the keys to buckets, which reduce tasks sort; otherwise it sorts them. If most tokens turn out to be
 distinct, text bypasses the table for a while, because the table would miss the cache with every token and combine
-nothing. The budget and the bypass therefore decide only how the counts are spread over runs, and reduce tasks add them
-up to the same totals.
+nothing. If only the long tokens are, these get a small part of the table, which is emptied on its own. The budget and
+the bypass therefore decide only how the counts are spread over runs, and reduce tasks add them up to the same totals.
 """
 
 from __future__ import annotations
@@ -154,6 +154,7 @@ class Combiner:
         """
         self._run, self._keeps_ranges = run, keeps_ranges
         self.tokens = self.spills = 0
+        self._table.long_limited = False
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         """Counts the tokens of ``data[start:stop]``, like :meth:`mrcore.kernels.table.CountTable.feed`.
@@ -169,7 +170,9 @@ class Combiner:
             if not self._table.full:
                 self._look()
                 return at
-            if self._table.distinct:
+            if self._table.long_full:
+                self._flush_long_keys()
+            elif self._table.distinct:
                 self._flush_table()
             elif (after := self._feed_giant(data, at, stop, final)) > at:
                 at = after
@@ -195,7 +198,18 @@ class Combiner:
             self._bypass_next = min(2 * self._bypass_next, BYPASS_BYTES_MAX)
         else:
             self._bypass_next = BYPASS_BYTES
+        limits_long = self._table.full and not self._bypass and self._table.long_ratio > BYPASS_RATIO
         self._empty_table()
+        if limits_long and isinstance(self._buffer, Distributor):
+            self._table.limit_long()
+
+    def _flush_long_keys(self) -> None:
+        assert isinstance(self._buffer, Distributor)
+        self._buffer.take(self._table, long_only=True)
+        while self._buffer.full:
+            self._spill()
+            self._buffer.take(self._table, long_only=True)
+        self._table.clear(long_only=True)
 
     def _empty_table(self, *, last: bool = False) -> None:
         self.tokens += self._table.tokens

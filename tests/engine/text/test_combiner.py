@@ -9,9 +9,11 @@ import pytest
 import reference
 from each import some, thinned
 
+from mrcore.engine.spec import Buckets
 from mrcore.engine.text import combiner as module
 from mrcore.engine.text.combiner import GIANT_SHARE, Combiner, Scheme, TokenTooLong, least_memory
 from mrcore.errors import BudgetError
+from mrcore.kernels.bucket_sort import BucketSorter
 from mrcore.kernels.merge import decode
 from mrcore.kernels.radix import SortBuffer
 from mrcore.storage.budget import DiskBudget
@@ -247,6 +249,25 @@ def test_distinct_text_soon_goes_past_the_table(path, way):
     first = way.fed[0][1]
     assert module.FIRST_TOKENS <= len(text[:first].split()) < 2 * module.FIRST_TOKENS  # a look at these first
     assert way.bytes(0, len(text)) == len(text) - first
+
+
+@pytest.mark.parametrize("lower", [False, True])
+def test_distinct_long_tokens_leave_the_table_without_the_frequent_short_ones(path, lower):
+    text = b" ".join(b"a b%d Identifier_number_%d" % (i % 7, i * 7 // 8) for i in range(300_000))
+    how = Scheme("whitespace", lower, 1, None, 20 * MIB, buckets=Buckets(1, (b"b",), (), (), MIB))
+    combiner, counts = Combiner(how), {}
+    with RunWriter(path, 1, sync=False) as run:
+        combiner.begin(run)
+        feed(combiner, text)
+        combiner.finish()
+    with RunReader(path) as reader:
+        runs = [[bytes(block) for block in reader.blocks(segment)] for segment in reader.segments(0)]
+    sorter = BucketSorter(runs, 64 * MIB, 1 << 16)
+    while sorter.load():
+        counts.update(pair for block in sorter.chunks("records", 1 << 16) for pair in decode(block))
+    assert counts == counts_of(text, "whitespace", lower) and combiner.tokens == 900_000
+    assert combiner.memory_peak <= how.memory
+    assert sum(bytes(block).count(b"\x02b6") for blocks in runs for block in blocks) == 2  # once after the limit
 
 
 def test_frequent_text_never_goes_past_the_table(path, way):
