@@ -68,10 +68,15 @@ static void find_buckets(const mr_distributor *to, mr_key_batch *batch, const ui
 {
     const uint32_t hashed = to->hashed, ranges = to->splitters.count + 1;
     mr_splitters_find_all(&to->splitters, batch);
-    for (size_t i = 0; hashed > 1 && i < batch->count; i++) {
-        uint64_t hash = hashes ? hashes[i] : mr_hash_xxh3(batch->key[i], batch->len[i], 0);
-        batch->range[i] += (uint32_t)(hashed & (hashed - 1) ? hash % hashed : hash & (hashed - 1)) * ranges;
+    if (hashed == 1)
+        return;
+    uint64_t computed[MR_KEY_BATCH];
+    if (!hashes) {
+        mr_hash_xxh3_all(batch->key, batch->len, batch->count, computed);
+        hashes = computed;
     }
+    for (size_t i = 0; i < batch->count; i++)
+        batch->range[i] += (uint32_t)(hashed & (hashed - 1) ? hashes[i] % hashed : hashes[i] & (hashed - 1)) * ranges;
 }
 
 /* Adds tokens, behind which COPY bytes are readable. Returns how many fitted. */

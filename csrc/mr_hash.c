@@ -295,6 +295,29 @@ uint64_t mr_hash_xxh3(const uint8_t *data, size_t len, uint64_t seed)
     return hash_from_241(data, len, seed);
 }
 
+void mr_hash_xxh3_all(const uint8_t *const *keys, const size_t *lens, size_t n, uint64_t *hashes)
+{
+    for (size_t first = 0; first < n; first += 64) {
+        uint64_t small = 0, middle = 0, others = n - first < 64 ? ((uint64_t)1 << (n - first)) - 1 : UINT64_MAX;
+        for (size_t i = 0; i < 64 && first + i < n; i++) {
+            small |= (uint64_t)(lens[first + i] - 4 <= 4) << i;
+            middle |= (uint64_t)(lens[first + i] - 9 <= 7) << i;
+        }
+        for (others ^= small | middle; small; small &= small - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(small);
+            hashes[i] = hash_4_to_8(keys[i], lens[i], 0);
+        }
+        for (; middle; middle &= middle - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(middle);
+            hashes[i] = hash_9_to_16(keys[i], lens[i], 0);
+        }
+        for (; others; others &= others - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(others);
+            hashes[i] = mr_hash_xxh3(keys[i], lens[i], 0);
+        }
+    }
+}
+
 /* ---- 128 bits: the same words, mixed twice ------------------------------------------------- */
 
 static inline mr_hash128 wide_1_to_3(const uint8_t *data, size_t len)

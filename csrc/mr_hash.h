@@ -13,6 +13,9 @@
 /* Returns the hash of data[0, len). Reads nothing outside it; data may be NULL when len is 0. */
 uint64_t mr_hash_xxh3(const uint8_t *data, size_t len, uint64_t seed);
 
+/* Writes the hashes of n keys, with seed 0. For words it is faster, because it does not branch on their lengths. */
+void mr_hash_xxh3_all(const uint8_t *const *keys, const size_t *lens, size_t n, uint64_t *hashes);
+
 /* Two halves, as the xxHash project names them. */
 typedef struct {
     uint64_t low, high;
