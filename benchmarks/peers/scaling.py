@@ -104,6 +104,7 @@ def parse_options() -> argparse.Namespace:
     add("--mib", type=numbers, metavar="LIST", default="1024", help="input sizes (%(default)s)")
     add("--workers", type=numbers, metavar="LIST", default="2,64", help="(%(default)s)")
     add("--runs", type=int, metavar="N", default=3, help="a row shows the run of median time (%(default)s)")
+    add("--touch", type=int, metavar="GIB", default=0, help="memory to touch before each run, as in run.py (0)")
     add("--work", type=Path, metavar="DIR", help="for inputs and outputs (the temporary directory)")
     add("--mrcore", type=os.path.abspath, metavar="PATH", default=default_mrcore(), help="the program (%(default)s)")
     options = parser.parse_args()
@@ -119,7 +120,7 @@ def play(name: str, options: argparse.Namespace) -> bool:
         with tempfile.TemporaryDirectory(prefix="mrcore-scaling-", dir=options.work) as work:
             source = generate(workload, mib, Path(work).resolve())
             for workers in options.workers:
-                runs = [profile(workload, options.mrcore, source, workers) for _ in range(options.runs)]
+                runs = [profile(workload, options, source, workers) for _ in range(options.runs)]
                 run = found[mib, workers] = sorted(runs, key=lambda run: run.seconds)[len(runs) // 2]
                 print_row(
                     name, f"{mib}", f"{workers}", ", ".join(f"{phase} {tasks}" for phase, tasks in run.phases),
@@ -134,6 +135,7 @@ def play(name: str, options: argparse.Namespace) -> bool:
 def generate(workload: Workload, mib: int, work: Path) -> Path:
     program, is_csv = work / workload.generator, workload.generator == "rows"
     compile_c(program, HERE.parent / "corpora" / f"{workload.generator}.c")
+    compile_c(work / "touch_memory", HERE / "touch_memory.c")
     size = ["csv", f"{mib * MIB / CSV_ROW_BYTES:.0f}"] if is_csv else [f"{mib * MIB}"]
     source = work / ("input.csv" if is_csv else "input.txt")
     with source.open("wb") as out:
@@ -141,11 +143,13 @@ def generate(workload: Workload, mib: int, work: Path) -> Path:
     return source
 
 
-def profile(workload: Workload, mrcore: str, source: Path, workers: int) -> Profile:
+def profile(workload: Workload, options: argparse.Namespace, source: Path, workers: int) -> Profile:
     os.sync()
     warm(source)
+    if options.touch:
+        subprocess.run([source.with_name("touch_memory"), str(options.touch * 1024)], check=True)
     with tempfile.TemporaryDirectory(dir=source.parent) as name:
-        folder, command = Path(name), workload.command(mrcore, source, str(workers))
+        folder, command = Path(name), workload.command(options.mrcore, source, str(workers))
         before_s, start = children_cpu_s(), time.perf_counter()
         with subprocess.Popen(command, cwd=folder, env=environment(folder) | {"XDG_STATE_HOME": name}) as driver:
             os.waitid(os.P_PID, driver.pid, os.WEXITED | os.WNOWAIT)  # leaves its times in /proc
