@@ -103,22 +103,32 @@ static __attribute__((noinline)) int sort_few_words(entry *entries, size_t n, en
     return 1;
 }
 
+/* Counts the values of up to four bytes of the words, from bit `shift` up. Four usually decide the order. */
+static void count_bytes(const entry *entries, size_t n, int shift, int bytes, uint32_t (*out)[256])
+{
+    uint32_t counts[4][256] = {{0}};
+    for (size_t i = 0; i < n; i++) {
+        const uint32_t word = (uint32_t)(entries[i].word >> shift);
+#pragma GCC unroll 4
+        for (int byte = 0; byte < 4; byte++)
+            counts[byte][word >> 8 * byte & 0xFF]++;
+    }
+    memcpy(out, counts, (size_t)bytes * sizeof *counts);
+}
+
 /* Sorts by the leading bytes of the words, and returns the number of lower bits that it has ignored.
  * `differing` has the bits in which some words differ. */
 static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry *scratch, uint64_t differing)
 {
     uint32_t counts[8][256];
-    int shifts[8], passes = 0, shift = 56;
-    memset(counts, 0, sizeof counts);
-    for (size_t i = 0; i < n; i++) {
-        uint64_t word = entries[i].word;
-#pragma GCC unroll 8
-        for (int byte = 0; byte < 8; byte++)
-            counts[byte][word >> 8 * byte & 0xFF]++;
-    }
+    int shifts[8], passes = 0, shift = 56, counted = 64; /* the lowest bit that is counted */
     for (double ties = (double)n; shift >= 0 && ties > TIES; shift -= 8) {
         if (!(differing >> shift & 0xFF))
             continue;
+        if (shift < counted) {
+            counted = shift > 24 ? shift - 24 : 0;
+            count_bytes(entries, n, counted, (shift - counted) / 8 + 1, counts + counted / 8);
+        }
         uint64_t pairs = 0; /* of entries with the same byte */
         for (uint32_t digit = 0, before = 0, *count = counts[shift / 8]; digit < 256; digit++) {
             uint32_t size = count[digit];
