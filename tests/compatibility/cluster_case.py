@@ -2,9 +2,10 @@
 
 import contextlib
 import os
-import socket
 import subprocess
 import sys
+
+from tests.net.ports import reserved_port
 
 COORDINATORS = {"file": 1, "raft": 3, "pbft": 4}
 DETACHED = {
@@ -19,9 +20,7 @@ class Cluster:
 
     def __init__(self, folder, log, variables=()):
         self._folder, self._log, self._processes = folder, log, []
-        with contextlib.ExitStack() as held:
-            sockets = [held.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(COORDINATORS[log])]
-            self._addresses = [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
+        self._addresses = [f"127.0.0.1:{reserved_port()}" for _ in range(COORDINATORS[log])]
         self._variables = os.environ | dict(variables) | {
             "MRCORE_COORDINATOR": ",".join(self._addresses), "XDG_STATE_HOME": str(folder / "state"),
             "MRCORE_TOKEN_FILE": "keys/driver.keys" if log == "pbft" else "token",

@@ -7,7 +7,6 @@ import itertools
 import os
 import queue
 import shutil
-import socket
 import time
 
 import pytest
@@ -24,6 +23,7 @@ from mrcore.testing.executor_contract import ExecutorContract
 from mrcore.testing.executor_work import PARTITIONS, Work, lines_of
 from mrcore.transfer import fetch_asking
 from tests.distributed.small_cluster import wait_for
+from tests.net.ports import reserved_port
 
 
 def test_words_are_counted(cluster, tmp_path):
@@ -190,8 +190,7 @@ def test_a_worker_with_a_copy_of_a_directory_is_told_so_and_does_not_disturb_the
 
 
 def test_a_worker_that_nobody_can_fetch_from_is_told_so_and_gets_no_task(cluster, tmp_path):
-    with socket.create_server(("127.0.0.1", 0)) as nobody:
-        closed = f"127.0.0.1:{nobody.getsockname()[1]}"
+    closed = f"127.0.0.1:{reserved_port()}"
     wait_for(lambda: cluster.server.coordinator.scheduler.slots("") == 2)
     apart, end = cluster.start_worker(2, closed), "the connection to the coordinator has ended"
     wait_for(lambda: any(end in note for note in cluster.notes))

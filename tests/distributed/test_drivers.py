@@ -3,7 +3,6 @@
 import json
 import os
 import queue
-import socket
 import time
 
 import pytest
@@ -20,6 +19,7 @@ from mrcore.storage.history_reader import find_job
 from mrcore.testing.executor_work import Work
 from mrcore.wire.driver_messages import JobOpened, RecordWritten
 from tests.distributed.small_cluster import wait_for
+from tests.net.ports import reserved_port
 
 
 @pytest.fixture(autouse=True)
@@ -103,8 +103,7 @@ class Notes(Watcher):
 
 def test_a_driver_says_what_it_waits_for_when_the_coordinator_does_not_answer(cluster, tmp_path, monkeypatch):
     monkeypatch.setattr(opening, "CONNECT_S", 0.5)
-    with socket.create_server(("127.0.0.1", 0)) as nobody:
-        cluster.addresses = (Address(*nobody.getsockname()),)
+    cluster.addresses = (Address("127.0.0.1", reserved_port()),)
     notes = Notes()
     with pytest.raises(MrcoreError), cluster.executor(tmp_path, opener=notes):
         pass

@@ -6,7 +6,6 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -15,6 +14,7 @@ import pytest
 
 from mrcore.cli.parsing import build_parser
 from tests.docs.test_pages import ROOT, Reader, blocks
+from tests.net.ports import reserved_port
 
 PAGE = "docs/operations/cluster.md"
 UNITS = sorted((ROOT / "docs/examples/systemd").glob("*.service"))
@@ -32,8 +32,7 @@ class Host(Reader):
     def __init__(self, folder):
         super().__init__(folder)
         self.services = []
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.address = f"127.0.0.1:{free.getsockname()[1]}"
+        self.address = f"127.0.0.1:{reserved_port()}"
         self.env |= {"XDG_CONFIG_HOME": str(folder / "config"), "MRCORE_COORDINATOR": self.address}
 
     def follow(self, text):

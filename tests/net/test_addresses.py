@@ -8,6 +8,7 @@ from each import each
 
 from mrcore.errors import UsageError
 from mrcore.net.addresses import Endpoint, listen_at, parse_addresses, resolve
+from tests.net.ports import reserved_port
 
 
 @each(("text", "read"), [
@@ -52,3 +53,14 @@ def test_many_may_connect_while_a_process_does_something_else():
     with listen_at(Endpoint(socket.AF_INET, ("127.0.0.1", 0))) as busy, contextlib.ExitStack() as links:
         for _ in range(300):
             links.enter_context(socket.create_connection(busy.getsockname(), timeout=20))
+
+
+def test_a_reserved_port_is_kept_from_others_while_its_server_is_away():
+    address = ("127.0.0.1", reserved_port())
+    for _ in range(2):
+        with socket.socket() as other, pytest.raises(OSError, match="in use"):
+            other.bind(address)
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(address)
+        with socket.create_server(address):
+            socket.create_connection(address).close()

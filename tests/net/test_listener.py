@@ -18,6 +18,7 @@ from mrcore.net.tokens import TokenSource, make_file
 from mrcore.wire.greetings import UNBOUND, Role
 from mrcore.wire.handshake import Handshake
 from mrcore.wire.handshake_table import State
+from tests.net.ports import reserved_port
 
 LARGE = bytes(range(256)) * 12_000
 
@@ -130,8 +131,7 @@ def test_a_pin_is_one_certificate(ground):
 
 
 def test_addresses_are_tried_in_turn_and_the_most_telling_error_is_told(ground, tmp_path):
-    with socket.create_server(("127.0.0.1", 0)) as nobody:
-        closed = f"127.0.0.1:{nobody.getsockname()[1]}"
+    closed = f"127.0.0.1:{reserved_port()}"
     ground.dial(to=f"{closed},{ground.listener.addresses[0]}")
     ground.loop.until(lambda: ground.connected)
     ground.dial(to=closed)

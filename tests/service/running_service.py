@@ -9,10 +9,10 @@ import subprocess
 import sys
 import time
 from typing import NamedTuple
-from urllib.parse import urlsplit
 
 import mrcore
 from mrcore.resources import processes_with
+from tests.net.ports import reserved_port
 
 TEXT = b"to be or not to be\n"
 COUNTS = b"be\t2\nnot\t1\nor\t1\nto\t2\n"
@@ -92,7 +92,7 @@ class RunningService:
         self.state, root = home / "mrcore" / "service", os.path.dirname(os.path.dirname(mrcore.__file__))
         self.env = {**os.environ, "XDG_STATE_HOME": str(home), "PYTHONPATH": root, "SERVICE_OF_TEST": self._mark}
         self.env["TMPDIR"] = str(folder)  # jobs are killed in the end, and leave what they have there
-        self.port, self.tls = 0, None
+        self.port, self.tls = reserved_port(), None
         self.start()
 
     def start(self):
@@ -107,7 +107,6 @@ class RunningService:
             self.link = out.readline().decode().strip()
         assert self.link, self.log
         self.url, self.token = (self.state / "lock").read_text(), (self.state / "token").read_text().strip()
-        self.port = urlsplit(self.url).port
 
     @property
     def log(self):

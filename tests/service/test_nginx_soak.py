@@ -11,7 +11,6 @@ import os
 import random
 import shutil
 import signal
-import socket
 import subprocess
 import threading
 import time
@@ -19,6 +18,7 @@ import time
 import pytest
 
 import mrcore as mr
+from tests.net.ports import reserved_port
 from tests.service.running_service import wait_for
 
 SECONDS = float(os.environ.get("MRCORE_TEST_SOAK_S", "600"))
@@ -94,8 +94,7 @@ class Visitors(threading.Thread):
 @contextlib.contextmanager
 def nginx(folder, logs):
     """Yields its port. When it has ended, all its lines are in the log."""
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = reserved_port()
     user = "user root;" if os.geteuid() == 0 else ""
     (folder / "nginx.conf").write_text(NGINX.format(user=user, folder=folder, logs=logs, port=port))
     with subprocess.Popen(["nginx", "-e", folder / "nginx.errors", "-c", folder / "nginx.conf"]) as process:

@@ -81,9 +81,13 @@ def test_a_fetch_goes_on_at_the_byte_where_a_connection_broke(port, soon):
 
 def test_a_holder_that_stalls_or_is_not_there_does_not_keep_the_others(plain, soon):
     path, gone = plain.write_run("p0.0.0.1"), threading.Event()
-    with socket.create_server(("127.0.0.1", 0)) as closed:
+    with (
+        socket.socket() as closed,
+        relay(plain.port, *[60] * 9, then=gone.wait) as (stalls, _),
+        plain.fetcher() as fetcher,
+    ):
+        closed.bind(("127.0.0.1", 0))
         nobody = closed.getsockname()[1]
-    with relay(plain.port, *[60] * 9, then=gone.wait) as (stalls, _), plain.fetcher() as fetcher:
         fetcher.add([plain.wanted("p0.0.1.1", 1, stalls), plain.wanted("p0.0.2.1", 1, nobody)])
         fetcher.add([plain.wanted(path.name, 1), plain.wanted("p0.0.3.1", 1)])
         told = plain.told(3)

@@ -3,12 +3,13 @@
 import os
 import random
 import signal
-import socket
 import subprocess
 import sys
 import time
 
 import pytest
+
+from tests.net.ports import reserved_port
 
 SIZE, FILES = 2_000_000, 4
 
@@ -18,8 +19,7 @@ class Lab:
 
     def __init__(self, folder):
         self.folder, self.env = folder, {**os.environ, "MRCORE_TOKEN_FILE": str(folder / "token")}
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.env["MRCORE_COORDINATOR"] = f"127.0.0.1:{free.getsockname()[1]}"
+        self.env["MRCORE_COORDINATOR"] = f"127.0.0.1:{reserved_port()}"
         self.run("token", "new", "--token-file", folder / "token")
         self.running = {}
         for name in ("coordinator", "a", "b", "c"):
