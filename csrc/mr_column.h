@@ -36,9 +36,20 @@ typedef struct {
     size_t size;
 } mr_string;
 
+/* The values to which the codes of a column refer. They need not be different, and some may be in no row. */
+typedef struct {
+    uint64_t serial; /* not 0, and not that of another dictionary of this process: the key for what kernels cache */
+    uint32_t count;
+    const uint64_t *numbers; /* or */
+    const mr_string *strings;
+} mr_dictionary;
+
 /* `numbers` holds an int64 or, of type float, the bits of a double; a column of text has `strings` instead.
  * The value of a null is 0, or the empty string. Strings point into the text that was read, or into memory of the
- * reader, so they are valid until the next batch is read. */
+ * reader, so they are valid until the next batch is read.
+ *
+ * A column with a dictionary has its values too, so a kernel may ignore the codes. A kernel that moves or changes values
+ * must do the same with the codes, or clear `dictionary`. */
 typedef struct {
     mr_type type;
     uint32_t nulls;  /* number of nulls */
@@ -46,6 +57,8 @@ typedef struct {
     uint64_t *numbers;
     mr_string *strings;
     const char *format; /* in which a reader finds dates or timestamps, see mr_time_parse(); 0: the common spellings */
+    const mr_dictionary *dictionary; /* NULL: the batch has no codes */
+    uint32_t *codes; /* for each row, the index of its value in the dictionary; of a null, the dictionary's count */
 } mr_column;
 
 #endif

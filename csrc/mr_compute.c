@@ -338,7 +338,7 @@ static void take(const mr_computer *computer, mr_column *column, const mr_room *
         room->null[i] = column->null[kept[i]];
         nulls += room->null[i];
     }
-    *column = (mr_column){column->type, nulls, room->null, room->numbers, room->strings, 0};
+    *column = (mr_column){column->type, nulls, room->null, room->numbers, room->strings, 0, 0, 0};
 }
 
 mr_status mr_compute(mr_computer *computer, const mr_step *steps, size_t count, size_t *failed)

@@ -310,6 +310,11 @@ cdef extern from "mr_column.h" nogil:
     ctypedef struct mr_string:
         const uint8_t *at
         size_t size
+    ctypedef struct mr_dictionary:
+        uint64_t serial
+        uint32_t count
+        const uint64_t *numbers
+        const mr_string *strings
     ctypedef struct mr_column:
         mr_type type
         uint32_t nulls
@@ -317,6 +322,8 @@ cdef extern from "mr_column.h" nogil:
         uint64_t *numbers
         mr_string *strings
         const char *format
+        const mr_dictionary *dictionary
+        uint32_t *codes
 
 cdef extern from "mr_rows.h" nogil:
     const uint32_t MR_ROWS_SKIP

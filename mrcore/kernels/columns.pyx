@@ -116,6 +116,7 @@ cdef class Columns:
             raise IndexError(f"rows {rows[0]} to {rows[-1]} of {self.rows}")
         for column in range(self.count):
             found = &self.column[column]
+            found.dictionary = NULL
             if found.nulls:
                 found.nulls = 0
                 for at, row in enumerate(rows):

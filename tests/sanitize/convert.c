@@ -28,7 +28,8 @@ static mr_string text_of(dice *dice)
 
 static mr_column column_of(mr_type type, dice *dice)
 {
-    mr_column made = {type, 0, fresh(ROWS), fresh(ROWS * sizeof(uint64_t)), fresh(ROWS * sizeof(mr_string)), 0};
+    mr_column made = {type, 0, fresh(ROWS), fresh(ROWS * sizeof(uint64_t)), fresh(ROWS * sizeof(mr_string)), 0,
+                      0, 0};
     for (size_t i = 0; i < ROWS; i++) {
         uint64_t bits = roll(dice, 3) ? roll(dice, UINT64_MAX) : (uint64_t)(int64_t)((double)roll(dice, 2000) - 1000);
         double real = (double)(int64_t)bits / 1024;

@@ -17,7 +17,7 @@ static void batch_start(batch *batch)
     for (unsigned c = 0; c < FIELDS; c++) {
         int is_text = mr_type_is_text(types[c]);
         batch->column[c] = (mr_column){types[c], 0, fresh(MR_BATCH), is_text ? 0 : fresh(MR_BATCH * sizeof(uint64_t)),
-                                       is_text ? fresh(MR_BATCH * sizeof(mr_string)) : 0, 0};
+                                       is_text ? fresh(MR_BATCH * sizeof(mr_string)) : 0, 0, 0, 0};
     }
 }
 
