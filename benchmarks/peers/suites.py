@@ -52,6 +52,14 @@ ROWS = (
     Question("sort", "by two columns", "all", copies=True, sorted=2),
     Question("join", "with 100,000 rows, then sums by 1,000 texts", 1),
 )
+MIXED = (
+    Question("filter", "one row in a hundred", "all"),
+    Question("million", "count and sum by a million ints", 1),
+    ROWS[3],
+    Question("medians", "by 100,000 ints", 1),
+    Question("sort", "by two columns", "all", sorted=2),
+    Question("labels", "three rounds of label propagation", 1),
+)
 KEY_GROUPS = (
     Question("group", "count, two sums and a mean by 100,000 ints", 1, ("k", "count", "sum:n", "sum:v", "mean:v")),
 )
@@ -110,6 +118,10 @@ def rows_and_names(bench: Bench, corpus: Corpus) -> Tables:
     return {"rows": corpus.path, "names": names}
 
 
+def parquet_and_names(bench: Bench, corpus: Corpus) -> Tables:
+    return rows_and_names(bench, corpus) | rows_of_parquet(bench, corpus)
+
+
 GROUP_CSV = Suite("db_benchmark", GROUPS, csv_tables("groups")).play
 GROUP_PARQUET = Suite("db_benchmark", GROUPS, parquet_tables("groups")).play
 JOIN_CSV = Suite("db_benchmark", JOINS, csv_tables("x", "small", "medium", "big")).play
@@ -117,6 +129,8 @@ JOIN_PARQUET = Suite("db_benchmark", JOINS, parquet_tables("x", "small", "medium
 PAGERANK = Suite("pagerank", RANKS, edges).play
 KEY_GROUPS_PARQUET = Suite("rows", KEY_GROUPS, rows_of_parquet).play
 ROW_STEPS = Suite("rows", ROWS, rows_and_names).play
+MIXED_PARQUET = Suite("rows", MIXED, parquet_and_names).play
+TPCH_SCANS = Suite("tpch", tuple([one for one in TPCH if one.name in ("q1", "q6")]), tpch_tables("10")).play
 
 SUITES = {
     "db-benchmark-1m": Job("the next one with a million rows, a rehearsal", ("db-benchmark-1m",), GROUP_CSV),
@@ -130,8 +144,11 @@ SUITES = {
     "db-joins-parquet": Job("the same joins, from Parquet", ("db-benchmark-10m",), JOIN_PARQUET),
     "tpch-small": Job("the next one at scale 0.1, a rehearsal", (), Suite("tpch", TPCH, tpch_tables("0.1")).play),
     "tpch": Job("eleven queries of TPC-H at scale 1, from Parquet", (), Suite("tpch", TPCH, tpch_tables("1")).play),
+    "tpch-10": Job("queries 1 and 6 at scale 10", (), TPCH_SCANS),
     "pagerank-1m": Job("the next one with a million edges, a rehearsal", ("edges-1m",), PAGERANK),
     "pagerank": Job("ranks of a million nodes with 10 million edges, ten rounds", ("edges-10m",), PAGERANK),
     "rows-1m": Job("the next one with a million rows, a rehearsal", ("rows-1m",), ROW_STEPS),
     "rows": Job("20 million rows of CSV converted, sorted and joined", ("rows-20m",), ROW_STEPS),
+    "rows-parquet-1m": Job("the next one with a million rows, a rehearsal", ("rows-1m",), MIXED_PARQUET),
+    "rows-parquet": Job("a filter, groups, a join, a sort and a loop, from Parquet", ("rows-20m",), MIXED_PARQUET),
 }

@@ -119,7 +119,32 @@ def copied(tables: Tables) -> Answer:
     return [tuple(row.values()) for row in tables["rows"]]
 
 
-ROWS = {"to-jsonl": copied, "to-parquet": copied, "sort": copied, "join": named_sums}
+def kept(tables: Tables) -> Answer:
+    return [tuple(row.values()) for row in tables["rows"] if row["v"] > 150 and row["k"] % 10 == 3]
+
+
+def million(tables: Tables) -> Answer:
+    return [(*key, len(rows), total(rows, "v")) for key, rows in grouped(tables["rows"], "n")]
+
+
+def medians(tables: Tables) -> Answer:
+    return [(*key, statistics.median(row["v"] for row in rows)) for key, rows in grouped(tables["rows"], "k")]
+
+
+def labels(tables: Tables) -> Answer:
+    edges = [row for row in tables["rows"] if row["v"] > 100]
+    by_k, by_n = grouped(edges, "k"), grouped(edges, "n")
+    of_k = {k: min(row["n"] for row in rows) for (k,), rows in by_k}
+    for _ in range(3):
+        of_n = {n: min(of_k[row["k"]] for row in rows) for (n,), rows in by_n}
+        of_k = {k: min(of_n[row["n"]] for row in rows) for (k,), rows in by_k}
+    return list(of_k.items())
+
+
+ROWS = {
+    "to-jsonl": copied, "to-parquet": copied, "sort": copied, "join": named_sums, "filter": kept, "million": million,
+    "medians": medians, "labels": labels,
+}  # fmt: skip
 
 
 def pagerank(tables: Tables) -> Answer:

@@ -7,6 +7,8 @@ from polars import col
 
 Read = Callable[[str], pl.LazyFrame]  # takes the name of a table
 
+ROUNDS = 3
+
 
 def convert(read: Read) -> pl.LazyFrame:
     return read("rows")
@@ -27,4 +29,28 @@ def group(read: Read) -> pl.LazyFrame:
     )
 
 
-QUESTIONS = {"to-jsonl": convert, "to-parquet": convert, "sort": sort, "join": join, "group": group}
+def keep(read: Read) -> pl.LazyFrame:
+    return read("rows").filter((col("v") > 150) & (col("k") % 10 == 3))
+
+
+def million(read: Read) -> pl.LazyFrame:
+    return read("rows").group_by("n").agg(pl.len().alias("count"), col("v").sum())
+
+
+def medians(read: Read) -> pl.LazyFrame:
+    return read("rows").group_by("k").agg(col("v").median())
+
+
+def labels(read: Read) -> pl.LazyFrame:
+    edges = read("rows").filter(col("v") > 100).select("k", "n").collect(engine="streaming").lazy()
+    of_k = edges.group_by("k").agg(col("n").min().alias("label"))
+    for _ in range(ROUNDS):
+        of_n = edges.join(of_k, on="k").group_by("n").agg(col("label").min())
+        of_k = edges.join(of_n, on="n").group_by("k").agg(col("label").min()).collect(engine="streaming").lazy()
+    return of_k
+
+
+QUESTIONS = {
+    "to-jsonl": convert, "to-parquet": convert, "sort": sort, "join": join, "group": group, "filter": keep,
+    "million": million, "medians": medians, "labels": labels,
+}  # fmt: skip
