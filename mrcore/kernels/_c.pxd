@@ -1133,3 +1133,14 @@ cdef extern from "mr_bucket_sort.h" nogil:
     void mr_bucket_sort(mr_bucket_sorter *sorter)
     mr_status mr_bucket_write(mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t *out, size_t room,
                               size_t *written, size_t *want)
+
+cdef extern from "mr_chunk.h" nogil:
+    ctypedef struct mr_chunk:
+        uint8_t *text
+        size_t text_size
+    size_t mr_chunk_text_size(const mr_column *column, const uint16_t *rows, size_t count)
+    void mr_chunk_append(mr_chunk *chunk, size_t held, const mr_column *column, const uint16_t *rows, size_t count)
+    size_t mr_chunk_bound(const mr_chunk *chunk, size_t rows)
+    size_t mr_chunk_encode(mr_chunk *chunk, size_t rows, uint64_t seed, uint8_t *out)
+    mr_status mr_chunk_decode(const uint8_t *data, size_t size, size_t rows, uint64_t seed, mr_column *column,
+                              uint8_t *text)
