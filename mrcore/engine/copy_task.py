@@ -27,6 +27,10 @@ def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     env.drop()
     operator, target = spec.operator, spec.target
     assert isinstance(operator, CopyText) and isinstance(target, PartWrite)
+    if target.columns is not None:
+        from mrcore.engine.rows.column_part import join_columns
+
+        return join_columns(spec, operator, target.columns, env)
     encoder = None if target.text is None else TextEncoder(target.text)
     types = operator.types[0] if operator.types else ()
     with open_part(env.output, msgspec.structs.replace(target, text=None), sync=spec.sync, disk=env.disk) as part:

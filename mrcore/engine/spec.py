@@ -256,13 +256,14 @@ class CopyText(msgspec.Struct, frozen=True, array_like=True, tag="copy"):
 
     Attributes:
         is_last: they end a file. A compressed one then gets its trailer.
-        records: how many they hold, for the task's result.
+        records, payload: what they hold, for the task's result.
         types: the column types of each span, if they are whole files of a Python job's lines.
     """
 
     is_last: bool = False
     records: int = 0
     types: tuple[tuple[str | None, ...], ...] = ()
+    payload: int = 0
 
 
 # ---- where the result goes --------------------------------------------------------------------
@@ -342,6 +343,9 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         text: what happens to the text on its way into the file; None: nothing.
         into: the text goes there, and the task leaves no file (:func:`mrcore.engine.part_output.open_part`).
         samples: of keyed lines, as for :class:`ShuffleWrite`.
+        columns: rows of these go into a column file (:mod:`mrcore.storage.column_file`); functions make them as lines
+            of CSV. Keyed lines stay lines until they are merged.
+        measures_text: the payload of a column file of groups is the size that they have as CSV.
     """
 
     form: str = "lines"
@@ -354,6 +358,13 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     text: TextOptions | None = None
     into: FileRange | None = None
     samples: int = 0
+    columns: tuple[Column, ...] | None = None
+    measures_text: bool = False
+
+    @property
+    def piece(self) -> PartWrite:
+        """The target of a task that writes a piece of this part, which a later task joins with the others."""
+        return PartWrite(self.form, columns=self.columns, measures_text=self.measures_text)
 
 
 class SketchWrite(msgspec.Struct, frozen=True, array_like=True, tag="sketch"):
@@ -457,7 +468,7 @@ class TaskResult(msgspec.Struct, frozen=True):
     doubt: str = ""  # why the task has stopped, if a wrong guess of its first row may be the cause
     folder: str = ""  # of the job's output in which the file belongs; only the driver sets it
     pruned: int = 0  # row groups that it did not read, because no row in them could be wanted
-    raw_bytes: int = 0  # bytes of shuffled pairs before they were compressed
+    raw_bytes: int = 0  # bytes of shuffled pairs, or of the values in a column file, before they were compressed
     findings: tuple[Finding, ...] = ()  # what the user is told about the data that it read
     samples: tuple[KeySample, ...] | None = None  # of its run file, if that has indexes
     keys: KeyRange | None = None  # as in its spec

@@ -102,8 +102,6 @@ def read_header(fd: int, path: bytes, form: Csv, *, may_grow: bool = False) -> H
     Raises:
         BadRecordError: the header line has a name twice, is too long, or is no row.
     """
-    if form.is_left and form.names:
-        return Header(form.names, 0)
     size = _PAGE
     while True:
         head = read_at(fd, size, 0)

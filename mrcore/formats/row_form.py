@@ -77,7 +77,7 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
         names: of all fields, if the files have no header line; None: they have one.
         nulls: texts that stand for null if they are not quoted, besides the empty one.
         encoding: of the files, as Python names it; empty: UTF-8.
-        is_left: a stage of a job has left the rows, so that what looks like a byte order mark is their first value.
+        is_left: unused; stored streams have the fields by their positions.
         fills: a row may have fewer fields than the others; those that it lacks are null.
         skip_lines: how many lines at the beginning of each file say nothing of its rows.
         escape, comment, lazy_quotes, skip_spaces, decimal, thousands, drop_empty_rows: see :func:`mrcore.read_csv`.
@@ -182,8 +182,20 @@ class Pairs(msgspec.Struct, frozen=True, array_like=True, tag="pairs"):
     quote: ClassVar[str] = ""
 
 
+class ColumnFiles(msgspec.Struct, frozen=True, array_like=True, tag="columns"):
+    """The files are those that a stage left (:mod:`mrcore.storage.column_file`).
+
+    Attributes:
+        partition: the only one that is read; None: all.
+    """
+
+    partition: int | None = None
+    encoding: ClassVar[str] = ""
+    quote: ClassVar[str] = ""
+
+
 ColumnarForm = Parquet | Arrow | NamedColumnar
-RowForm = Csv | JsonLines | ColumnarForm | Pairs
+RowForm = Csv | JsonLines | ColumnarForm | Pairs | ColumnFiles
 
 
 def columnar_form(name: str) -> ColumnarForm:
@@ -192,7 +204,7 @@ def columnar_form(name: str) -> ColumnarForm:
 
 
 def file_format(form: RowForm) -> FileFormat:
-    """Returns the format of any form but :class:`Pairs`."""
+    """Returns the format of the form of a job's input."""
     return FORMATS[form.name if isinstance(form, NamedColumnar) else str(form.__struct_config__.tag)]
 
 

@@ -446,5 +446,5 @@ def _show_emit(stage: Stage) -> str:
     if isinstance(emit, Lines) and emit.grouped is not None:
         return f"{_show_fold(Fold(emit.grouped.grouping))} in each task"
     if isinstance(emit, Lines):
-        return f"{emit.format} lines"
+        return "column file" if emit.format == "rows" else f"{emit.format} lines"
     return "elements" if not isinstance(emit, Elements) or emit.limit is None else f"first {emit.limit}"

@@ -241,7 +241,7 @@ def before_steps(node: Node) -> Node | None:
 
 
 def can_be_left(columns: Iterable[Column]) -> bool:
-    """Whether a stage can leave rows of these columns as lines of CSV, which native code of later stages reads."""
+    """Whether a stage can leave rows of these columns in column files, which native code of later stages reads."""
     return all(column.name and column.type in PLAIN_TYPES and not column.unseen for column in columns)
 
 

@@ -69,7 +69,7 @@ class CacheCell:
             read: makes an element from a line, if parts are text; None: parts are run files.
             found: the inputs that the elements come from.
             tmp: the directory under which the cell keeps the files.
-            columns: of rows that are lines of CSV.
+            columns: of rows in column files.
         """
         with self._lock:
             if self._stored is not None:  # another job was faster
@@ -81,10 +81,11 @@ class CacheCell:
             try:
                 kept = tuple(
                     StoredPart(
-                        _moved(part.path, folder.file(f"part-{number}")), part.size, part.payload, part.partitions
+                        _moved(part.path, folder.file(f"part-{number}")), part.size, part.payload, part.partitions,
+                        part.raw_bytes, part.rows,
                     )
                     for number, part in enumerate(parts)
-                )
+                )  # fmt: skip
             except MrcoreError:
                 folder.remove()
                 return

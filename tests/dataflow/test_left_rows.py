@@ -54,8 +54,8 @@ def test_stages_that_read_rows_of_others(tmp_path, monkeypatch, sides, case):
         for module in (lower, properties):
             monkeypatch.setattr(module, "can_be_left", lambda columns: False)
     assert found[0] == found[1]
-    assert "rows lines" in plans[0]
-    assert "rows lines" not in plans[1]
+    assert "column file" in plans[0]
+    assert "column file" not in plans[1]
 
 
 def test_a_key_that_no_column_has_is_not_lost_between_two_joins(tmp_path):

@@ -19,9 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.engine.row_spec import RowStep
-    from mrcore.engine.scan.folder_reader import FolderReader
-    from mrcore.engine.scan.parquet_rows import ParquetReader
-    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.skipped_rows import SkipLog
     from mrcore.engine.spec import RowSource, Span
     from mrcore.formats.row_form import Column
@@ -83,7 +81,7 @@ class SoundRows:
         self._failing = failing if failing is not None and failing.is_possible else None
         self._source, self._log, self.skipped = source, log, 0
 
-    def of(self, reader: RowReader | ParquetReader | FolderReader, span: Span, path: bytes) -> Iterator[Columns]:
+    def of(self, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
         """Yields the other rows of a span, whose file the user knows by a path.
 
         Raises:

@@ -112,7 +112,8 @@ class _Task:
         at = self.ctx.input
         place = "no record yet" if at.file is None else f"{shown(at.file)}, byte {at.offset}"
         if self.spec.spans and self.spec.spans[0].document == NO_DOCUMENT:
-            place = f"byte {at.offset} of the previous stage's output"
+            unit = "row" if isinstance(self.spec.source, RowSource) else "byte"
+            place = f"{unit} {at.offset} of the previous stage's output"
         if isinstance(self.spec.source, ElementSource) and at.file is None:
             is_item = self.spec.source.segments[0].first >= 0
             place = f"item {at.offset} of from_items" if is_item else f"element {at.offset} of its input"
@@ -149,7 +150,7 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with PythonOutput(
         env.output, columns=task.program.columns if not keyed else 0, keyed=keyed, sync=spec.sync,
         disk=None if target.is_result else env.disk, limit=target.limit, head=target.head, table=target.table,
-        text=target.text,
+        text=target.text, left=target.columns,
     ) as output:  # fmt: skip
         sink = output.sink
         if isinstance(task.program.rows, RowWriting) and (rows := task.native_rows()):
@@ -165,7 +166,7 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     return TaskResult(
         spec.task, env.output, bytes_in, output.size, records_in, output.records, output.check,
         counters=task.ctx.counts(), types=sink.types, payload=sink.payload_bytes, skipped=task.skipped,
-        pruned=task.pruned,
+        pruned=task.pruned, raw_bytes=output.raw_bytes,
     )  # fmt: skip
 
 

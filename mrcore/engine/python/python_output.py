@@ -1,4 +1,4 @@
-"""The output file of a task with users' functions: lines of text, or a run file of keyed lines or elements."""
+"""The output file of a task with users' functions: lines of text, rows, or a run file of keyed lines or elements."""
 
 from __future__ import annotations
 
@@ -19,10 +19,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from types import TracebackType
 
+    from mrcore.engine.rows.column_part import ColumnPart
     from mrcore.engine.rows.folder_parts import FolderParts
     from mrcore.engine.rows.parquet_part import ParquetPart
     from mrcore.engine.spec import KeySample
-    from mrcore.formats.row_form import TableForm
+    from mrcore.formats.row_form import Column, TableForm
     from mrcore.formats.text_options import TextOptions
     from mrcore.kernels.columns import Columns, LineWriter
     from mrcore.storage.budget import DiskBudget
@@ -41,6 +42,7 @@ class PythonOutput:
         limit: number of elements after which ``sink`` raises :class:`Enough`.
         head: text before the first element.
         table: the file is Parquet or Arrow; the elements are lines of CSV.
+        left: the file is a column file of these columns; the elements are lines of CSV.
         in_folders: there is a file for each call of :meth:`end_folder`.
         text: what happens to lines on their way into the file.
         samples, seed: of a run file; see :class:`mrcore.storage.runfile.RunWriter`.
@@ -50,9 +52,12 @@ class PythonOutput:
         self, path: bytes, *, columns: int, keyed: bool, sync: bool, disk: DiskBudget | None, limit: int | None = None,
         types: tuple[str | None, ...] = (), head: bytes = b"", table: TableForm | None = None,
         in_folders: bool = False, text: TextOptions | None = None, samples: int = 0, seed: int = 0,
+        left: tuple[Column, ...] | None = None,
     ) -> None:  # fmt: skip
-        self._keyed, self._head, self._is_text = keyed, b"" if in_folders else head, not keyed and table is None
-        self._file: PartWriter | RunWriter | ParquetPart | FolderParts
+        self._keyed, self._head = keyed, b"" if in_folders else head
+        self._is_text = not keyed and table is None and left is None
+        self._file: PartWriter | RunWriter | ParquetPart | FolderParts | ColumnPart
+        self._left: ColumnPart | None = None
         self._folders: FolderParts | None = None
         if in_folders:
             from mrcore.engine.rows.folder_parts import FolderParts
@@ -60,6 +65,10 @@ class PythonOutput:
             self._file = self._folders = FolderParts(path, head=head, table=table, text=text, sync=sync)
         elif keyed:
             self._file = RunWriter(path, 1, kind="values", sync=sync, disk=disk, samples=samples, seed=seed)
+        elif left is not None:
+            from mrcore.engine.rows.column_part import ColumnPart
+
+            self._file = self._left = ColumnPart(path, left, sync=sync, disk=disk)
         elif table is not None:
             from mrcore.engine.rows.parquet_part import ParquetPart
 
@@ -118,6 +127,11 @@ class PythonOutput:
     def check(self) -> str:
         """XXH3-64 of the file, as 16 hexadecimal digits."""
         return self._file.check
+
+    @property
+    def raw_bytes(self) -> int:
+        """Of the values in a column file."""
+        return 0 if self._left is None else self._left.raw_bytes
 
     @property
     def samples(self) -> tuple[KeySample, ...] | None:

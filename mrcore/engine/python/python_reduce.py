@@ -66,7 +66,7 @@ def write_rows(
             keyed=target.form != "lines", sync=spec.sync,
             disk=None if target.is_result else env.disk,  # a budget for intermediate files only
             limit=target.limit, head=target.head, table=target.table, in_folders=bool(target.folders),
-            text=target.text, samples=target.samples, seed=spec.task,
+            text=target.text, samples=target.samples, seed=spec.task, left=target.columns,
         ) as output,
     ):  # fmt: skip
         merge = merging.final("records", None)
@@ -80,7 +80,7 @@ def write_rows(
         spec.task, path or env.output, merging.bytes_in, output.size, merge.records_in, output.records, output.check,
         passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
         counters=ctx.counts(), types=output.sink.types, payload=output.sink.payload_bytes,
-        skipped=skipped, samples=output.samples,
+        skipped=skipped, samples=output.samples, raw_bytes=output.raw_bytes,
     )  # fmt: skip
 
 

@@ -25,9 +25,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.context import Context
     from mrcore.engine.rows.row_output import RowTaker
-    from mrcore.engine.scan.folder_reader import FolderReader
-    from mrcore.engine.scan.parquet_rows import ParquetReader
-    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.engine.udf.program import BatchFunction
     from mrcore.formats.arrow_arrays import Batch
@@ -68,7 +66,7 @@ class RowBatches:
         self.skip: Set[int] | None = None
         self.offset = self.records = self.skipped = 0
 
-    def take(self, reader: RowReader | ParquetReader | FolderReader, columns: Columns) -> None:
+    def take(self, reader: Reader, columns: Columns) -> None:
         """Takes the rows that a reader has read last."""
         if reader.batch is not None:
             given = self._code.given
@@ -87,7 +85,7 @@ class RowBatches:
             buffers = [buffers_of(made, index) for index in range(len(self._schema))]
             self._add(batch_of(made.rows, buffers, self._schema), reader.begin)
 
-    def _other_key(self, reader: RowReader | ParquetReader | FolderReader, ctx: Context) -> str:
+    def _other_key(self, reader: Reader, ctx: Context) -> str:
         """Returns the first key in the last rows that no column has, and where it is."""
         for row, at in zip(*reader.rows_at(), strict=True):
             for key in row:

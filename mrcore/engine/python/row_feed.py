@@ -20,9 +20,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Set
 
-    from mrcore.engine.scan.folder_reader import FolderReader
-    from mrcore.engine.scan.parquet_rows import ParquetReader
-    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.engine.udf.program import RowFeeding
     from mrcore.kernels.chain import Chain
@@ -81,7 +79,7 @@ class RowFeed:
         """The place of the row at work."""
         return self._last.offset
 
-    def take(self, reader: RowReader | ParquetReader | FolderReader, columns: Columns) -> None:
+    def take(self, reader: Reader, columns: Columns) -> None:
         """Takes the rows that a reader has read last."""
         computed = self._computed(columns)
         if computed is None:

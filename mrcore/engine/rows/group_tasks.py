@@ -8,6 +8,7 @@ import msgspec
 
 from mrcore.engine.expr.failing_rows import SoundRows
 from mrcore.engine.row_spec import BOUNDS, Windows
+from mrcore.engine.rows.column_part import ColumnPart
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
 
 
 LIST_SHARE = 10  # the lists of a row may take a tenth of the memory
-_FORMS = {"csv": "csv", "tabs": "tabs", "rows": "csv", "jsonl": "jsonl", "typed lines": "tsv"}
+_FORMS = {"csv": "csv", "tabs": "tabs", "jsonl": "jsonl", "typed lines": "tsv"}
 
 
 def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -126,23 +127,33 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with open_merge(spec, env, memory, "states", states) as merging:
         merge = merging.final("records", None)
         disk = None if target.is_result else env.disk  # the budget counts intermediate files, not the job's result
-        part: PartWriter | ParquetPart
+        part: PartWriter | ParquetPart | ColumnPart
+        payload = raw_bytes = 0
         if target.form == "records":
             with PartWriter(env.output, sync=spec.sync, disk=disk) as part:
                 for block in merge:
                     part.write(block)
                     env.progress(0)
             rows = merge.records_out
+        elif target.columns is not None:
+            with ColumnPart(
+                env.output, target.columns, sync=spec.sync, disk=disk, measures_text=target.measures_text
+            ) as part:
+                rows = _write_rows(part, _rows_of(merge, reader, env.progress), grouping, list_max)
+            payload, raw_bytes = part.text_bytes or part.raw_bytes, part.raw_bytes
         else:
             with _part(target, grouping, env.output, spec.sync, disk) as part:
                 rows = _write_rows(part, _rows_of(merge, reader, env.progress), grouping, list_max)
     return TaskResult(
         spec.task, env.output, merging.bytes_in, part.size, merge.records_in, rows,
         part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
+        payload=payload, raw_bytes=raw_bytes,
     )  # fmt: skip
 
 
-def _write_rows(part: _TextPart | ParquetPart, batches: Iterable[Columns], grouping: Grouping, list_max: int) -> int:
+def _write_rows(
+    part: _TextPart | ParquetPart | ColumnPart, batches: Iterable[Columns], grouping: Grouping, list_max: int
+) -> int:
     """Writes all rows, and returns how many they are: the merge counts the records of series, too."""
     rows = 0
     try:

@@ -20,7 +20,7 @@ from mrcore.engine.shuffle import merging
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
 from mrcore.engine.udf.program import read_program
-from mrcore.formats.row_form import Csv
+from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.rows import NotRows, RowGroups
 from mrcore.storage.runfile import RunWriter
 
@@ -53,10 +53,10 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         env.drop()
     path = env.output + _ROWS
     try:
-        made = write_rows(spec, PartWrite("lines"), program._replace(merging=None), env, path)
-        names = tuple([column.name for column in columns_after(writing.columns, writing.steps)])
+        rows = PartWrite(columns=columns_after(writing.columns, writing.steps))
+        made = write_rows(spec, rows, program._replace(merging=None), env, path)
         span = Span(path, 0, made.bytes_out, made.bytes_out, raw=True)
-        source = RowSource((span,), Csv(names=names, is_left=True), groups.columns, certain=True, steps=groups.steps)
+        source = RowSource((span,), ColumnFiles(), groups.columns, steps=groups.steps)
         operators = (GroupRows(groups.grouping),)
         grouped = run_group_map(msgspec.structs.replace(spec, source=source, operators=operators), env)
         return msgspec.structs.replace(grouped, bytes_in=made.bytes_in, records_in=made.records_in)

@@ -26,10 +26,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.row_spec import RowStep
-    from mrcore.engine.scan.folder_reader import FolderReader
     from mrcore.engine.scan.pair_rows import PairReader
-    from mrcore.engine.scan.parquet_rows import ParquetReader
-    from mrcore.engine.scan.row_reader import RowReader
+    from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.row_form import Column
     from mrcore.windowing.calendar_days import DayTable
@@ -244,7 +242,7 @@ def tables_of(
     return env.share("tables", (tuple(wanted), sides), make)
 
 
-def _reader_of(source: RowSource) -> PairReader | RowReader | ParquetReader | FolderReader:
+def _reader_of(source: RowSource) -> PairReader | Reader:
     if isinstance(source.form, Pairs):
         from mrcore.engine.scan.pair_rows import PairReader
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.scan.row_boundaries import RowFinder, RowTooLong
 from mrcore.engine.scan.row_reader import ROW_SHARE, row_too_long
-from mrcore.engine.spec import NO_DOCUMENT, FindRows, RowRange, RowSource, TaskResult
+from mrcore.engine.spec import FindRows, RowRange, RowSource, TaskResult
 from mrcore.formats.csv_header import read_header, reader_of
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.columns import Columns
@@ -26,8 +26,7 @@ def run_find_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     assert isinstance(source, RowSource) and isinstance(source.form, Csv) and isinstance(operator, FindRows)
     form, ranges, at = source.form, list[RowRange](), source.spans[0].start
     for span in source.spans:
-        place = env.file(span.path) if span.document == NO_DOCUMENT else span.place
-        with open_input(place, span.state) as fd, reading(span.path):
+        with open_input(span.place, span.state) as fd, reading(span.path):
             header = read_header(fd, span.path, form)
             finder = RowFinder(fd, span, reader_of(form, header, Columns(()), ()), form.quote, header.end)
             first = finder.guess_first() if at and operator.guesses and not ranges else at

@@ -6,12 +6,15 @@ import itertools
 
 import msgspec
 
+from mrcore.errors import BadRecordError
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.csv import CsvReader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
+
+SHOWN_BYTES = 200
 
 
 class CsvPieces:
@@ -54,6 +57,11 @@ class CsvPieces:
         self._reader.begin(text)
         while self._reader.read(len(text), len(text), final):
             yield self._columns
-        assert not self._reader.fault, self._reader.fault
+        if self._reader.fault:
+            row = bytes(text[self._reader.next : self._reader.next + SHOWN_BYTES]).partition(b"\n")[0]
+            raise BadRecordError(
+                f"a row does not fit the types of its columns ({', '.join(self._columns.types)}): {row!r}: convert its "
+                "values, or state other types"
+            )
         self._left = bytes(memoryview(text)[self._reader.next :])
         self._reader.end()

@@ -108,8 +108,6 @@ class CsvRows:
         """Tells the user what a kernel has found in a text since the last call."""
         assert isinstance(reader, CsvReader)
         for name, count, at, size, column in reader.take_findings():
-            if self._form.is_left:  # an earlier stage wrote these rows, not the user
-                continue
             place = f"column {self._wanted[column].name} of {shown(path)}" if column >= 0 else shown(path)
             report(_FINDINGS[name], count, f"{_quoted(text[at : at + size])} in {place}")
 

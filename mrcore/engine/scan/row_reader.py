@@ -9,7 +9,7 @@ file that finds the number of the row for the error.
 from __future__ import annotations
 
 import os
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
@@ -21,7 +21,7 @@ from mrcore.engine.spec import RowRange, RowSource, Span
 from mrcore.errors import BudgetError, InputError, shown
 from mrcore.formats.csv_header import row_end
 from mrcore.formats.registry import ARROW_MEMORY
-from mrcore.formats.row_form import Column, Columnar, Csv, JsonLines, Pairs
+from mrcore.formats.row_form import Column, Columnar, ColumnFiles, Csv, JsonLines, Pairs
 from mrcore.kernels.csv import CsvReader
 from mrcore.kernels.hash import drawn
 from mrcore.storage.files import reading
@@ -31,12 +31,16 @@ from mrcore.storage.remote_files import read_at, read_into
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from typing import TypeAlias
 
     from mrcore.engine.row_spec import Sampling
+    from mrcore.engine.scan.column_rows import ColumnReader
     from mrcore.engine.scan.folder_reader import FolderReader
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.formats.row_form import RowForm
     from mrcore.kernels.columns import Columns, TextReader
+
+    Reader: TypeAlias = "RowReader | ParquetReader | FolderReader | ColumnReader"
 
 MEMORY = 1 << 30  # of a reader in the program itself
 ROW_SHARE = 8  # a row may take an eighth of the memory
@@ -65,7 +69,7 @@ class RowReader:
         self, source: RowSource, memory: int, progress: Callable[[int], None] = lambda count: None,
         log: SkipLog | None = None,
     ) -> None:  # fmt: skip
-        assert not isinstance(source.form, Columnar | Pairs)
+        assert not isinstance(source.form, Columnar | Pairs | ColumnFiles)
         self._source, self._form = source, source.form
         self._memory, self._progress = memory, progress
         self._log = log if source.skips else None
@@ -322,14 +326,17 @@ class RowReader:
 
 def reader_of(
     source: RowSource, memory: int, progress: Callable[[int], None] = lambda count: None, log: SkipLog | None = None
-) -> RowReader | ParquetReader | FolderReader:
+) -> Reader:
     """Returns a reader for the form of a source's files; see :class:`RowReader`."""
+    if isinstance(source.form, ColumnFiles):
+        from mrcore.engine.scan.column_rows import ColumnReader
+
+        return ColumnReader(source, progress)
     if any(column.in_path for column in source.columns):
         from mrcore.engine.scan.folder_reader import FolderReader, without_folders
 
         reader = reader_of(without_folders(source), memory, progress, log)
-        assert not isinstance(reader, FolderReader)
-        return FolderReader(source, reader)
+        return FolderReader(source, cast("RowReader | ParquetReader", reader))
     if isinstance(source.form, Columnar):
         from mrcore.engine.scan.parquet_rows import ParquetReader
 

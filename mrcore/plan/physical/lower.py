@@ -15,7 +15,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Grouping, columns_after, columns_used, prune
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import Column, Csv
+from mrcore.formats.row_form import Column, ColumnFiles
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
 from mrcore.plan.physical.grouped_stages import group_where_made
@@ -330,11 +330,10 @@ class _Lowering:
         self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
         cell: Any = None,
     ) -> OpenStage:  # fmt: skip
-        """Completes a stage that produces CSV lines, and returns a new one that reads them as rows."""
+        """Completes a stage that leaves rows in column files, and returns a new one that reads them."""
         columns = tuple([Column(column.name, column.type) for column in columns])  # drop file-specific details
         self._close(stage, Lines("rows", columns=columns), ordered=ordered, kept=kept, cell=cell)
-        names = tuple([column.name for column in columns])
-        return OpenStage((Source(LeftRows(len(self.stages) - 1, Csv(names=names, is_left=True), columns)),))
+        return OpenStage((Source(LeftRows(len(self.stages) - 1, ColumnFiles(), columns)),))
 
     def _rows_of(self, node: nodes.GroupBy, stage: OpenStage) -> OpenStage:
         """Returns a stage that scans the input of an aggregation, with the steps that can run natively."""

@@ -42,6 +42,20 @@ def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: 
     return _inner_parts(read_bytes, ROWS_PART_BYTES if is_native else PART_BYTES) if known else STREAM_RANGES
 
 
+def decides_parts(graph: StageGraph, index: int) -> bool:
+    """Whether the size of a stage's output may decide the number of a result's part files.
+
+    That number follows from the size of rows as CSV, however they are stored.
+    """
+    if graph.stages[index].cell is not None:
+        return True
+    return any(
+        graph.stages[reader].cell is not None or (graph.files_of(reader) and parts_of(graph.files_of(reader)) is None)
+        for reader in graph.readers[index]
+        if graph.stages[reader].exchange is not None and not graph.stages[reader].is_native
+    )
+
+
 def _merges_rows(stage: Stage) -> bool:
     from mrcore.plan.physical.native_rows import merging_of
 

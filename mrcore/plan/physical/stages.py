@@ -27,7 +27,7 @@ from mrcore.engine.row_spec import Clock, Grouping, RowStep, Sampling
 from mrcore.engine.spec import GroupRows, KeyExtraction
 from mrcore.formats.line_order import LineOrder
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import Column, Csv, RowForm, TableForm
+from mrcore.formats.row_form import Column, ColumnFiles, RowForm, TableForm
 from mrcore.formats.text_options import TextOptions
 from mrcore.plan.nodes import LINES, Hooks
 
@@ -81,21 +81,23 @@ class Objects(msgspec.Struct, frozen=True):
 
 
 class StoredPart(msgspec.Struct, frozen=True):
-    """A file of a cached dataset: text, or a run file with ``partitions`` partitions.
+    """A file of a cached dataset: text, a column file, or a run file with ``partitions`` partitions.
 
-    ``payload`` is the size of its elements, as in :class:`mrcore.engine.spec.TaskResult`.
+    The other fields are those of :class:`mrcore.runtime.stages.left_parts.LeftPart`.
     """
 
     path: bytes
     size: int
     payload: int
     partitions: int
+    raw_bytes: int = 0
+    rows: int = 0
 
 
 class Stored(msgspec.Struct, frozen=True):
     """The elements of a cached dataset as an earlier job of the program left them, part after part.
 
-    Rows of known columns are lines of CSV. A stage without tasks hands them on, so that others read :class:`LeftRows`.
+    Rows of known columns are in column files. A stage without tasks hands them on to readers of :class:`LeftRows`.
     """
 
     parts: tuple[StoredPart, ...]
@@ -112,10 +114,10 @@ class Output(msgspec.Struct, frozen=True):
 
 
 class LeftRows(msgspec.Struct, frozen=True):
-    """The rows that an earlier stage left as lines of CSV, part after part; some of their columns."""
+    """The rows that an earlier stage left in column files, part after part; some of their columns."""
 
     stage: int
-    form: Csv
+    form: ColumnFiles
     columns: tuple[Column, ...]
     steps: tuple[RowStep, ...] = ()
 
@@ -233,7 +235,7 @@ class Elements(msgspec.Struct, frozen=True):
 
 class Lines(msgspec.Struct, frozen=True):
     """Lines: with ``tsv`` key TAB value, with ``text`` each element as it is, with ``csv`` rows, with ``jsonl`` JSON.
-    With ``parquet`` and ``arrow``, rows in files of their own; with ``rows``, lines of CSV for :class:`LeftRows`.
+    With ``parquet`` and ``arrow``, rows in files of their own; with ``rows``, column files for :class:`LeftRows`.
     With ``records``, a native stage writes its counts or the states of its groups as it has merged them.
 
     Attributes:
@@ -371,6 +373,12 @@ class Stage(msgspec.Struct, frozen=True):
         """How the stage writes text; None: it writes none."""
         emit = self.emit.then if isinstance(self.emit, Top) else self.emit
         return emit if isinstance(emit, Lines) else None
+
+    @property
+    def left_columns(self) -> tuple[Column, ...] | None:
+        """The columns of the column files that it leaves; None: it leaves none."""
+        emit = self.emit
+        return emit.columns if isinstance(emit, Lines) and emit.format == "rows" and emit.grouped is None else None
 
     @property
     def table(self) -> TableForm | None:

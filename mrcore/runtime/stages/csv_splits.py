@@ -18,7 +18,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from mrcore.engine.scan.row_boundaries import is_cut
-from mrcore.engine.spec import NO_DOCUMENT, FindRows, NumberOnly, RowSource, TaskSpec, TextSource
+from mrcore.engine.spec import FindRows, NumberOnly, RowSource, TaskSpec, TextSource
 from mrcore.executors.base import Step
 
 TYPE_CHECKING = False
@@ -55,8 +55,7 @@ class SplitAligner:
                     self._files.setdefault((rows.form, span.path), _Boundaries(rows.form)).add(span)
         files = self._files.values()
         spans = [span for file in files for span in file.unverified()]
-        is_left = any(span.document == NO_DOCUMENT for span in spans)  # by an earlier stage, perhaps on a worker
-        is_small = not is_left and sum(span.stop - span.start for span in spans) <= DRIVER_BYTES
+        is_small = sum(span.stop - span.start for span in spans) <= DRIVER_BYTES
         if not is_small:
             self._scan([(file, (span,)) for file in files for span in file.unverified()], guesses=True)
             self._scan([(file, (span,)) for file in files for span in file.verify()])

@@ -19,11 +19,11 @@ from mrcore.engine.spec import (
     TaskSpec,
 )
 from mrcore.executors.base import Merge, Step
-from mrcore.plan.physical.partitions import shuffle_of
+from mrcore.plan.physical.partitions import decides_parts, shuffle_of
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
 from mrcore.runtime.stages.csv_splits import confirmed, count_verified
-from mrcore.runtime.stages.left_parts import side_sources, span_of
+from mrcore.runtime.stages.left_parts import left_part, side_sources, span_of
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 
 TYPE_CHECKING = False
@@ -67,6 +67,8 @@ class GroupStages:
             steps.leave_runs(index, parts)
         elif delivery is not None:
             delivery.end_native(parts)
+        elif self._graph.stages[index].left_columns is not None:
+            steps.left.put(index, [left_part(part) for part in parts])
         else:
             steps.leave_text(index, parts)
         return len(parts)
@@ -110,9 +112,9 @@ class GroupStages:
             return self._steps.sizing.splits[index, 0].tasks
         from mrcore.runtime.stages.left_splits import split_left
 
-        files = [span_of(part) for part in self._steps.left.read_by(index, read.stage)]
-        spans = split_left(files, self._graph, index, self._graph.stages[index].sources[0], self._steps.sizing.slots)
-        return [(span,) for span in spans]
+        parts, source = self._steps.left.read_by(index, read.stage), self._graph.stages[index].sources[0]
+        files, raw_bytes = [span_of(part) for part in parts], sum(part.raw_bytes for part in parts)
+        return [(span,) for span in split_left(files, self._graph, index, source, self._steps.sizing.slots, raw_bytes)]
 
     def _partitions(self, index: int) -> tuple[int, tuple[bytes, ...] | None]:
         """Returns the number of partitions, and the keys at which they begin if they are ranges, else None."""
@@ -157,7 +159,9 @@ class GroupStages:
         stage, target = self._graph.stages[index], PartWrite("typed lines")
         grouping = stage.grouping
         assert grouping is not None
-        if isinstance(stage.emit, Lines):  # a result in one piece gets its head from the delivery
+        if stage.left_columns is not None:
+            target = PartWrite(columns=stage.left_columns, measures_text=decides_parts(self._graph, index))
+        elif isinstance(stage.emit, Lines):  # a result in one piece gets its head from the delivery
             head = b"" if stage.ordered else stage.emit.head
             is_result = not stage.ordered and index in self._graph.ends
             target = PartWrite(stage.emit.format, is_result, head=head, table=stage.table, text=stage.part_options)

@@ -51,7 +51,8 @@ def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:
         merged = merged_types(types)
         if not any(differ(one, merged) for one in types):
             types = (merged,) * len(types)
-    return CopyText(is_last=True, records=sum(piece.records_out for piece in pieces), types=types)
+    records, payload = sum(piece.records_out for piece in pieces), sum(piece.payload for piece in pieces)
+    return CopyText(is_last=True, records=records, types=types, payload=payload)
 
 
 def _is_compressed_in_ranges(

@@ -12,22 +12,24 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.spec import KeySample
+    from mrcore.engine.spec import KeySample, TaskResult
     from mrcore.executors.base import Executor
     from mrcore.plan.physical.stages import LeftRows, StageGraph
     from mrcore.storage.budget import DiskBudget
 
 
 class LeftPart(NamedTuple):
-    """What a stage left in a file: text, or a run file.
+    """What a stage left in a file: text, a column file, or a run file.
 
     Attributes:
         payload: bytes of its elements; their sum over the parts of a stage is the same for any splits.
         partitions: how many a run file has.
         key_type: type of the keys in it, as in :mod:`mrcore.kernels.codec`, if they are shuffled pairs.
-        pairs, raw_bytes: how many of these it has, and their bytes before they were compressed.
+        pairs: how many of these it has.
+        raw_bytes: of the pairs before they were compressed, or as :class:`mrcore.storage.column_file.ColumnWriter` has.
         is_cached: the file is that of a cached dataset, and not in the job's folder.
         samples: of the keys in a run file, if it has indexes.
+        rows: of a column file.
     """
 
     path: bytes
@@ -39,6 +41,14 @@ class LeftPart(NamedTuple):
     raw_bytes: int = 0
     is_cached: bool = False
     samples: tuple[KeySample, ...] | None = None
+    rows: int = 0
+
+
+def left_part(result: TaskResult) -> LeftPart:
+    """Returns the column file or the elements that a task left."""
+    return LeftPart(
+        result.output, result.bytes_out, result.payload, raw_bytes=result.raw_bytes, rows=result.records_out
+    )
 
 
 class LeftParts:
@@ -113,16 +123,18 @@ class LeftParts:
 def side_sources(left: LeftParts, reader: int, sides: Sequence[LeftRows]) -> tuple[RowSource, ...]:
     """Returns where the rows of earlier stages are that each process of a stage holds."""
     return tuple([
-        RowSource(
-            tuple([span_of(part) for part in left.read_by(reader, side.stage) if part.size]), side.form, side.columns,
-            certain=True,
-        )
+        RowSource(spans_of(left.read_by(reader, side.stage)), side.form, side.columns)
         for side in sides
     ])  # fmt: skip
 
 
+def spans_of(parts: Sequence[LeftPart]) -> tuple[Span, ...]:
+    """Returns those of some column files that have rows."""
+    return tuple([span_of(part) for part in parts if part.rows])
+
+
 def span_of(part: LeftPart) -> Span:
-    """Returns the text that a stage left, or that a cache has."""
+    """Returns the file that a stage left, or that a cache has."""
     name = part.path if part.is_cached else os.path.basename(part.path)
     return Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True)
 

@@ -17,15 +17,19 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Source, StageGraph
 
 
-def split_left(files: Sequence[Span], graph: StageGraph, index: int, source: Source, slots: int) -> list[Span]:
+def split_left(
+    files: Sequence[Span], graph: StageGraph, index: int, source: Source, slots: int, raw_bytes: int = 0
+) -> list[Span]:
     """Returns a span for each map task of a source, in order.
 
     Args:
-        files: whole files of lines or of CSV.
+        files: whole files of lines, or column files.
         index: of the stage that reads them.
+        raw_bytes: of the values in column files, which is a better measure of the work than their size.
     """
     total = sum(file.size for file in files)
-    count = min(slots, equal_count(total, slots, is_native=is_read_natively(graph.stages[index], source)))
+    is_native = is_read_natively(graph.stages[index], source)
+    count = min(slots, equal_count(raw_bytes or total, slots, is_native=is_native))
     steps = source.read.steps if isinstance(source.read, LeftRows) else ()
     is_in_order = source.is_in_order or any(isinstance(step, Clock) for step in steps)
     if count == 1 or is_in_order or has_visible_splits(graph, index):

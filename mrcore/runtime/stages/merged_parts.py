@@ -19,7 +19,6 @@ from mrcore.executors.base import Step
 from mrcore.kernels.output import elements_of, first_elements, lines_of
 from mrcore.runtime.stages.left_parts import LeftPart
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
-from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.engine.spec import TaskResult
+    from mrcore.formats.row_form import Column
     from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.storage.budget import DiskBudget
     from mrcore.storage.workdir import WorkDir
@@ -66,13 +66,16 @@ def merge_in_tasks(steps: StageSteps, index: int, parts: Sequence[TaskResult]) -
     if any(differ(part.types, types) for part in parts):
         return None
     names = tuple([os.path.basename(part.output) for part in parts])
+    target = PartWrite(columns=steps.graph.stages[index].left_columns)
     specs = [
-        TaskSpec(task, RunSource(names=names, keys=keys), (MergeLines(),), PartWrite(), steps.grant.memory, sync=False)
+        TaskSpec(task, RunSource(names=names, keys=keys), (MergeLines(),), target, steps.grant.memory, sync=False)
         for task, keys in enumerate(ranges)
     ]
     steps.executor.grow(min(steps.sizing.workers, len(specs)))
     pieces, _ = steps.run(index, Step("merge", specs))
     steps.executor.remove([part.output for part in parts])
+    if target.columns is not None:
+        return pieces
     records = sum(part.records_out for part in parts)  # only the sum is known, and needed
     return [
         replace(piece, records_out=0 if piece.task else records, types=types, payload=piece.bytes_out)
@@ -120,12 +123,15 @@ class PartMerger:
             blocks = ((block, merge.records_out, payload) for block in merge)
             return self._write(path, slices, blocks if limit is None else _first(merge, limit))
 
-    def merged_lines(self, parts: Sequence[TaskResult], path: bytes) -> LeftPart:
-        """Writes the keyed lines of all parts into one file of text."""
-        with self.merging(parts) as merging, PartWriter(path, sync=False, disk=self._disk) as file:
+    def merged_rows(self, parts: Sequence[TaskResult], path: bytes, columns: tuple[Column, ...]) -> LeftPart:
+        """Writes the keyed lines of CSV of all parts into one column file."""
+        from mrcore.engine.rows.column_part import ColumnPart
+
+        with self.merging(parts) as merging, ColumnPart(path, columns, sync=False, disk=self._disk) as file:
             for chunk in merging.final("records", None):
                 file.write(lines_of(chunk))
-        return LeftPart(path, file.size, file.size)
+            file.finish()
+        return LeftPart(path, file.size, file.text_bytes, raw_bytes=file.raw_bytes, rows=file.rows)
 
     def first(self, part: TaskResult, path: bytes, limit: int) -> LeftPart:
         """Copies the first elements of a part, which need not have keys."""

@@ -7,7 +7,7 @@ from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.map_joins import table_bytes
 from mrcore.plan.physical.stages import Earlier, Runs, Stored
 from mrcore.runtime.stages.first_parts import first_parts
-from mrcore.runtime.stages.left_parts import LeftPart, remove_file
+from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file
 from mrcore.runtime.stages.merged_parts import PartMerger, merge_in_tasks, sampled_for_merge
 from mrcore.runtime.stages.python_tasks import PythonTasks
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
@@ -39,7 +39,10 @@ class PythonStages:
         steps, stage = self._steps, self._graph.stages[index]
         read = stage.sources[0].read
         if isinstance(read, Stored) and read.columns:  # the only source of the stage
-            steps.left.put(index, [LeftPart(one.path, one.size, one.payload, is_cached=True) for one in read.parts])
+            steps.left.put(index, [
+                LeftPart(one.path, one.size, one.payload, raw_bytes=one.raw_bytes, is_cached=True, rows=one.rows)
+                for one in read.parts
+            ])  # fmt: skip
             return 0
         reads_input = any(not isinstance(source.read, Earlier) for source in stage.sources)
         if self._is_map_join(index):
@@ -104,7 +107,7 @@ class PythonStages:
         if stage.lines is not None and stage.lines.grouped is not None:
             self._steps.leave_runs(index, parts)
         else:
-            self._steps.left.put(index, [LeftPart(part.output, part.bytes_out, part.payload) for part in parts])
+            self._steps.left.put(index, [left_part(part) for part in parts])
         return len(parts)
 
     def _run_maps(self, index: int, stage: Stage, *, reads_input: bool) -> list[TaskResult]:
@@ -159,12 +162,12 @@ class PythonStages:
             return
         if by_key:
             fetch([part.output for part in parts])
-        if by_key and self._graph.stages[index].lines is not None:  # rows, which native code reads as text
-            left.put(index, [merger.merged_lines(parts, path)])
+        if by_key and (columns := self._graph.stages[index].left_columns) is not None:
+            left.put(index, [merger.merged_rows(parts, path, columns)])
             left.drop(index, [part.output for part in parts])
             return
         merged = merger.merged(parts, path, limit) if by_key else None
-        read = [LeftPart(part.output, part.bytes_out, part.payload) for part in parts]
+        read = [left_part(part) for part in parts]
         left.put(index, read if limit is None or merged is None else [merged], merged)
         if merged is not None and (limit is not None or left.readers_in_order(index) == self._graph.readers[index]):
             left.drop(index, [part.path for part in read])  # nobody reads them

@@ -147,7 +147,7 @@ class PythonTasks:
         held = RowSource(spans, join.form, join.held, certain=True)
         steps: tuple[RowStep, ...] = ()
         operators: tuple[Operator, ...] = (CallFunctions(self._codes[index, MAP_JOIN]),)
-        target: Target = PartWrite("lines")
+        target: Target = PartWrite(columns=stage.left_columns)
         if stage.lines is not None and stage.lines.grouped is not None:
             (reader,) = self._graph.readers[index]
             steps, operators = join.steps, (GroupRows(stage.lines.grouped.grouping),)
@@ -197,7 +197,7 @@ class PythonTasks:
         form = "lines" if isinstance(stage.emit, Lines) else "elements"
         target: Target = PartWrite(
             form, self._writes_files(index), limit=limit, head=self._head(index), table=stage.table,
-            text=stage.part_options,
+            text=stage.part_options, columns=stage.left_columns,
         )  # fmt: skip
         if stage.exchange is not None:
             target = ShuffleWrite(partitions, known=self._known(index))
@@ -223,7 +223,7 @@ class PythonTasks:
         operators: tuple[Operator, ...] = (CallFunctions(self._codes[index, 0]),)
         target: Target = PartWrite(
             form, files, limit=stage.limit, head=self._head(index), table=stage.table, folders=_folders(stage),
-            text=stage.part_options,
+            text=stage.part_options, columns=stage.left_columns,
         )  # fmt: skip
         if stage.lines is not None and stage.lines.grouped is not None:
             (reader,) = self._graph.readers[index]
@@ -285,9 +285,10 @@ class PythonTasks:
                 yield ElementSource((elements,))
         elif isinstance(source.read, LeftRows):
             columns, _ = columns_read(source)
-            files = [span_of(part) for part in self._left.read_by(index, source.read.stage) if part.size]
+            parts = [part for part in self._left.read_by(index, source.read.stage) if part.rows]
+            files, raw_bytes = [span_of(part) for part in parts], sum(part.raw_bytes for part in parts)
             sides = side_sources(self._left, index, source.sides)
-            for span in split_left(files, self._graph, index, source, self._sizing.slots):
+            for span in split_left(files, self._graph, index, source, self._sizing.slots, raw_bytes):
                 yield RowSource((span,), source.read.form, columns, sides=sides)
         elif isinstance(source.read, Output):
             left = [(os.path.basename(part.path), part) for part in self._left.read_by(index, source.read.stage)]

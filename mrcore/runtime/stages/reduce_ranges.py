@@ -142,7 +142,7 @@ def _input_bytes(steps: StageSteps, index: int) -> int | None:
                 return None
             total += steps.sizing.splits[index, number].text_bytes
         elif isinstance(read, Earlier):
-            total += sum(part.payload or part.size for part in steps.left.read_by(index, read.stage))
+            total += sum(part.raw_bytes or part.payload or part.size for part in steps.left.read_by(index, read.stage))
         elif isinstance(read, Stored):
             total += sum(part.payload or part.size for part in read.parts)
     return total
@@ -222,7 +222,7 @@ class _Ranges:
             assert isinstance(spec.source, RunSource)
             source = RunSource(keys=keys) if keys == NO_KEYS else replace(spec.source, keys=keys)
             if are_pieces and isinstance(spec.target, PartWrite):
-                spec = replace(spec, target=PartWrite(spec.target.form), sync=False)
+                spec = replace(spec, target=spec.target.piece, sync=False)
             made.append(replace(spec, task=task, source=source))
         return made
 

@@ -184,7 +184,7 @@ class StageSteps:
 
         Args:
             parts: the pieces of each part, in order. The stage's last step, an interim one, has written them with the
-                target ``PartWrite(target.form)``.
+                target ``target.piece``.
             target: that of a task that writes a whole part.
             take: as for :meth:`run`.
 

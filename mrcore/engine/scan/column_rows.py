@@ -1,0 +1,63 @@
+"""Reads the rows that earlier stages left in column files (:mod:`mrcore.storage.column_file`)."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.formats.row_form import ColumnFiles
+from mrcore.kernels.columns import Columns
+from mrcore.storage.column_file import read_batches
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from mrcore.engine.spec import RowRange, RowSource, Span
+
+PROGRESS_BATCHES = 64
+
+
+class ColumnReader:
+    """Reads the spans of a source; see :class:`mrcore.engine.scan.row_reader.RowReader`.
+
+    A span owns the batches that begin in it. The place of a row is its number in the file.
+    """
+
+    def __init__(self, source: RowSource, progress: Callable[[int], None] = lambda count: None) -> None:
+        assert isinstance(source.form, ColumnFiles)
+        self._partition, self._progress = source.form.partition, progress
+        self._names = tuple([column.name for column in source.columns])
+        self.columns = Columns([column.type for column in source.columns])
+        self.skipped = self.rows = self.pruned = self.begin = 0
+        self.ranges: list[RowRange] = []
+        self.batch = None
+
+    def batches(self, span: Span) -> Iterator[Columns]:
+        """Yields :attr:`columns` for each batch of a span's rows.
+
+        Raises:
+            CorruptionError: the file is damaged.
+        """
+        columns, consumed = self.columns, 0
+        found = read_batches(span.place, self._names, columns, span.start, span.stop, self._partition)
+        for number, (self.begin, size) in enumerate(found, 1):
+            self.rows += columns.rows
+            self._count = columns.rows
+            yield columns
+            consumed += size
+            if not number % PROGRESS_BATCHES:
+                self._progress(consumed)
+                consumed = 0
+        self._progress(consumed)
+
+    def places(self) -> list[int]:
+        """Returns the number of each row of the last batch in its file."""
+        return list(range(self.begin, self.begin + self._count))
+
+    def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
+        """Returns the rows of the last batch, and their places."""
+        return self.columns.dicts(self._names), self.places()
+
+    def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
+        """Yields nothing, because only the job's input is sampled."""
+        yield from ()
