@@ -4,6 +4,8 @@ from typing_extensions import Buffer
 
 from mrcore.kernels.columns import Columns
 
+class Pending: ...
+
 class BatchEncoder:
     @property
     def rows(self) -> int: ...
