@@ -65,6 +65,8 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     cut: str = ""  # the error of a compressed file that ends too early, behind the span; rows before may be taken
     is_growing: bool = False  # the packed text may end in the middle of a line, which is left out
     continues: bool = False  # event time goes on from the span before it, which is of the same rotated log
+    balanced_bytes: int = 0  # of Parquet: the size of equal splits; see mrcore.engine.scan.parquet_splits
+    reader_bytes: int = 0  # of Parquet: about what the native scan holds; 0: pyarrow may read it
 
     @property
     def place(self) -> bytes:

@@ -1144,3 +1144,20 @@ cdef extern from "mr_chunk.h" nogil:
     size_t mr_chunk_encode(mr_chunk *chunk, size_t rows, uint64_t seed, uint8_t *out)
     mr_status mr_chunk_decode(const uint8_t *data, size_t size, size_t rows, uint64_t seed, mr_column *column,
                               uint8_t *text)
+
+cdef extern from "mr_thrift.h" nogil:
+    enum:
+        MR_THRIFT_STRUCT
+    ctypedef struct mr_thrift:
+        const uint8_t *at
+        const uint8_t *end
+        mr_status status
+    ctypedef struct mr_thrift_field:
+        int id, type
+    bint mr_thrift_next(mr_thrift *stream, mr_thrift_field *field)
+    bint mr_thrift_struct(mr_thrift *stream, int type)
+    int64_t mr_thrift_int(mr_thrift *stream, int type)
+    bint mr_thrift_bool(mr_thrift *stream, int type)
+    mr_string mr_thrift_binary(mr_thrift *stream, int type)
+    size_t mr_thrift_list(mr_thrift *stream, int type, int *item_type)
+    void mr_thrift_skip(mr_thrift *stream, int type)
