@@ -175,6 +175,7 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
         sides: the rows that each :class:`mrcore.engine.row_spec.Lookup` among the steps joins them with.
         where: only rows for which these are true are needed, so the reader may leave out others.
         sample: which rows are wanted; None: all.
+        as_batches: a function gets the rows as record batches, so whole rows of Parquet are read by pyarrow.
     """
 
     spans: tuple[Span, ...]
@@ -189,6 +190,7 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
     sides: tuple[RowSource, ...] = ()
     where: tuple[Expression, ...] = ()
     sample: Sampling | None = None
+    as_batches: bool = False
 
 
 # ---- what it computes -------------------------------------------------------------------------

@@ -268,7 +268,7 @@ class PythonTasks:
                     columns, whole = columns_read(source)
                     doing = doing_of(self._graph.stages[index], source)
                     feeding = None if doing else feeding_of(source)
-                    if isinstance(read.form, Columnar) and batches_of(source) is None:  # pyarrow makes functions' rows
+                    if isinstance(read.form, Columnar) and batches_of(source) is None:
                         whole = not (doing or feeding)
                     elif isinstance(read.form, JsonLines) and read.form.is_closed:
                         whole = False
@@ -276,7 +276,7 @@ class PythonTasks:
                     where, sides = conditions_on(source), side_sources(self._left, index, source.sides)
                     rows = RowSource(
                         (), read.form, columns, skips=self._skips, whole=whole, steps=read.steps, sides=sides,
-                        where=where, sample=read.sample,
+                        where=where, sample=read.sample, as_batches=batches_of(source) is not None,
                     )  # fmt: skip
                     self._files[index, number] = [msgspec.structs.replace(rows, spans=spans) for spans in tasks]
             yield from self._files[index, number]
