@@ -16,7 +16,8 @@ from __future__ import annotations
 import enum
 import functools
 import re
-from typing import NamedTuple
+
+from mrcore.tuples import NamedTuple
 
 STEP_NAME_MAX = 90
 """Characters in the name of a step. A file name has 128, and three numbers with their dots may take 33 of them."""

@@ -8,7 +8,8 @@ limit that they cannot read counts as no limit.
 from __future__ import annotations
 
 import os
-from typing import NamedTuple
+
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ bytes.
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ each metavar.
 from __future__ import annotations
 
 import argparse
-from typing import NamedTuple
 
 from mrcore.cli.parser import below
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

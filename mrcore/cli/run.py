@@ -7,13 +7,13 @@ import atexit
 import contextlib
 import os
 import sys
-from typing import NamedTuple
 
 from mrcore.cli.input_options import input_paths
 from mrcore.cli.options import add_common, add_verb, check_streams, options_of, settle_output
 from mrcore.cli.output import check_open
 from mrcore.cli.parser import Commands
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore import config
 from mrcore.dataflow.arguments import path_of
 from mrcore.errors import UsageError
 from mrcore.plan.options import ClusterPlace, EnginePlace, Options, RetryPolicy, TaskResources
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from inspect import isasyncgenfunction, iscoroutinefunction, isgeneratorfunction
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.dataflow.arguments import Path, function_of, path_of
 from mrcore.dataflow.sink import Sink, in_memory
@@ -12,6 +12,7 @@ from mrcore.engine.row_spec import BOUNDS
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.nodes import Node, Write
 from mrcore.plan.properties import columns_of, element_type
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

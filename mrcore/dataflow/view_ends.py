@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import os
-from typing import NamedTuple
 
 from mrcore.dataflow.arguments import Path, path_of
 from mrcore.errors import UsageError, shown
+from mrcore.tuples import NamedTuple
 from mrcore.views.reader import ServedView
 
 TYPE_CHECKING = False

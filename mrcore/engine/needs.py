@@ -11,8 +11,6 @@ wrote, such as programs; and files that an earlier job left, which have a path i
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 import msgspec
 
 from mrcore.engine.spec import (
@@ -25,6 +23,7 @@ from mrcore.engine.spec import (
     ShuffleWrite,
     TextSource,
 )
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ early then has little to load.
 from __future__ import annotations
 
 import marshal
-from typing import NamedTuple
 
+from mrcore.tuples import NamedTuple
 from mrcore.wire.frames import encode_frame
 
 FREE = encode_frame(b"")

@@ -6,7 +6,6 @@ import os
 import sys
 import time
 from types import MappingProxyType
-from typing import NamedTuple
 
 import msgspec
 
@@ -33,6 +32,7 @@ from mrcore.storage.partfile import file_check
 from mrcore.storage.remote_files import set_reader
 from mrcore.storage.runfile import RunReader
 from mrcore.storage.work_files import remove_output
+from mrcore.tuples import NamedTuple
 from mrcore.wire.cluster_fields import PATH_BYTES_MAX, TEXT_MAX, TRACEBACK_MAX, InputFile, RecordPosition, clipped
 
 TYPE_CHECKING = False

@@ -7,10 +7,11 @@ process dies. The suite :mod:`mrcore.testing.executor_contract` tests what all e
 
 from __future__ import annotations
 
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 from mrcore import errors
 from mrcore.executors.job_events import Watcher
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

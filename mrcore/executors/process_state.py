@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import resource
 import signal
-from typing import NamedTuple
+
+from mrcore.tuples import NamedTuple
 
 _LIMITS = tuple(sorted(value for name, value in vars(resource).items() if name.startswith("RLIMIT_")))
 _TIMERS = (signal.ITIMER_REAL, signal.ITIMER_VIRTUAL, signal.ITIMER_PROF)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import codecs
 import os
 import re
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -21,6 +21,7 @@ from mrcore.formats.decompression import CR_LINES
 from mrcore.formats.row_form import BOM, Csv
 from mrcore.kernels.columns import Columns
 from mrcore.notes import note
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ import functools
 import io
 import re
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -18,6 +18,7 @@ from mrcore.formats.json_text import json_encoder, text_in_json
 from mrcore.formats.row_form import BOM
 from mrcore.kernels.csv import CsvReader
 from mrcore.storage.remote_files import read_at
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,10 +11,10 @@ import io
 import itertools
 import re
 from collections import Counter
-from typing import NamedTuple
 
 from mrcore.formats.csv_header import TITLE_LINES_MAX, Split, split_rows
 from mrcore.kernels.csv import is_missing
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

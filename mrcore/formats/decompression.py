@@ -13,7 +13,7 @@ import contextlib
 import io
 import os
 import re
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
 
 from mrcore.config import show_size
 from mrcore.errors import BadRecordError, BudgetError, InputError, MrcoreError, shown
@@ -32,6 +32,7 @@ from mrcore.storage import streams
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import GROWS, STDIN, open_input, read_unchanged, shown_name
 from mrcore.storage.remote_files import reader_from
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,11 +18,11 @@ from __future__ import annotations
 import os
 import re
 from bisect import bisect_right
-from typing import NamedTuple
 
 from mrcore.errors import InputError, shown
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

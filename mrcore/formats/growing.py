@@ -15,7 +15,6 @@ import contextlib
 import os
 import re
 import time
-from typing import NamedTuple
 
 from mrcore.errors import InputError, shown
 from mrcore.formats.compressed import HEAD_BYTES, packing_of
@@ -26,6 +25,7 @@ from mrcore.storage.files import reading
 from mrcore.storage.mapped import GROWS, FileState, open_input, prefix_checksum
 from mrcore.storage.remote_files import count_byte, find_remote
 from mrcore.storage.writers import being_written
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,7 +18,6 @@ import contextlib
 import functools
 import os
 import stat
-from typing import NamedTuple
 
 from mrcore.errors import InputError, MrcoreError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE, compression_of, has_packed_name, packing_of
@@ -32,6 +31,7 @@ from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, 
 from mrcore.storage.remote_files import check_remote, check_whole, find_remote, host_and_place, look_there, read_at
 from mrcore.storage.replaced import REPLACED, where_it_is
 from mrcore.storage.small_files import NEW
+from mrcore.tuples import NamedTuple
 from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False

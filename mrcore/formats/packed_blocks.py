@@ -11,11 +11,11 @@ from __future__ import annotations
 import contextlib
 import os
 import struct
-from typing import NamedTuple
 
 from mrcore.errors import InputError
 from mrcore.formats.compressed import HEAD_BYTES, kind_of, unicode_of
 from mrcore.formats.decompression import Decompressor, open_packed, reader_of
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from __future__ import annotations
 import ipaddress
 import re
 import socket
-from typing import NamedTuple
 
 from mrcore.errors import UsageError
+from mrcore.tuples import NamedTuple
 
 COORDINATOR_PORT = 7461
 DATA_PORT = 7462

@@ -16,11 +16,11 @@ import os
 import re
 import ssl
 import subprocess
-from typing import NamedTuple
 
 from mrcore.errors import InputError, MrcoreError, shown
 from mrcore.net.tls import listener_context
 from mrcore.storage.secret_files import read_public, read_secret, write_secret
+from mrcore.tuples import NamedTuple
 
 NAME = b"tls.pem"
 """The name of the kept file. It has the key and then the certificate."""

@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 import select
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.net.tcp import End, TcpConnection
+from mrcore.tuples import NamedTuple
 from mrcore.wire.greetings import UNBOUND
 from mrcore.wire.handshake import interrupted
 

@@ -26,7 +26,6 @@ import functools
 import os
 import select
 import time
-from typing import NamedTuple
 
 from mrcore.errors import MrcoreError, UsageError, reason
 from mrcore.net.addresses import DATA_PORT, Address, Endpoint, listen_at, resolve
@@ -34,6 +33,7 @@ from mrcore.net.greeting import Greeting
 from mrcore.net.tcp import LEASE_S, TcpConnection, set_options
 from mrcore.net.tls import TlsFilter
 from mrcore.resources import descriptors
+from mrcore.tuples import NamedTuple
 from mrcore.wire.greetings import NONCE_BYTES, Role
 from mrcore.wire.handshake import TIMEOUT_NS, Handshake
 

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from mrcore import config, resources
 from mrcore.errors import BudgetError, UsageError
 from mrcore.skip_limit import SKIPS_MAX, SkipLimit, parse_skip_bad
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

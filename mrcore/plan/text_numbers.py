@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 import re
 import shlex
-from typing import NamedTuple
 
 import msgspec
 
@@ -26,6 +25,7 @@ from mrcore.plan.nodes import Select, Table, walk
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.json_columns import plain_operands
 from mrcore.plan.text_times import as_time, first_text_of_json, fit_times
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,13 +7,13 @@ The output must come from the same job: the sealed file ``_identity``, beside ``
 from __future__ import annotations
 
 import os
-from typing import NamedTuple
 
 import msgspec
 
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.inputs import OUTPUT_IDENTITY
 from mrcore.notes import note
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

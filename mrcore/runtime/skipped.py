@@ -6,11 +6,12 @@
 from __future__ import annotations
 
 import os
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.engine.skipped_rows import first_rows, numbered
 from mrcore.formats.inputs import OUTPUT_SKIPPED
 from mrcore.storage.mapped import sample
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

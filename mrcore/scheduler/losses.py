@@ -12,8 +12,6 @@ while.
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from mrcore.ids import AttemptId, LossReason
 from mrcore.scheduler import failures
 from mrcore.scheduler import stage as stages_of
@@ -22,6 +20,7 @@ from mrcore.scheduler.lifecycle import reopen, want
 from mrcore.scheduler.records import OutputLost
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED
 from mrcore.scheduler.task import LOST, LOST_UNREAD
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ job.
 from __future__ import annotations
 
 import heapq
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.ids import AttemptId, CancelReason
 from mrcore.scheduler import attempt as attempts_of
@@ -41,6 +41,7 @@ from mrcore.scheduler.ledger import encode_ledger
 from mrcore.scheduler.records import AttemptCommitted, LifeBegan
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED
 from mrcore.scheduler.task import COMMIT, RELEASED, WAITING
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -20,11 +20,12 @@ import re
 import stat
 import threading
 from collections.abc import Mapping
-from typing import BinaryIO, NamedTuple
+from typing import BinaryIO
 
 from mrcore.errors import CorruptionError, InputError, UsageError, did_you_mean, shown
 from mrcore.storage.files import reading, writing
 from mrcore.storage.ownership import own_opener
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

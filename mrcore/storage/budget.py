@@ -20,7 +20,7 @@ import io
 import os
 import sys
 import threading
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 from mrcore.errors import BudgetError, DiskFullError, shown
 from mrcore.kernels.process import atomic_add, atomic_add_below, atomic_max
@@ -28,6 +28,7 @@ from mrcore.storage.files import reading, writing
 from mrcore.storage.locks import lock_file, unlock_file
 from mrcore.storage.mapping import map_shared
 from mrcore.storage.ownership import open_own_file
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,7 +12,6 @@ import re
 import stat
 from dataclasses import dataclass
 from functools import cached_property
-from typing import NamedTuple
 
 import msgspec
 
@@ -33,6 +32,7 @@ from mrcore.storage.history_files import (
     record_ids,
     served_folder,
 )
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -7,11 +7,11 @@ running, and until the last event if the job crashed. Cost: about 1 KB for each 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import NamedTuple
 
 from mrcore.storage import history_timeline
 from mrcore.storage.history_reader import RUNNING
 from mrcore.storage.history_timeline import Timeline, TimelineReader, count_in, text_in
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -33,13 +33,13 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from typing import NamedTuple
 
 from mrcore.errors import BudgetError, MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.storage.files import reading, write_error, writing
 from mrcore.storage.journal_file import LENGTH_SIZE, VERSION
 from mrcore.storage.journal_generation import NAME, NEW, Generation
 from mrcore.storage.journal_replay import Replay
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

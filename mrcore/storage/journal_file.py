@@ -30,11 +30,11 @@ the file's, and a snapshot had a number like a record.
 from __future__ import annotations
 
 import struct
-from typing import NamedTuple
 
 from xxhash import xxh3_64, xxh3_64_intdigest
 
 from mrcore.errors import CorruptionError, shown
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

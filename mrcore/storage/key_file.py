@@ -24,7 +24,6 @@ from __future__ import annotations
 
 import os
 import struct
-from typing import NamedTuple
 
 from xxhash import xxh3_64_intdigest
 
@@ -35,6 +34,7 @@ from mrcore.storage.files import read_error
 from mrcore.storage.mapping import map_read_only
 from mrcore.storage.ownership import open_plain_file
 from mrcore.storage.partfile import PartWriter, pieces_of_part
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,7 +10,9 @@ import json
 import os
 import re
 import stat
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
+
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -12,7 +12,6 @@ import contextlib
 import mmap
 import os
 import stat
-from typing import NamedTuple
 
 from xxhash import xxh3_64
 
@@ -22,6 +21,7 @@ from mrcore.storage.files import open_apart, read_error, reading
 from mrcore.storage.mapping import NoMappingError, map_read_only
 from mrcore.storage.remote_files import close_remote, find_remote, open_remote, read_at
 from mrcore.storage.replaced import replaced_path, where_it_is
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,13 +9,13 @@ from __future__ import annotations
 import contextlib
 import os
 import stat
-from typing import NamedTuple
 
 from mrcore.errors import MrcoreError
 from mrcore.storage.files import open_apart, writing
 from mrcore.storage.ownership import open_own_file
 from mrcore.storage.part_list import beside, read_list
 from mrcore.storage.partfile import copy_part
+from mrcore.tuples import NamedTuple
 
 _MARK_BYTES = 32
 

@@ -14,10 +14,10 @@ import contextlib
 import json
 import os
 import re
-from typing import NamedTuple
 
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, shown
 from mrcore.kernels.process import file_status
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -15,9 +15,10 @@ from __future__ import annotations
 
 import os
 import re
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import Protocol, TypeAlias
 
 from mrcore.errors import InputError, shown
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,9 +11,8 @@ A worker keeps it under the name of the whole file, an ``@`` and the number of t
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from mrcore.storage.run_footer import Segment, encode_footer
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,12 +11,12 @@ import contextlib
 import os
 import re
 import stat
-from typing import NamedTuple
 
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.ids import FileKind, kind_of_file, parse_step
 from mrcore.storage.ownership import open_own_folder, others_may_write, why_not_own
 from mrcore.storage.removal import is_leftover, remove_empty
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

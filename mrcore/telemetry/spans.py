@@ -10,12 +10,11 @@ knows the id of its attempt without being told, and a record gives the same span
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from xxhash import xxh3_64_hexdigest, xxh3_128_hexdigest
 
 from mrcore.storage.history_timeline import NUMBERS, RUNNING, TIME_MAX, UNKNOWN, Timeline, count_in, text_in
 from mrcore.telemetry.sampling import TaskSampler
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

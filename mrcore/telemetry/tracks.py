@@ -8,11 +8,11 @@ Marks come out as attempts end, and not in the order of time: to sort them would
 from __future__ import annotations
 
 import heapq
-from typing import NamedTuple
 
 from xxhash import xxh3_64_hexdigest
 
 from mrcore.storage.history_timeline import NUMBERS, TimelineReader, count_in, text_in
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ which partition was read first.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
-from typing import NamedTuple
 
+from mrcore.tuples import NamedTuple
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False

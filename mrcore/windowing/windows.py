@@ -8,9 +8,9 @@ A window has the events whose times are in [start, end). These objects say what 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NamedTuple
 
 from mrcore.errors import UsageError
+from mrcore.tuples import NamedTuple
 from mrcore.windowing.times import DAY, Timedelta, parse_duration, show_duration
 
 

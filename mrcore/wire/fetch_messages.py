@@ -33,11 +33,12 @@ import enum
 import hmac
 import struct
 from collections import deque
-from typing import Annotated, NamedTuple
+from typing import Annotated
 
 import msgspec
 
 from mrcore.errors import AuthenticationError, ProtocolError
+from mrcore.tuples import NamedTuple
 from mrcore.wire.cluster_fields import INT64_MAX, Bytes, Name
 from mrcore.wire.frames import FrameDecoder, encode_frame
 from mrcore.wire.greetings import UNBOUND

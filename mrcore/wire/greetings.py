@@ -10,9 +10,9 @@ from __future__ import annotations
 import enum
 import hmac
 import struct
-from typing import NamedTuple
 
 from mrcore.errors import ProtocolError, UsageError, shown
+from mrcore.tuples import NamedTuple
 
 MAGIC = b"mrcwire\x02"
 """The first bytes of each direction. The last of them is the version of the handshake's own layout."""

@@ -41,9 +41,10 @@ The state machine is total: any bytes in any state lead to a :class:`Step`, neve
 from __future__ import annotations
 
 import hmac
-from typing import NamedTuple, TypeGuard
+from typing import TypeGuard
 
 from mrcore.errors import AuthenticationError, ProtocolError, UsageError
+from mrcore.tuples import NamedTuple
 from mrcore.wire.frames import FrameDecoder, encode_frame
 from mrcore.wire.greetings import (
     HANDSHAKE_FRAME_MAX,

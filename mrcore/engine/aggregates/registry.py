@@ -7,13 +7,14 @@ and views, so existing entries must not change.
 
 from __future__ import annotations
 
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal
 
 from mrcore.engine.aggregates import Count, First, Last, Max, Mean, Min, Sum
 from mrcore.engine.aggregates.column_fallbacks import Extreme, Largest, Total
 from mrcore.engine.aggregates.list_aggregates import Collect, TopK
 from mrcore.engine.aggregates.moments import Corr, Std, Var
 from mrcore.engine.aggregates.value_aggregates import Distinct, Quantile
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -19,7 +19,7 @@ import math
 import operator
 import re
 from decimal import ROUND_FLOOR, Context, Decimal, localcontext
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 from xxhash import xxh3_64_hexdigest
@@ -31,6 +31,7 @@ from mrcore.errors import UsageError
 from mrcore.kernels.number import parse_float, parse_int
 from mrcore.kernels.unicode import change_case
 from mrcore.kernels.value import counted, read_value, value_of
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ import base64
 import contextlib
 import io
 import pickle
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.engine.python.python_output import literal
 from mrcore.errors import UserCodeError
@@ -18,6 +18,7 @@ from mrcore.formats.typed_text import LINES, NUMBERS, PICKLE_MARK, parse_line
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.output import Output, mixed_lines
 from mrcore.storage.files import reading
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

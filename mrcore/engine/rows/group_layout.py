@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from mrcore.engine.aggregates.value_aggregates import fraction_of
 from mrcore.engine.row_spec import NUMBER, WITHIN
 from mrcore.kernels.grouping import TOP_MAX
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import os
 import struct
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 from mrcore.engine.scan.csv_rows import count_rows
 from mrcore.engine.spec import RowSource, TextSource
@@ -24,6 +24,7 @@ from mrcore.errors import CorruptionError, shown
 from mrcore.formats.csv_header import Header, read_header
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.table import CountTable
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ import contextlib
 import itertools
 import os
 from bisect import bisect_left
-from typing import NamedTuple
 
 from mrcore.config import KIB, MIB
 from mrcore.engine.shuffle.sampling import KeyCollector
@@ -25,6 +24,7 @@ from mrcore.formats.inputs import LOOK_BYTES
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 from mrcore.storage.remote_files import read_at
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import operator
 import os
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.list_aggregates import Collect
@@ -29,6 +29,7 @@ from mrcore.kernels.pairs import PREFIX_BYTES, PairWriter
 from mrcore.kernels.radix import SortBuffer, bytes_min
 from mrcore.kernels.table import CountTable
 from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

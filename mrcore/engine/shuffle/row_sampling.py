@@ -6,7 +6,6 @@ As in :mod:`mrcore.engine.shuffle.sampling`, the splitters decide only how even 
 from __future__ import annotations
 
 import contextlib
-from typing import NamedTuple
 
 import msgspec
 
@@ -24,6 +23,7 @@ from mrcore.formats.inputs import Input
 from mrcore.formats.row_form import Columnar
 from mrcore.kernels.grouping import GroupTable, States
 from mrcore.storage.mapped import FileState
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

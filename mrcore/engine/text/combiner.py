@@ -11,7 +11,7 @@ the bypass therefore decide only how the counts are spread over runs, and reduce
 from __future__ import annotations
 
 import bisect
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 from xxhash import xxh3_64_intdigest
 
@@ -20,6 +20,7 @@ from mrcore.kernels.merge import encode_record
 from mrcore.kernels.radix import SortBuffer, bytes_min
 from mrcore.kernels.table import CountTable
 from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

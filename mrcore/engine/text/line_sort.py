@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from mrcore.kernels.bucket_sort import BucketSorter, lines_of
 from mrcore.kernels.distribute import Distributor
 from mrcore.kernels.line_key import LineKeys
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

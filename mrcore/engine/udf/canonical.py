@@ -23,9 +23,11 @@ from __future__ import annotations
 
 from itertools import chain
 from marshal import dumps
-from typing import Any, NamedTuple
+from typing import Any
 
 from xxhash import xxh3_128
+
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

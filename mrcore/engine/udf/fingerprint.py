@@ -30,7 +30,7 @@ import threading
 import types
 import typing
 import weakref
-from typing import Any, NamedTuple
+from typing import Any
 
 from xxhash import xxh3_128_hexdigest
 
@@ -40,6 +40,7 @@ from mrcore.engine.udf.installed import LibraryModules
 from mrcore.engine.udf.module_files import checks_of_modules
 from mrcore.errors import InputError
 from mrcore.storage.source_file import read_source
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

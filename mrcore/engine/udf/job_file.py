@@ -16,11 +16,12 @@ import os
 import pickle
 import sys
 import types
-from typing import Any, NamedTuple
+from typing import Any
 
 from xxhash import xxh3_128
 
 from mrcore.engine.udf.beside import set_up, with_own_imports
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

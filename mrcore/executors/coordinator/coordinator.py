@@ -21,8 +21,6 @@ messages of any generation on any connection of the worker, because the schedule
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.executors.coordinator.dispatch import AnswerHeartbeat, Dispatcher, TellAddresses
 from mrcore.executors.coordinator.early_starts import EarlyStarts
@@ -33,6 +31,7 @@ from mrcore.scheduler import actions, events
 from mrcore.scheduler.records import AttemptCommitted, encode_record
 from mrcore.scheduler.scheduler import Scheduler
 from mrcore.scheduler.spec import JobOptions
+from mrcore.tuples import NamedTuple
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.greetings import Role
 from mrcore.wire.handshake import TIMEOUT_NS, Handshake

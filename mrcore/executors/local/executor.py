@@ -13,7 +13,7 @@ import os
 import queue
 import threading
 import time
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -39,6 +39,7 @@ from mrcore.storage.files import publish, writing
 from mrcore.storage.memory_disk import MemoryDisk
 from mrcore.storage.part_list import is_as_written
 from mrcore.storage.workdir import temporary
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Expression, Lit, function_of, show
@@ -11,6 +11,7 @@ from mrcore.plan.functions.row_functions import value_of_column
 from mrcore.plan.functions.row_makers import Named, RowMaker
 from mrcore.plan.nodes import Apply, Node, Select
 from mrcore.plan.properties import columns_of, fields_of
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

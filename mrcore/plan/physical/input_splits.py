@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import itertools
 from collections import Counter
-from typing import NamedTuple
 
 from mrcore import config
 from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
@@ -20,6 +19,7 @@ from mrcore.formats.row_form import Columnar, Csv, file_format
 from mrcore.plan.physical.stages import LeftRows, Rows, Text
 from mrcore.storage import streams
 from mrcore.storage.mapped import FileState, shown_name
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

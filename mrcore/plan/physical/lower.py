@@ -7,7 +7,7 @@ instead, which reads the native stage's output, so that the longest possible par
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -46,6 +46,7 @@ from mrcore.plan.rewrite import prepare
 from mrcore.plan.rewrite.caches import choose_cells
 from mrcore.plan.rewrite.rules import share
 from mrcore.plan.rewrite.tiers import choose_tiers
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

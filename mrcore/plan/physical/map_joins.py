@@ -9,8 +9,6 @@ This changes the order of the rows, so it is used only where the order does not 
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Lookup, Select, columns_after
 from mrcore.engine.udf.program import Program, RowWriting
@@ -18,6 +16,7 @@ from mrcore.formats.row_form import JsonLines, Pairs
 from mrcore.plan.joins import LEFT, RIGHT, SOURCES
 from mrcore.plan.physical.native_rows import doing_of, merging_of
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

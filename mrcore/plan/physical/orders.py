@@ -8,8 +8,6 @@ Event time wants rows in the order of their files, too; see :func:`below_clocks`
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 import msgspec
 
 from mrcore.engine.row_spec import Clock
@@ -33,6 +31,7 @@ from mrcore.plan.nodes import (
     walk,
 )
 from mrcore.plan.properties import is_native
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -10,7 +10,6 @@ The build side of a hash join, which is shuffled first, gets a stage of its own 
 from __future__ import annotations
 
 from collections import Counter
-from typing import NamedTuple
 
 import msgspec
 
@@ -26,6 +25,7 @@ from mrcore.plan.physical.stages import (
     Stage,
     StageGraph,
 )
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

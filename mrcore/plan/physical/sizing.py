@@ -12,7 +12,6 @@ refused here, and the error names the smallest budget with which it could.
 from __future__ import annotations
 
 import sys
-from typing import NamedTuple
 
 from mrcore import config, resources
 from mrcore.engine.scan import unpacking
@@ -35,6 +34,7 @@ from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import Exchange, Files, Lines, Rows, Runs, Text, Top
 from mrcore.storage.budget import STEP
 from mrcore.storage.runfile import BLOCK_SIZE
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,13 +8,12 @@ wrong estimate costs time, but never changes the result.
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 import msgspec
 
 from mrcore.engine.expr.expressions import IS_IN, Call, Col, Lit, entries_of, fold
 from mrcore.plan.joins import SPARED
 from mrcore.plan.nodes import GroupBy, Join, Limit, Node, Order, Select, Table, Where, cached_in_nodes, rebuild
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ bytes. If a step looks at its values, it is read in both forms, and the stored o
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -61,6 +61,7 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.properties import columns_of, has_all_columns, maker_of
 from mrcore.plan.unions import union_of
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

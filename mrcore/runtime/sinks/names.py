@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import os
 import stat
-from typing import NamedTuple
 
 from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.text_options import TextOptions
 from mrcore.notes import note
 from mrcore.storage.remote_files import dataset_of
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from mrcore.tuples import NamedTuple
 
 
 class Spelling(NamedTuple):

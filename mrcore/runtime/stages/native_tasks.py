@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-from typing import NamedTuple
 
 from mrcore.engine.spec import (
     CountKeys,
@@ -20,6 +19,7 @@ from mrcore.engine.spec import (
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.physical.stages import Number, Top
 from mrcore.storage.mapped import shown_name
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -16,7 +16,6 @@ from __future__ import annotations
 import heapq
 import itertools
 import math
-from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -26,6 +25,7 @@ from mrcore.engine.spec import NO_KEYS, KeyRange, PartWrite, RunSource, ShuffleW
 from mrcore.errors import CorruptionError, shown
 from mrcore.executors.base import Merge
 from mrcore.plan.physical.stages import Earlier, Files, Shuffled, Stored
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import io
 import json
 import time
-from typing import BinaryIO, NamedTuple
+from typing import BinaryIO
+
+from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,0 +1,68 @@
+"""A :class:`typing.NamedTuple` whose classes take a fifth of the time to define.
+
+A job defines more than a hundred of them at its start. The standard library compiles each annotation and a constructor
+for every class. This one leaves annotations as text, and compiles one constructor for each number of fields.
+It needs ``from __future__ import annotations``, and has no generic classes.
+"""
+
+from __future__ import annotations
+
+import collections
+import functools
+import types
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import NamedTuple as NamedTuple  # type checkers know only this one
+else:
+
+    class _Methods:
+        """Those of :func:`collections.namedtuple`. They are copied, so that the only base class is ``tuple``."""
+
+        @classmethod
+        def _make(cls, iterable):
+            return cls(*iterable)
+
+        def _replace(self, /, **changes):
+            made = tuple.__new__(type(self), map(changes.pop, self._fields, self))
+            if changes:
+                raise ValueError(f"unexpected field names: {list(changes)!r}")
+            return made
+
+        __replace__ = _replace
+
+        def _asdict(self):
+            return dict(zip(self._fields, self, strict=True))
+
+        def __repr__(self):
+            shown = [f"{name}={value!r}" for name, value in zip(self._fields, self, strict=True)]
+            return f"{type(self).__name__}({', '.join(shown)})"
+
+        def __getnewargs__(self):
+            return tuple(self)
+
+    _METHODS = {name: one for name, one in vars(_Methods).items() if isinstance(one, types.FunctionType | classmethod)}
+
+    @functools.cache
+    def _template(count):
+        """Returns a class that lends its constructor's code and its getters to all classes with so many fields."""
+        return collections.namedtuple("Template", [f"field{index}" for index in range(count)])
+
+    class _Definition(type):
+        def __new__(mcs, name, bases, namespace):
+            if not bases:
+                return super().__new__(mcs, name, bases, namespace)
+            fields = tuple(namespace.get("__annotations__", ()))
+            defaults = {field: namespace[field] for field in fields if field in namespace}
+            if len(bases) > 1 or tuple(defaults) != fields[len(fields) - len(defaults) :]:
+                raise TypeError(f"{name} has another base class, or a required field behind an optional one")
+            template = _template(len(fields))
+            code = template.__new__.__code__.replace(co_varnames=("_cls", *fields))
+            new = types.FunctionType(code, template.__new__.__globals__, "__new__", tuple(defaults.values()))
+            new.__qualname__, new.__annotations__ = f"{name}.__new__", namespace.get("__annotations__", {})
+            namespace |= zip(fields, map(vars(template).get, template._fields), strict=True)
+            namespace.update(__new__=new, __slots__=(), __match_args__=fields, _fields=fields, _field_defaults=defaults)
+            return type(name, (tuple,), _METHODS | namespace)
+
+    class NamedTuple(metaclass=_Definition):
+        """The base class in a definition."""
