@@ -69,9 +69,9 @@ typedef enum {
 #define MR_SET_NAN UINT64_C(0x7FF8000000000000)
 
 /* `operation` is an mr_operation or, of mr_convert.h, an mr_conversion. `out`, `a`, `b` and `c` are numbers of columns;
- * `out` is none of the others, except of TAKE. */
+ * `out` is none of the others, except of TAKE. `cache` is 0, or 1 + the index of the step's mr_step_cache. */
 typedef struct {
-    uint32_t operation, out, a, b, c;
+    uint32_t operation, out, a, b, c, cache;
 } mr_step;
 
 /* Memory for a column of MR_BATCH rows. */
@@ -79,18 +79,45 @@ typedef struct {
     uint64_t *numbers; /* or */
     mr_string *strings;
     uint8_t *null;
+    uint32_t *codes;
 } mr_room;
+
+#define MR_CACHE_ENTRIES (1 << 16) /* most entries of a dictionary whose results are cached */
+
+/* The results of a step for each entry of a dictionary. Rows then look theirs up by code, and have codes in turn.
+ * The step must read one column besides constants, and give null for a null. */
+typedef struct {
+    uint32_t source;    /* that column                                                      */
+    mr_room room;       /* for MR_CACHE_ENTRIES + 1 values, without codes                   */
+    mr_arena text;      /* for the text that the step makes of the entries                  */
+    mr_dictionary made; /* the results; the caller sets the first serial, which counts up   */
+    uint64_t serial;    /* of the source's last dictionary; 0 at first                      */
+    size_t rows;        /* with that dictionary so far                                      */
+    uint32_t nulls;     /* entries whose result is null                                     */
+    enum { MR_CACHE_EMPTY, MR_CACHE_FILLED, MR_CACHE_FAILED } state;
+} mr_step_cache;
 
 typedef struct {
     mr_column *column; /* of the batch, and of the results; the latter are in their rooms */
     const mr_room *room;
+    mr_step_cache *cache;
+    const struct mr_vector *vector;
     size_t rows;
+    size_t dropped; /* by the last KEEP */
     mr_arena text;
     uint16_t kept[MR_BATCH];
 } mr_computer;
 
+/* Returns up to MR_BATCH entries of a dictionary from `first` on, as a column that must not be written. */
+static inline mr_column mr_dictionary_column(const mr_dictionary *dictionary, mr_type type, size_t first)
+{
+    if (mr_type_is_text(type))
+        return (mr_column){.type = type, .strings = (mr_string *)dictionary->strings + first};
+    return (mr_column){.type = type, .numbers = (uint64_t *)dictionary->numbers + first};
+}
+
 /* Take a step on text, or on dates and timestamps; parts of mr_compute(). */
-void mr_compute_text(const mr_step *step, const mr_column *column, mr_column *out, size_t rows);
+void mr_compute_text(const struct mr_vector *vector, const mr_step *step, mr_column *column, size_t rows);
 void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a, const mr_column *b, size_t rows);
 
 /* Takes `count` steps. MR_OVERFLOW: an int left its range in step *failed. MR_NEED_ROOM: `text` is too small; enlarge it,

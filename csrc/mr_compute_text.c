@@ -1,12 +1,12 @@
 /* The operations of mr_compute.h on text. */
-#ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* memmem */
-#endif
 #include <string.h>
 
 #include "mr_bytes.h"
 #include "mr_compute.h"
 #include "mr_nulls.h"
+#include "mr_vector.h"
+
+#define LITERALS_MAX 16 /* of a pattern that is matched by searching for them */
 
 /* Returns the offset of the character behind the one at `at`. */
 static size_t behind(mr_string text, size_t at)
@@ -22,11 +22,6 @@ static int64_t length(mr_string text)
     for (size_t i = 0; i < text.size; i++)
         found += (text.at[i] & 0xC0) != 0x80;
     return found;
-}
-
-static int contains(mr_string text, mr_string part)
-{
-    return !part.size || (text.size && memmem(text.at, text.size, part.at, part.size) != 0);
 }
 
 static int has_at(mr_string text, size_t at, mr_string part)
@@ -61,6 +56,56 @@ static int is_like(mr_string text, mr_string pattern)
     return p == pattern.size;
 }
 
+/* A LIKE pattern as the literal texts between its wildcards. The first and the last one may be empty. */
+typedef struct {
+    mr_string text, literal[LITERALS_MAX];
+    size_t count;
+    int is_exact; /* it has no _, and all of its literals are listed; else these only rule out texts */
+} like_pattern;
+
+static void split_pattern(like_pattern *pattern, mr_string text)
+{
+    *pattern = (like_pattern){.text = text, .is_exact = 1};
+    for (size_t start = 0, at = 0; at <= text.size; at++) {
+        if (at < text.size && text.at[at] != '%' && text.at[at] != '_')
+            continue;
+        int is_end = !start || at == text.size, fits = pattern->count < LITERALS_MAX - 1;
+        if (is_end || (at > start && fits))
+            pattern->literal[pattern->count++] = (mr_string){at > start ? text.at + start : NULL, at - start};
+        pattern->is_exact &= (at == text.size || text.at[at] == '%') && (is_end || fits);
+        start = at + 1;
+    }
+}
+
+/* The earliest occurrence of each literal leaves the most text for the others, so no other one needs to be tried. */
+static int matches(const mr_vector *vector, mr_string text, const like_pattern *pattern)
+{
+    mr_string prefix = pattern->literal[0], suffix = pattern->literal[pattern->count - 1];
+    if (pattern->count == 1)
+        return text.size == prefix.size && mr_bytes_same(text.at, prefix.at, prefix.size);
+    if (text.size < prefix.size + suffix.size || !has_at(text, 0, prefix) ||
+        !has_at(text, text.size - suffix.size, suffix))
+        return 0;
+    size_t at = prefix.size, end = text.size - suffix.size;
+    for (size_t i = 1; i + 1 < pattern->count; i++) {
+        size_t found = at == end ? SIZE_MAX : vector->find((mr_string){text.at + at, end - at}, pattern->literal[i]);
+        if (found == SIZE_MAX)
+            return 0;
+        at += found + pattern->literal[i].size;
+    }
+    return pattern->is_exact || is_like(text, pattern->text);
+}
+
+static void like(const mr_vector *vector, uint64_t *to, const mr_string *texts, const mr_string *patterns, size_t rows)
+{
+    like_pattern pattern;
+    for (size_t i = 0; i < rows; i++) {
+        if (!i || patterns[i].at != pattern.text.at || patterns[i].size != pattern.text.size)
+            split_pattern(&pattern, patterns[i]);
+        to[i] = (uint64_t)matches(vector, texts[i], &pattern);
+    }
+}
+
 static mr_string part_of(mr_string text, int64_t first, int64_t count)
 {
     size_t start = 0;
@@ -72,30 +117,30 @@ static mr_string part_of(mr_string text, int64_t first, int64_t count)
     return (mr_string){text.at + start, end - start};
 }
 
-void mr_compute_text(const mr_step *step, const mr_column *column, mr_column *out, size_t rows)
+#define EACH(made)                    \
+    for (size_t i = 0; i < rows; i++) \
+        to[i] = (uint64_t)(made)
+
+/* Nulls are computed like the empty strings and zeros that they hold, and then cleared. */
+void mr_compute_text(const mr_vector *vector, const mr_step *step, mr_column *column, size_t rows)
 {
     const mr_column *a = &column[step->a], *b = &column[step->b], *c = &column[step->c];
+    const mr_string *x = a->strings, *y = b->strings;
+    mr_column *out = &column[step->out];
+    uint64_t *to = out->numbers;
     mr_nulls_join(out, a, b, rows);
-    for (size_t i = 0; i < rows; i++) {
-        if (mr_is_null(c, i))
-            mr_nulls_add(out, i, rows);
-        if (mr_is_null(out, i))
-            continue;
-        mr_string text = a->strings[i];
-        if (step->operation == MR_PART) {
-            out->strings[i] = part_of(text, (int64_t)b->numbers[i], (int64_t)c->numbers[i]);
-            continue;
+    switch (step->operation) {
+    case MR_LENGTH: EACH(a->type == MR_TYPE_BINARY ? (int64_t)x[i].size : length(x[i])); break;
+    case MR_CONTAINS: EACH(!y[i].size || vector->find(x[i], y[i]) != SIZE_MAX); break;
+    case MR_STARTS: EACH(x[i].size >= y[i].size && has_at(x[i], 0, y[i])); break;
+    case MR_ENDS: EACH(x[i].size >= y[i].size && has_at(x[i], x[i].size - y[i].size, y[i])); break;
+    case MR_LIKE: like(vector, to, x, y, rows); break;
+    default:
+        for (size_t i = 0; i < rows; i++) {
+            if (mr_is_null(c, i))
+                mr_nulls_add(out, i, rows);
+            out->strings[i] = x[i].size ? part_of(x[i], (int64_t)b->numbers[i], (int64_t)c->numbers[i]) : x[i];
         }
-        int64_t made;
-        mr_string other = step->operation == MR_LENGTH ? text : b->strings[i];
-        switch (step->operation) {
-        case MR_LENGTH: made = a->type == MR_TYPE_BINARY ? (int64_t)text.size : length(text); break;
-        case MR_CONTAINS: made = contains(text, other); break;
-        case MR_STARTS: made = text.size >= other.size && has_at(text, 0, other); break;
-        case MR_ENDS: made = text.size >= other.size && has_at(text, text.size - other.size, other); break;
-        default: made = is_like(text, other);
-        }
-        out->numbers[i] = (uint64_t)made;
     }
     mr_nulls_clear(out, rows);
 }

@@ -4,20 +4,37 @@
 #include "mr_time.h"
 #include "mr_value.h"
 
-/* Returns a part of a time, from the year to the second. */
-static int64_t part_of(mr_operation operation, mr_type type, int64_t value)
+#define CYCLES 800 /* of 400 years, added so that the day of any timestamp is positive */
+
+/* Replaces days by their year, month or day of the month. Unlike mr_date_of(), it needs only 32 bits and no branch, so
+ * the compiler vectorizes it. Years begin on 1 March here, which puts the leap day last. */
+static void date_parts(mr_operation operation, uint64_t *days, size_t rows)
 {
-    int64_t day = type == MR_TYPE_DATE ? value : mr_time_day(value);
-    int64_t second = type == MR_TYPE_DATE ? 0 : (value - day * MR_DAY_US) / 1000000;
-    mr_date date = mr_date_of(day);
-    switch (operation) {
-    case MR_YEAR: return date.year;
-    case MR_MONTH: return date.month;
-    case MR_DAY: return date.day;
-    case MR_HOUR: return second / 3600;
-    case MR_MINUTE: return second / 60 % 60;
-    default: return second % 60;
+    for (size_t i = 0; i < rows; i++) {
+        uint32_t quarters = 4 * ((uint32_t)days[i] + MR_DATE_EPOCH + CYCLES * 146097) + 3;
+        uint32_t century = quarters / 146097, of_century = quarters % 146097 | 3;
+        uint32_t of_year = of_century % 1461 / 4, month = (5 * of_year + 2) / 153;
+        int32_t year = (int32_t)(100 * century + of_century / 1461 + (month >= 10)) - CYCLES * 400;
+        uint32_t day = of_year - (153 * month + 2) / 5 + 1;
+        month = month >= 10 ? month - 9 : month + 3;
+        days[i] = (uint64_t)(operation == MR_YEAR ? year : (int32_t)(operation == MR_MONTH ? month : day));
     }
+}
+
+/* Computes a part of each time, from the year to the second. */
+static void time_parts(mr_operation operation, uint64_t *to, const mr_column *a, size_t rows)
+{
+    int is_date = a->type == MR_TYPE_DATE;
+    for (size_t i = 0; i < rows; i++) {
+        int64_t value = (int64_t)a->numbers[i], day = is_date ? value : mr_time_day(value);
+        uint32_t second = is_date ? 0 : (uint32_t)(((uint64_t)value - (uint64_t)day * MR_DAY_US) / 1000000);
+        to[i] = operation <= MR_DAY      ? (uint64_t)day
+                : operation == MR_HOUR   ? second / 3600
+                : operation == MR_MINUTE ? second / 60 % 60
+                                         : second % 60;
+    }
+    if (operation <= MR_DAY)
+        date_parts(operation, to, rows);
 }
 
 /* Returns a date or timestamp as the other of the two. */
@@ -48,6 +65,11 @@ void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a,
     if (has_format && b->strings[0].size && b->strings[0].size <= MR_FORMAT_BYTES)
         memcpy(format, b->strings[0].at, b->strings[0].size);
     mr_nulls_join(out, a, operation == MR_SECONDS ? b : a, rows);
+    if (operation <= MR_SECOND) {
+        time_parts(operation, out->numbers, a, rows);
+        mr_nulls_clear(out, rows);
+        return;
+    }
     for (size_t i = 0; i < rows; i++) {
         int64_t value;
         if (mr_is_null(out, i))
@@ -58,10 +80,8 @@ void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a,
         } else if (operation == MR_SECONDS) {
             double seconds = (double)((int64_t)a->numbers[i] - (int64_t)b->numbers[i]) / 1e6;
             memcpy(&value, &seconds, sizeof value);
-        } else if (operation == MR_TO_TIME) {
-            value = converted(out->type, a->type, (int64_t)a->numbers[i]);
         } else {
-            value = part_of(operation, a->type, (int64_t)a->numbers[i]);
+            value = converted(out->type, a->type, (int64_t)a->numbers[i]);
         }
         out->numbers[i] = (uint64_t)value;
     }

@@ -1,27 +1,33 @@
 #include "mr_dispatch.h"
 
+#include "mr_vector.h"
+
 static const mr_dispatch scalar = {
     .tokenize = {mr_tokenize_whitespace_scalar, mr_tokenize_ascii_scalar, mr_tokenize_lines_scalar},
     .mask = mr_mask_scalar,
     .mask_json = mr_mask_json_scalar,
+    .vector = &mr_vector_scalar,
 };
 #if defined(__aarch64__)
 static const mr_dispatch neon = {
     .tokenize = {mr_tokenize_whitespace_neon, mr_tokenize_ascii_neon, mr_tokenize_lines_neon},
     .mask = mr_mask_neon,
     .mask_json = mr_mask_json_neon,
+    .vector = &mr_vector_scalar,
 };
 #elif defined(__x86_64__)
 static const mr_dispatch avx2 = {
     .tokenize = {mr_tokenize_whitespace_avx2, mr_tokenize_ascii_avx2, mr_tokenize_lines_avx2},
     .mask = mr_mask_avx2,
     .mask_json = mr_mask_json_avx2,
+    .vector = &mr_vector_avx2,
     .csv_numbers = mr_csv_numbers_avx2,
 };
 static const mr_dispatch avx512 = {
     .tokenize = {mr_tokenize_whitespace_avx512, mr_tokenize_ascii_avx512, mr_tokenize_lines_avx512},
     .mask = mr_mask_avx512,
     .mask_json = mr_mask_json_avx512,
+    .vector = &mr_vector_avx512,
     .csv_numbers = mr_csv_numbers_avx2,
 };
 #endif

@@ -17,6 +17,7 @@ typedef struct {
     mr_mask_fn mask;
     mr_json_mask_fn mask_json;
     mr_csv_numbers_fn csv_numbers; /* may be NULL */
+    const struct mr_vector *vector;
 } mr_dispatch;
 
 const mr_dispatch *mr_dispatch_at(mr_cpu_level level);

@@ -14,10 +14,12 @@ static inline void mr_nulls_join(mr_column *out, const mr_column *a, const mr_co
     out->nulls = 0;
     if (!a->nulls && !b->nulls)
         return;
-    for (size_t i = 0; i < rows; i++) {
-        out->null[i] = (a->nulls && a->null[i]) | (b->nulls && b->null[i]);
-        out->nulls += out->null[i];
-    }
+    const uint8_t *x = a->nulls ? a->null : b->null, *y = b->nulls ? b->null : x;
+    uint8_t *to = out->null;
+    uint32_t nulls = 0;
+    for (size_t i = 0; i < rows; i++)
+        nulls += to[i] = x[i] | y[i];
+    out->nulls = nulls;
 }
 
 /* Makes one more row null. */
@@ -32,13 +34,15 @@ static inline void mr_nulls_add(mr_column *out, size_t row, size_t rows)
 /* Gives all nulls the value that a null has. */
 static inline void mr_nulls_clear(mr_column *out, size_t rows)
 {
-    for (size_t i = 0; out->nulls && i < rows; i++) {
-        if (!out->null[i])
-            continue;
-        if (mr_type_is_text(out->type))
-            out->strings[i] = (mr_string){0, 0};
-        else
-            out->numbers[i] = 0;
+    const uint8_t *null = out->null;
+    if (out->nulls && mr_type_is_text(out->type)) {
+        for (size_t i = 0; i < rows; i++)
+            if (null[i])
+                out->strings[i] = (mr_string){0, 0};
+    } else if (out->nulls) {
+        uint64_t *restrict numbers = out->numbers;
+        for (size_t i = 0; i < rows; i++)
+            numbers[i] &= (uint64_t)null[i] - 1;
     }
 }
 

@@ -111,6 +111,7 @@ cdef extern from "mr_dispatch.h" nogil:
         mr_mask_fn mask
         mr_json_mask_fn mask_json
         mr_csv_numbers_fn csv_numbers
+        const void *vector
     const mr_dispatch *mr_dispatch_at(mr_cpu_level level)
 
 cdef extern from "mr_bloom.h" nogil:
@@ -417,16 +418,33 @@ cdef extern from "mr_compute.h" nogil:
         uint32_t a
         uint32_t b
         uint32_t c
+        uint32_t cache
     ctypedef struct mr_room:
         uint64_t *numbers
         mr_string *strings
         uint8_t *null
+        uint32_t *codes
+    enum: MR_CACHE_ENTRIES
+    ctypedef struct mr_step_cache:
+        uint32_t source
+        mr_room room
+        mr_arena text
+        mr_dictionary made
     ctypedef struct mr_computer:
         mr_column *column
         const mr_room *room
+        mr_step_cache *cache
+        const void *vector
         size_t rows
         mr_arena text
+    mr_column mr_dictionary_column(const mr_dictionary *dictionary, mr_type type, size_t first)
     mr_status mr_compute(mr_computer *computer, const mr_step *steps, size_t count, size_t *failed)
+
+cdef extern from "mr_selection.h" nogil:
+    size_t mr_selection_by_code(const uint32_t *codes, const uint8_t *passes, const uint16_t *selection, size_t count,
+                                uint16_t *to)
+    size_t mr_selection_by_value(const void *vector, const uint64_t *values, const uint16_t *selection, size_t count,
+                                 uint16_t *to)
 
 cdef extern from "mr_value.h" nogil:
     ctypedef struct mr_date:

@@ -4,15 +4,19 @@ from libc.string cimport memcpy, memset
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.columns cimport Columns
-from mrcore.kernels.memory cimport Pages
+from mrcore.kernels.cpu cimport dispatch
+from mrcore.kernels.memory cimport Pages, numbers_of
 from mrcore.kernels.value cimport number_of_type
 
 from mrcore.kernels.value import DECIMALS, TYPES
 
 cdef enum:
     TEXT_BYTES = 1 << 16  # least room for text that is made of a batch
+    CACHE_TEXT_BYTES = 768 << 10  # room for text that is made of a dictionary; a cache stays smaller than a huge page
+    CACHES_BYTES = 5 << 20  # for all caches of a computer; only what the dictionaries need is touched
 
 cdef uint64_t SET_NAN = 0x7FF8000000000000  # MR_SET_NAN
+cdef uint64_t last_serial = <uint64_t>1 << 63  # readers count the serials of their dictionaries from below
 cdef dict numbered = {}
 EXACT = ("int", *DECIMALS)  # types that are computed as ints
 TIMES = ("date", "timestamp")
@@ -86,6 +90,16 @@ numbered["keep"], numbered["take"], numbered["number"] = _c.MR_KEEP, _c.MR_TAKE,
 OPERATIONS = dict(numbered)
 
 
+cdef bint is_worth_caching(uint32_t operation, _c.mr_type argument) noexcept:
+    """Whether an operation takes longer than to look its result up by code. All of these give null for a null."""
+    if operation == _c.MR_TO_TIME:
+        return _c.mr_type_is_text(argument)
+    return (
+        operation >= _c.MR_SPLIT_PART or _c.MR_LENGTH <= operation <= _c.MR_SECOND
+        or operation in (_c.MR_EQUAL_TEXT, _c.MR_LESS_TEXT, _c.MR_IS_IN, _c.MR_PARSE)
+    )
+
+
 cdef class Computer:
     """Takes the same steps on each batch.
 
@@ -102,16 +116,6 @@ cdef class Computer:
         failures: for each of these that has done so in the last batch: its number, how often, and the first value.
     """
 
-    cdef readonly list failures
-    cdef tuple watched
-    cdef Columns results
-    cdef Pages memory, made
-    cdef list texts
-    cdef bytearray steps
-    cdef tuple wanted
-    cdef size_t read, count, columns
-    cdef _c.mr_computer computer
-
     def __init__(self, types, size_t read, constants, steps, results, sets=(), watched=()):
         cdef size_t at, index, size = 0
         cdef list with_rows
@@ -120,9 +124,9 @@ cdef class Computer:
         cdef mr_column *column
         cdef _c.mr_room *room
         self.columns, self.read, self.count = len(types), read, len(steps)
-        self.wanted, self.texts = tuple(results), []
+        self.wanted, self.texts = numbers_of(results), []
         self.watched, self.failures = tuple([number for number in watched if 0 <= number < self.count]), []
-        self.results = Columns([types[index] for index in self.wanted])
+        self.results = Columns([types[index] for index in results])
         self.steps = bytearray((self.count + 1) * sizeof(_c.mr_step))
         step = <_c.mr_step *><uint8_t *>self.steps
         for index, (operation, out, a, b, c) in enumerate(steps):
@@ -133,13 +137,13 @@ cdef class Computer:
         values = dict(sets)
         with_rows = [number for number in range(len(types)) if number not in values]
         size = self.columns * (sizeof(mr_column) + sizeof(_c.mr_room))
-        size += len(with_rows) * _c.MR_BATCH * (1 + sizeof(mr_string))
+        size += len(with_rows) * _c.MR_BATCH * (1 + sizeof(uint32_t) + sizeof(mr_string))
         self.memory, self.made = Pages(), Pages()
         self.memory.reserve(size + 64)
         at = <size_t>self.memory.address
         column = <mr_column *>at
         room = <_c.mr_room *>(at + self.columns * sizeof(mr_column))
-        at += self.columns * (sizeof(mr_column) + sizeof(_c.mr_room))
+        at = (at + self.columns * (sizeof(mr_column) + sizeof(_c.mr_room)) + 63) // 64 * 64
         for index in range(self.columns):
             kind = number_of_type(types[index])
             column[index].type = <_c.mr_type>kind
@@ -148,18 +152,54 @@ cdef class Computer:
                 room[index].strings = <mr_string *>at
             else:
                 room[index].numbers = <uint64_t *>at
-            at += _c.MR_BATCH * sizeof(mr_string)
+            room[index].codes = <uint32_t *>(at + _c.MR_BATCH * sizeof(mr_string))
+            at += _c.MR_BATCH * (sizeof(mr_string) + sizeof(uint32_t))
         for index in with_rows:
             room[index].null = <uint8_t *>at
             at += _c.MR_BATCH
             column[index].null = room[index].null
             column[index].numbers, column[index].strings = room[index].numbers, room[index].strings
-        self.computer.column, self.computer.room = column, room
+        self.computer.column, self.computer.room, self.computer.vector = column, room, dispatch().vector
         for index, value in constants:
             self.fill(&column[index], value)
         repeated = {a for operation, _, a, _, _ in steps if operation == "repeat"}
         for index, some in values.items():
             self.fill_set(&column[index], some, index in repeated)
+        self.make_caches(list(steps), {*values, *dict(constants)})
+
+    cdef int make_caches(self, list steps, set fixed) except -1:
+        """Gives a cache to each expensive step that reads one column besides the ``fixed`` ones, within a limit."""
+        global last_serial
+        cdef _c.mr_step *step = <_c.mr_step *><uint8_t *>self.steps
+        cdef const mr_column *column = self.computer.column
+        cdef _c.mr_step_cache *cache
+        cdef size_t index, size, at, values = _c.MR_CACHE_ENTRIES + 8, total = 0
+        cdef bint is_text
+        cdef list chosen = []
+        for index in range(self.count):
+            sources = set(steps[index][2:]) - fixed
+            if len(sources) != 1 or not is_worth_caching(step[index].operation, column[step[index].a].type):
+                continue
+            is_text = _c.mr_type_is_text(column[step[index].out].type)
+            size = values * (1 + sizeof(mr_string)) + CACHE_TEXT_BYTES if is_text else values * (1 + sizeof(uint64_t))
+            if total + size <= CACHES_BYTES:
+                chosen.append((index, sources.pop(), is_text, Pages(size)))
+                total += size
+        caches = bytearray((len(chosen) + 1) * sizeof(_c.mr_step_cache))
+        self.texts += [caches, chosen]
+        cache = self.computer.cache = <_c.mr_step_cache *><uint8_t *>caches
+        for index, source, is_text, pages in chosen:
+            at = <size_t>(<Pages>pages).address
+            last_serial += <uint64_t>1 << 32
+            cache.source, cache.made.serial, cache.room.null = source, last_serial, <uint8_t *>at
+            if is_text:
+                cache.room.strings = <mr_string *>(at + values)
+                cache.text.at, cache.text.room = <uint8_t *>(cache.room.strings + values), CACHE_TEXT_BYTES
+            else:
+                cache.room.numbers = <uint64_t *>(at + values)
+            cache += 1
+            step[index].cache = <uint32_t>(cache - self.computer.cache)
+        return 0
 
     cdef int fill_set(self, mr_column *column, values, bint as_it_is) except -1:
         """Puts values into a column in the order that ``csrc/mr_compute.h`` asks for. A constant keeps its bits."""
@@ -253,23 +293,39 @@ cdef class Computer:
             OverflowError: an int left its range. The argument is the number of the step. If it is a text that
                 is no number, that is a second argument.
         """
+        cdef size_t index
+        if columns.count != self.read:
+            raise ValueError(f"{columns.count} columns, not {self.read}")
+        for index in range(self.read):
+            if self.computer.column[index].type != columns.column[index].type:
+                raise ValueError(f"column {index} has another type")
+        self.compute(columns.column, columns.rows)
+        for index in range(self.results.count):
+            self.results.column[index] = self.result(index)[0]
+            self.results.column[index].nulls = <uint32_t>min(self.results.column[index].nulls, self.computer.rows)
+        self.results.rows, self.results.owner = self.computer.rows, (self, columns)
+        self.results.decode = columns.decode
+        return self.results
+
+    cdef const mr_column *result(self, size_t index) noexcept:
+        return &self.computer.column[(<const uint32_t *><const uint8_t *>self.wanted)[index]]
+
+    cdef int compute(self, const mr_column *given, size_t rows) except -1:
+        """Takes the steps on columns of the right types. Errors are those of :meth:`run`."""
         cdef mr_column *column = self.computer.column
         cdef const _c.mr_step *steps = <_c.mr_step *><uint8_t *>self.steps
         cdef size_t index, start, stop, failed = 0
         cdef _c.mr_status status = _c.MR_NEED_ROOM
         cdef mr_string text
-        if columns.count != self.read:
-            raise ValueError(f"{columns.count} columns, not {self.read}")
-        for index in range(self.read):
-            if column[index].type != columns.column[index].type:
-                raise ValueError(f"column {index} has another type")
         while status == _c.MR_NEED_ROOM:
             if self.computer.text.used > self.computer.text.room:
                 self.grow()
             for index in range(self.read):
-                column[index] = columns.column[index]
-            self.computer.rows, self.computer.text.used = columns.rows, 0
-            self.failures, start = [], 0
+                column[index] = given[index]
+            self.computer.rows, self.computer.text.used = rows, 0
+            start = 0
+            if self.failures:
+                self.failures = []
             for index in range(<size_t>len(self.watched) + 1):
                 stop = self.watched[index] + 1 if index < <size_t>len(self.watched) else self.count
                 with nogil:
@@ -287,9 +343,4 @@ cdef class Computer:
             raise OverflowError(failed, found[1:-1] if is_quoted else found)
         if status:
             raise OverflowError(failed)
-        for index in range(<size_t>len(self.wanted)):
-            self.results.column[index] = column[<size_t>self.wanted[index]]
-            self.results.column[index].nulls = <uint32_t>min(self.results.column[index].nulls, self.computer.rows)
-        self.results.rows, self.results.owner = self.computer.rows, (self, columns)
-        self.results.decode = columns.decode
-        return self.results
+        return 0

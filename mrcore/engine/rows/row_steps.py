@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from mrcore.engine.expr.conversions import may_fail_on, report_failures
 from mrcore.engine.expr.expression_types import type_of, type_of_leaf, typed, typed_call
 from mrcore.engine.expr.expressions import (
+    INT_MAX,
     IS_IN,
     Call,
     Col,
@@ -44,15 +45,17 @@ class RowProgram:
 
     Attributes:
         may_fail: whether :meth:`run` raises for some values.
+        may_report: whether it reports values that became null.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
         made = _Compiler(columns, steps, numbered=numbered)
         self._faults = [step.expression for step in made.steps]
-        self.may_fail = any(_may_fail(*step.operation.split()) for step in made.steps)
+        self.may_fail = any(_may_fail(step.operation.split()[0], made.types[step.a]) for step in made.steps)
         program = [step[:-1] for step in made.steps]
         watched = [at for at, one in enumerate(made.steps) if may_fail_on(one.operation.split()[0], made.types[one.a])]
-        self._computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
+        self.may_report = bool(watched)
+        self.computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
 
     def run(self, columns: Columns) -> Columns:
         """Returns the new columns of a batch, which are valid until the next one.
@@ -61,20 +64,29 @@ class RowProgram:
             OverflowError: an int or a date left its range, or a text is no number; the text names the expression.
         """
         try:
-            made = self._computer.run(columns)
+            made = self.computer.run(columns)
         except OverflowError as error:
             call: Any = self._faults[error.args[0]]
             raise OverflowError(not_a_number(call, error.args[1]) if error.args[1:] else out_of_range(call)) from None
-        if self._computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
-            found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self._computer.failures)}
+        if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
+            found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self.computer.failures)}
             for kind, (_, count, first) in found.items():
                 report_failures(kind, count, first)
         return made
 
 
-def _may_fail(operation: str, kind: str = "") -> bool:
-    is_arithmetic = operation in ("add", "subtract", "multiply", "floor", "absolute") and kind != "float"
+def _may_fail(operation: str, kind: str) -> bool:
+    """Whether an operation raises for some values, given the type of its first argument."""
+    if operation == "to_int":
+        return kind in ("float", "string")
+    is_arithmetic = operation in ("add", "subtract", "multiply", "floor", "absolute", "round") and kind != "float"
     return is_arithmetic or operation in ("days_after", "parse_int", "parse_float")
+
+
+def _product(factors: list[int | Lit], kind: str) -> Lit | None:
+    """Returns the product of two literals, which a change of a decimal's scale makes; None of other factors."""
+    a, b = [one.value if isinstance(one, Lit) else None for one in factors]
+    return Lit(a * b, kind) if type(a) is int and type(b) is int and abs(a * b) <= INT_MAX and kind != "int" else None
 
 
 class _Step(NamedTuple):
@@ -139,6 +151,8 @@ class _Compiler:
     def _of_call(self, call: Call, arguments: list[int | Lit]) -> int | Lit:
         given = [self.types[one] if isinstance(one, int) else type_of_leaf(one, {}) for one in arguments]
         kind = typed_call(call, list(zip(call.arguments, given, strict=True)))[1].replace("null", "string")
+        if call.operation == "multiply" and kind != "float" and (product := _product(arguments, kind)):
+            return product
         if call.operation == IS_IN:
             given[1], arguments[1] = given[0], self._new(given[0])
             self.sets.append((len(self.types) - 1, entries_of(call.arguments[1])))

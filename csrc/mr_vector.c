@@ -1,0 +1,249 @@
+/* Most loops are written once, without branches, and the compiler vectorizes a copy for each instruction set. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem */
+#endif
+#include "mr_vector.h"
+
+#include <string.h>
+
+#include "mr_bytes.h"
+#include "mr_cpu.h"
+
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
+#define INLINE static inline __attribute__((always_inline))
+#define ROWS for (size_t i = 0; i < rows; i++)
+#define PART_MAX 32 /* memmem() finds longer parts, because its time is linear for any text */
+
+INLINE double real(uint64_t bits)
+{
+    double value;
+    memcpy(&value, &bits, sizeof value);
+    return value;
+}
+
+INLINE uint64_t bits_of(double value)
+{
+    uint64_t bits;
+    memcpy(&bits, &value, sizeof bits);
+    return bits;
+}
+
+/* Returns x, or -x - 1 if x is negative. */
+INLINE uint64_t magnitude(uint64_t x) { return x ^ (0 - (x >> 63)); }
+
+/* No vector instruction reports overflow. If the largest factors have 62 bits together, no product needs a check. */
+INLINE int multiply(uint64_t *restrict to, const uint64_t *x, const uint64_t *y, size_t rows)
+{
+    uint64_t x_bits = 1, y_bits = 1;
+    ROWS {
+        to[i] = x[i] * y[i];
+        x_bits |= magnitude(x[i]);
+        y_bits |= magnitude(y[i]);
+    }
+    if (128 - __builtin_clzll(x_bits) - __builtin_clzll(y_bits) <= 62)
+        return 0;
+    int overflows = 0;
+    int64_t product;
+    ROWS overflows |= __builtin_mul_overflow((int64_t)x[i], (int64_t)y[i], &product);
+    return overflows;
+}
+
+INLINE int apply(mr_operation operation, uint64_t *restrict to, const uint64_t *x, const uint64_t *y, size_t rows)
+{
+    uint64_t faults = 0; /* in the sign bit */
+    switch (operation) {
+    case MR_ADD_INT:
+        ROWS {
+            uint64_t sum = x[i] + y[i];
+            faults |= (x[i] ^ sum) & (y[i] ^ sum);
+            to[i] = sum;
+        }
+        break;
+    case MR_SUBTRACT_INT:
+        ROWS {
+            uint64_t difference = x[i] - y[i];
+            faults |= (x[i] ^ y[i]) & (x[i] ^ difference);
+            to[i] = difference;
+        }
+        break;
+    case MR_DIVIDE_FLOAT:
+        ROWS {
+            faults |= (y[i] & INT64_MAX) - 1;
+            to[i] = bits_of(real(x[i]) / real(y[i]));
+        }
+        break;
+    case MR_MULTIPLY_INT: return multiply(to, x, y, rows);
+    case MR_ADD_FLOAT: ROWS to[i] = bits_of(real(x[i]) + real(y[i])); break;
+    case MR_SUBTRACT_FLOAT: ROWS to[i] = bits_of(real(x[i]) - real(y[i])); break;
+    case MR_MULTIPLY_FLOAT: ROWS to[i] = bits_of(real(x[i]) * real(y[i])); break;
+    case MR_ABSOLUTE_FLOAT: ROWS to[i] = x[i] & INT64_MAX; break;
+    case MR_TO_FLOAT: ROWS to[i] = bits_of((double)(int64_t)x[i]); break;
+    case MR_EQUAL_INT: ROWS to[i] = x[i] == y[i]; break;
+    case MR_LESS_INT: ROWS to[i] = (int64_t)x[i] < (int64_t)y[i]; break;
+    case MR_EQUAL_FLOAT:
+        ROWS {
+            double a = real(x[i]), b = real(y[i]);
+            to[i] = (uint64_t)((a == b) | ((a != a) & (b != b)));
+        }
+        break;
+    case MR_LESS_FLOAT:
+        ROWS {
+            double a = real(x[i]), b = real(y[i]);
+            to[i] = (uint64_t)((a < b) | ((a == a) & (b != b)));
+        }
+        break;
+    case MR_AND: ROWS to[i] = x[i] & y[i]; break;
+    case MR_OR: ROWS to[i] = x[i] | y[i]; break;
+    default: ROWS to[i] = x[i] ^ 1;
+    }
+    return (int)(faults >> 63);
+}
+
+INLINE void choose(uint64_t *restrict to, const uint64_t *wanted, const uint64_t *x, const uint64_t *y, size_t rows)
+{
+    ROWS to[i] = y[i] ^ ((x[i] ^ y[i]) & (0 - wanted[i]));
+}
+
+INLINE int unscale(uint64_t *restrict to, const uint64_t *x, double unit, size_t rows)
+{
+    uint64_t bits = 0;
+    ROWS {
+        bits |= magnitude(x[i]);
+        to[i] = bits_of((double)(int64_t)x[i] / unit);
+    }
+    return !(bits >> 53);
+}
+
+/* Continues a selection of `count` rows from row `first` on. */
+INLINE size_t select_from(const uint64_t *wanted, size_t first, size_t rows, uint16_t *selection, size_t count)
+{
+    for (size_t i = first; i < rows; i++) {
+        selection[count] = (uint16_t)i;
+        count += wanted[i] != 0;
+    }
+    return count;
+}
+
+static size_t select_scalar(const uint64_t *wanted, size_t rows, uint16_t *selection)
+{
+    return select_from(wanted, 0, rows, selection, 0);
+}
+
+static size_t find_scalar(mr_string text, mr_string part)
+{
+    const uint8_t *found = text.size < part.size ? NULL : memmem(text.at, text.size, part.at, part.size);
+    return found ? (size_t)(found - text.at) : SIZE_MAX;
+}
+
+#define DEFINE_VECTOR(level, target)                                                                                  \
+    target static int apply_##level(mr_operation operation, uint64_t *to, const uint64_t *x, const uint64_t *y,       \
+                                    size_t rows)                                                                      \
+    {                                                                                                                 \
+        return apply(operation, to, x, y, rows);                                                                      \
+    }                                                                                                                 \
+    target static void choose_##level(uint64_t *to, const uint64_t *wanted, const uint64_t *x, const uint64_t *y,     \
+                                      size_t rows)                                                                    \
+    {                                                                                                                 \
+        choose(to, wanted, x, y, rows);                                                                               \
+    }                                                                                                                 \
+    target static int unscale_##level(uint64_t *to, const uint64_t *x, double unit, size_t rows)                      \
+    {                                                                                                                 \
+        return unscale(to, x, unit, rows);                                                                            \
+    }                                                                                                                 \
+    const mr_vector mr_vector_##level = {apply_##level, choose_##level, unscale_##level, select_##level, find_##level}
+
+DEFINE_VECTOR(scalar, );
+
+#if defined(__x86_64__)
+
+/* Returns the first offset at which a part is, of those that have a bit in `candidates`, counted from `base`. Both
+ * versions of find() take as candidates the offsets at which the first and the last byte match. */
+INLINE size_t first_match(mr_string text, mr_string part, size_t base, uint64_t candidates)
+{
+    for (; candidates; candidates &= candidates - 1) {
+        size_t at = base + (size_t)__builtin_ctzll(candidates);
+        if (mr_bytes_same(text.at + at, part.at, part.size))
+            return at;
+    }
+    return SIZE_MAX;
+}
+
+MR_TARGET_AVX2 static size_t select_avx2(const uint64_t *wanted, size_t rows, uint16_t *selection)
+{
+    /* For each set of four bits, the indices of its ones, in 16 bits each. */
+    static const uint64_t indices[16] = {0, 0, 1, 0x10000, 2, 0x20000, 0x20001, 0x200010000, 3, 0x30000, 0x30001,
+                                         0x300010000, 0x30002, 0x300020000, 0x300020001, 0x3000200010000};
+    size_t count = 0, i = 0;
+    for (; i + 4 <= rows; i += 4) {
+        __m256i zeros = _mm256_cmpeq_epi64(_mm256_loadu_si256((const __m256i *)(wanted + i)), _mm256_setzero_si256());
+        unsigned ones = (unsigned)_mm256_movemask_pd(_mm256_castsi256_pd(zeros)) ^ 15;
+        uint64_t found = indices[ones] + i * UINT64_C(0x0001000100010001);
+        memcpy(selection + count, &found, sizeof found);
+        count += (size_t)__builtin_popcount(ones);
+    }
+    return select_from(wanted, i, rows, selection, count);
+}
+
+MR_TARGET_AVX2 static size_t find_avx2(mr_string text, mr_string part)
+{
+    if (text.size < part.size || part.size > PART_MAX)
+        return find_scalar(text, part);
+    size_t offsets = text.size - part.size + 1;
+    const uint8_t *ends = text.at + part.size - 1;
+    if (offsets < 16) {
+        uint64_t candidates = 0;
+        for (size_t at = 0; at < offsets; at++)
+            candidates |= (uint64_t)(text.at[at] == part.at[0]) << at;
+        return first_match(text, part, 0, candidates);
+    }
+    __m128i first = _mm_set1_epi8((char)part.at[0]), last = _mm_set1_epi8((char)part.at[part.size - 1]);
+    for (size_t next = 0; next < offsets; next += 16) {
+        size_t base = next + 16 <= offsets ? next : offsets - 16; /* the last block overlaps the one before */
+        __m128i both = _mm_and_si128(_mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(text.at + base)), first),
+                                     _mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(ends + base)), last));
+        size_t found = first_match(text, part, base, (unsigned)_mm_movemask_epi8(both));
+        if (found != SIZE_MAX)
+            return found;
+    }
+    return SIZE_MAX;
+}
+
+MR_TARGET_AVX512 static size_t select_avx512(const uint64_t *wanted, size_t rows, uint16_t *selection)
+{
+    __m256i numbers = _mm256_setr_epi16(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15);
+    size_t count = 0, i = 0;
+    for (; i + 16 <= rows; i += 16) {
+        __m512i low = _mm512_loadu_si512(wanted + i), high = _mm512_loadu_si512(wanted + i + 8);
+        __mmask16 ones = _mm512_kunpackb(_mm512_test_epi64_mask(high, high), _mm512_test_epi64_mask(low, low));
+        _mm256_storeu_si256((__m256i *)(selection + count), _mm256_maskz_compress_epi16(ones, numbers));
+        count += (size_t)__builtin_popcount(ones);
+        numbers = _mm256_add_epi16(numbers, _mm256_set1_epi16(16));
+    }
+    return select_from(wanted, i, rows, selection, count);
+}
+
+MR_TARGET_AVX512 static size_t find_avx512(mr_string text, mr_string part)
+{
+    if (text.size < part.size || part.size > PART_MAX)
+        return find_scalar(text, part);
+    size_t offsets = text.size - part.size + 1;
+    __m512i first = _mm512_set1_epi8((char)part.at[0]), last = _mm512_set1_epi8((char)part.at[part.size - 1]);
+    for (size_t base = 0; base < offsets; base += 64) {
+        __mmask64 inside = _bzhi_u64(~UINT64_C(0), offsets - base < 64 ? (unsigned)(offsets - base) : 64);
+        const uint8_t *at = text.at + base;
+        __mmask64 begins = _mm512_mask_cmpeq_epi8_mask(inside, _mm512_maskz_loadu_epi8(inside, at), first);
+        __mmask64 both = _mm512_mask_cmpeq_epi8_mask(begins, _mm512_maskz_loadu_epi8(inside, at + part.size - 1), last);
+        size_t found = first_match(text, part, base, both);
+        if (found != SIZE_MAX)
+            return found;
+    }
+    return SIZE_MAX;
+}
+
+DEFINE_VECTOR(avx2, MR_TARGET_AVX2);
+DEFINE_VECTOR(avx512, MR_TARGET_AVX512);
+
+#endif
