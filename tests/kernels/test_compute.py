@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import functools
+import itertools
 import math
+import random
 from typing import Any
 
 import pytest
@@ -17,6 +19,7 @@ from mrcore.engine.row_spec import RowStep, Select, Where, columns_after
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
+from mrcore.kernels import cpu
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.compute import Computer
 from mrcore.kernels.json import JsonReader
@@ -196,3 +199,50 @@ def test_rows_know_their_number_in_the_batch(count: int) -> None:
     for _ in range(2):
         found = program.run(read(rows)).dicts(("s", "number"))
         assert found == [{"s": str(number), "number": number} for number in range(count) if number % 3 < 2]
+
+
+@pytest.mark.parametrize("level", cpu.available())
+def test_like_and_contains_agree_with_python(level):
+    dice = random.Random(3)
+    texts = ["".join(dice.choices("aaabé", k=dice.choice([0, 1, 2, 3, 5, 17, 40, 70, 140]))) for _ in range(500)]
+    patterns = ["".join(dice.choices("aabé%%_", k=dice.randrange(6))) for _ in texts[5:]]
+    patterns += ["%a" * 15 + "%", "a%" * 20, "_a" * 20, "%" * 40 + "b", "%" + "a" * 33 + "%"]
+    texts[-5:] = ["a" * 14 + "b", "a" * 20, "éa" * 20, "ab", "b" + "a" * 33]
+    rows = [dict.fromkeys(TYPES) | {"s": text, "t": pattern} for text, pattern in zip(texts, patterns, strict=True)]
+    made = [Call("like", (Col("s"), one)) for one in (Col("t"), Lit("%ab%é%"), Lit("a%b_a%a"))]
+    made += [Call("contains", (Col("s"), Lit(part))) for part in ("b", "éab", "aaaab")]
+    with cpu.forced(level):
+        program = RowProgram(COLUMNS, (Select(tuple([(str(at), one) for at, one in enumerate(made)])),))
+    found = program.run(read(rows))
+    for at, one in enumerate(made):
+        assert found.values(at) == list(map(function_of(one, dict.get), rows)), one
+
+
+@pytest.mark.parametrize("level", cpu.available())
+@pytest.mark.parametrize(
+    "operation", ["add", "subtract", "multiply", "divide", "floor", "remainder", "equal", "less", "and", "or"]
+)
+def test_vector_loops_agree_with_python_on_all_pairs_of_edge_values(level, operation):
+    for kind, a, b in [("bool", "b", "c")] if operation in ("and", "or") else [("int", "i", "j"), ("float", "f", "g")]:
+        call, rows, wanted = Call(operation, (Col(a), Col(b))), [], []
+        compute = function_of(typed(call, TYPES), dict.get)
+        with cpu.forced(level):
+            program = RowProgram(COLUMNS, (Select((("x", call),)),))
+        for x, y in itertools.product(EDGES[kind], repeat=2):
+            row = {"": [], a: x, b: y}  # lines that are not flat: the reader would end a batch where flat ones end
+            try:
+                wanted.append(compute(row))
+                rows.append(row)
+            except OverflowError:
+                with pytest.raises(OverflowError):
+                    program.run(read([row, *rows[:8]]))
+        found = [value for at in range(0, len(rows), 17) for value in program.run(read(rows[at : at + 17])).values(0)]
+        assert len(found) == len(wanted) and all(map(same, found, wanted))
+
+
+@pytest.mark.parametrize("call", [Call("to_int", (Col("f"),)), Call("round", (Col("i"), Lit(-1)))])
+def test_conversions_that_overflow_say_that_they_may_fail(call):
+    program = RowProgram(COLUMNS, (Select((("x", call),)),))
+    with pytest.raises(OverflowError):
+        program.run(read([dict.fromkeys(TYPES) | {"f": 1e300, "i": TOP}]))
+    assert program.may_fail
