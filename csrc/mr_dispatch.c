@@ -6,6 +6,7 @@ static const mr_dispatch scalar = {
     .tokenize = {mr_tokenize_whitespace_scalar, mr_tokenize_ascii_scalar, mr_tokenize_lines_scalar},
     .mask = mr_mask_scalar,
     .mask_json = mr_mask_json_scalar,
+    .unpack = mr_unpack_scalar,
     .vector = &mr_vector_scalar,
 };
 #if defined(__aarch64__)
@@ -13,6 +14,7 @@ static const mr_dispatch neon = {
     .tokenize = {mr_tokenize_whitespace_neon, mr_tokenize_ascii_neon, mr_tokenize_lines_neon},
     .mask = mr_mask_neon,
     .mask_json = mr_mask_json_neon,
+    .unpack = mr_unpack_scalar,
     .vector = &mr_vector_scalar,
 };
 #elif defined(__x86_64__)
@@ -22,6 +24,7 @@ static const mr_dispatch avx2 = {
     .mask_json = mr_mask_json_avx2,
     .vector = &mr_vector_avx2,
     .csv_numbers = mr_csv_numbers_avx2,
+    .unpack = mr_unpack_avx2,
 };
 static const mr_dispatch avx512 = {
     .tokenize = {mr_tokenize_whitespace_avx512, mr_tokenize_ascii_avx512, mr_tokenize_lines_avx512},
@@ -29,6 +32,7 @@ static const mr_dispatch avx512 = {
     .mask_json = mr_mask_json_avx512,
     .vector = &mr_vector_avx512,
     .csv_numbers = mr_csv_numbers_avx2,
+    .unpack = mr_unpack_avx2,
 };
 #endif
 

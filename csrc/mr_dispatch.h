@@ -10,6 +10,7 @@
 #include "mr_cpu.h"
 #include "mr_csv_numbers.h"
 #include "mr_mask.h"
+#include "mr_parquet_bits.h"
 #include "mr_tokenize.h"
 
 typedef struct {
@@ -18,6 +19,7 @@ typedef struct {
     mr_json_mask_fn mask_json;
     mr_csv_numbers_fn csv_numbers; /* may be NULL */
     const struct mr_vector *vector;
+    mr_unpack_fn unpack;
 } mr_dispatch;
 
 const mr_dispatch *mr_dispatch_at(mr_cpu_level level);

@@ -106,7 +106,9 @@ cdef extern from "mr_dispatch.h" nogil:
     ctypedef struct mr_csv_numbers
     ctypedef size_t (*mr_csv_numbers_fn)(const mr_csv_numbers *column, size_t row, size_t rows,
                                          uint64_t *numbers) noexcept nogil
+    ctypedef uint32_t (*mr_unpack_fn)(const uint8_t *packed, unsigned width, size_t groups, uint32_t *out) noexcept nogil
     ctypedef struct mr_dispatch:
+        mr_unpack_fn unpack
         mr_tokenize_fn *tokenize
         mr_mask_fn mask
         mr_json_mask_fn mask_json
@@ -1179,3 +1181,50 @@ cdef extern from "mr_thrift.h" nogil:
     mr_string mr_thrift_binary(mr_thrift *stream, int type)
     size_t mr_thrift_list(mr_thrift *stream, int type, int *item_type)
     void mr_thrift_skip(mr_thrift *stream, int type)
+
+cdef extern from "mr_snappy.h" nogil:
+    mr_status mr_snappy_decompress(const uint8_t *block, size_t block_size, uint8_t *out, size_t out_size)
+
+cdef extern from "mr_parquet_page.h" nogil:
+    enum:
+        MR_PARQUET_INDEX_PAGE
+        MR_PARQUET_DICTIONARY_PAGE
+    enum:
+        MR_PARQUET_PLAIN
+        MR_PARQUET_DELTA_BYTE_ARRAY
+        MR_PARQUET_RLE_DICTIONARY
+    ctypedef int mr_parquet_type
+    ctypedef struct mr_parquet_leaf:
+        mr_parquet_type physical
+        mr_type type
+        uint32_t length, max_definition, bits
+        bint is_unsigned, is_nanoseconds
+        int64_t multiplier
+    ctypedef struct mr_parquet_dictionary:
+        mr_dictionary entries
+    ctypedef struct mr_parquet_header:
+        size_t header_size
+        uint32_t type, stored_size, size, count, encoding, levels_size, crc
+        bint is_compressed, has_crc
+    ctypedef struct mr_parquet_page:
+        mr_parquet_leaf leaf
+        mr_unpack_fn unpack
+        mr_parquet_dictionary dictionary
+        int is_cut
+        const char *fault
+        size_t room_size
+        uint32_t *codes
+    bint mr_parquet_leaf_is_valid(const mr_parquet_leaf *leaf)
+    size_t mr_parquet_width(const mr_parquet_leaf *leaf)
+    size_t mr_parquet_dictionary_room(const mr_parquet_leaf *leaf, size_t count)
+    mr_status mr_parquet_dictionary_load(mr_parquet_dictionary *dictionary, const mr_parquet_leaf *leaf, uint8_t *page,
+                                         size_t size, uint32_t count, void *room, int *is_cut)
+    mr_status mr_parquet_header_read(mr_parquet_header *header, const uint8_t *at, size_t size)
+    mr_status mr_parquet_page_begin(mr_parquet_page *page, const mr_parquet_header *header, const uint8_t *levels,
+                                    const uint8_t *values, size_t size)
+    void mr_parquet_page_expand(mr_parquet_page *page, uint8_t *room)
+    size_t mr_parquet_page_capacity(mr_parquet_page *page, bint keeps_strings)
+    mr_status mr_parquet_page_decode(mr_parquet_page *page, size_t first_row, size_t rows)
+    bint mr_parquet_page_has_codes(const mr_parquet_page *page)
+    mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into,
+                                    size_t at, uint32_t *codes, size_t *bad_row)

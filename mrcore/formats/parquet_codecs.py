@@ -1,0 +1,131 @@
+"""The compression codecs of Parquet pages, for :mod:`mrcore.kernels.parquet_pages`.
+
+A library is imported when the first file needs it. Files with any other codec are read by pyarrow.
+"""
+
+from __future__ import annotations
+
+import functools
+import sys
+from typing import Any
+
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+UNCOMPRESSED, SNAPPY, GZIP, ZSTD, LZ4_RAW = 0, 1, 2, 6, 7  # their numbers in a footer
+
+_PIECE_BYTES = 256 << 10  # that a library gets or returns at once, so that it holds no copy of a large page
+_GZIP_OR_ZLIB = 32 + 15  # as wbits: either header, and the largest window
+
+
+class Codec(NamedTuple):
+    """How pages are decompressed.
+
+    Attributes:
+        ratio_max: no compressed byte stands for more bytes than this.
+        decompress: fills its second argument from the first, and returns whether the page is valid and has that size.
+            None for the codecs that the kernel has itself.
+        copies: how many copies of a page the library holds meanwhile.
+    """
+
+    number: int
+    ratio_max: int
+    decompress: Callable[[memoryview, memoryview], bool] | None = None
+    copies: int = 0
+
+    @staticmethod
+    def crc32(body: memoryview) -> int:
+        """Returns the checksum of a page, which is the same with every codec."""
+        return int(_zlib().crc32(body))
+
+
+@functools.lru_cache(16)
+def codec_of(codec: int) -> Codec | None:
+    """Returns the codec with this number; None if it is not supported, or its library is missing."""
+    if codec == UNCOMPRESSED:
+        return Codec(codec, 1)
+    if codec == SNAPPY:
+        return Codec(codec, 22)  # a copy of 64 bytes takes 3
+    if codec == GZIP:
+        return Codec(codec, 1032, _gunzip)  # a match of 258 bytes takes 2 bits
+    if codec == LZ4_RAW:
+        return Codec(codec, 255, _decompress_lz4, copies=2)
+    if codec != ZSTD:
+        return None
+    try:
+        if sys.version_info >= (3, 14):
+            from compression import zstd
+        else:
+            from backports import zstd
+    except ImportError:
+        return None
+    return Codec(codec, 1 << 15, functools.partial(_decompress_zstd, zstd))  # a block of 128 KiB takes 4 bytes
+
+
+@functools.cache
+def _zlib() -> Any:
+    try:
+        from isal import isal_zlib
+    except ImportError:
+        import zlib
+
+        return zlib
+    return isal_zlib
+
+
+def _decompress_lz4(stored: memoryview, page: memoryview) -> bool:
+    import lz4.block
+
+    try:
+        page[:] = lz4.block.decompress(stored, uncompressed_size=len(page))
+    except (lz4.block.LZ4BlockError, ValueError):  # the latter: it has another size
+        return False
+    return True
+
+
+def _decompress_zstd(zstd: Any, stored: memoryview, page: memoryview) -> bool:
+    def step(frame: Any, rest: memoryview) -> tuple[bytes, int]:
+        piece = rest[: _PIECE_BYTES if frame.needs_input else 0]
+        return frame.decompress(piece, _PIECE_BYTES), len(piece) - len(frame.unused_data)
+
+    try:
+        return _decompress_frames(zstd.ZstdDecompressor, step, stored, page)
+    except zstd.ZstdError:
+        return False
+
+
+def _gunzip(stored: memoryview, page: memoryview) -> bool:
+    def step(member: Any, rest: memoryview) -> tuple[bytes, int]:
+        piece = rest[:_PIECE_BYTES]
+        made = member.decompress(piece, _PIECE_BYTES)
+        return made, len(piece) - len(member.unused_data if member.eof else member.unconsumed_tail)
+
+    zlib = _zlib()
+    try:
+        return _decompress_frames(lambda: zlib.decompressobj(_GZIP_OR_ZLIB), step, stored, page)
+    except zlib.error:
+        return False
+
+
+def _decompress_frames(
+    begin: Callable[[], Any], step: Callable[[Any, memoryview], tuple[bytes, int]], stored: memoryview, page: memoryview
+) -> bool:
+    """Decompresses frames that follow each other.
+
+    Args:
+        begin: returns the decompressor of a frame.
+        step: gives it some of the bytes that are left. Returns its output, and by how many bytes the input advances.
+    """
+    read = written = 0
+    while written < len(page):
+        frame = begin()
+        while not frame.eof:
+            made, taken = step(frame, stored[read:])
+            if not (made or taken or frame.eof) or written + len(made) > len(page):
+                return False
+            page[written : written + len(made)] = made
+            read, written = read + taken, written + len(made)
+    return read == len(stored)
