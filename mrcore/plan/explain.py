@@ -445,6 +445,8 @@ def _show_emit(stage: Stage) -> str:
         return "shuffled for other stages"
     if isinstance(emit, Lines) and emit.grouped is not None:
         return f"{_show_fold(Fold(emit.grouped.grouping))} in each task"
+    if isinstance(emit, Lines) and emit.limit is not None:
+        return f"first {emit.limit} ▸ column file"
     if isinstance(emit, Lines):
         return "column file" if emit.format == "rows" else f"{emit.format} lines"
     return "elements" if not isinstance(emit, Elements) or emit.limit is None else f"first {emit.limit}"

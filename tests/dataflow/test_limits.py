@@ -188,3 +188,16 @@ def test_show_ends_quietly_when_its_reader_has_left(monkeypatch):
     with open(writer, "w") as out:  # closing it would raise, too
         monkeypatch.setattr(sys, "stdout", out)
         assert mr.from_items([7]).show(1, HERE) is None
+
+
+@pytest.mark.parametrize(("limit", "least"), [(0, 0), (7, 0), (1024, 0), (1500, 0), (5000, 0), (7, 2)])
+def test_the_first_rows_of_a_sort_stay_rows(folder, limit, least):
+    rows = mr.read_jsonl("rows.jsonl").select("k", "v", "t").where(mr.col("v") >= least)
+    first = rows.sort_by("k", descending=True).select("t", "v", one=1).limit(limit)
+    sink = first.write_jsonl("out/", run=False)
+    assert "Python objects" not in sink.explain() and f"first {limit} ▸ column file" in sink.explain()
+    mr.run([sink], executor=HERE)
+    wanted = sorted(rows.collect(HERE), key=lambda row: -row["k"])[:limit]
+    assert [part.name for part in (folder / "out").glob("part-*")] == ["part-00000"]
+    found = list(map(json.loads, (folder / "out/part-00000").read_text().splitlines()))
+    assert found == [{"t": row["t"], "v": row["v"], "one": 1} for row in wanted]

@@ -75,7 +75,7 @@ class PythonOutput:
             self._file = ParquetPart(path, table, sync=sync, disk=disk)
         else:
             self._file = TextPart(path, text, sync=sync, disk=disk)
-        self._pid, self._rows, self._told = os.getpid(), 0, 0
+        self._pid, self._rows, self._told, self._limit = os.getpid(), 0, 0, limit
         self.sink = Output(
             self._write, ValueCodec(dumps, loads), columns=columns, keyed=keyed, literal=literal, limit=limit,
             enough=Enough, types=types,
@@ -89,14 +89,22 @@ class PythonOutput:
             self._file.write(data)
 
     def write_rows(self, columns: Columns, lines: LineWriter) -> None:
-        """Appends a batch of rows, behind the elements that ``sink`` has taken."""
+        """Appends a batch of rows, behind the elements that ``sink`` has taken.
+
+        Raises:
+            Enough: the limit is reached.
+        """
         self.sink.finish()
+        if self._limit is not None and self.records + columns.rows > self._limit:
+            columns.keep(list(range(self._limit - self.records)))
         self._rows += columns.rows
         if self._is_text:
             for text in itertools.chain(lines.write(columns), lines.finish()):  # each is overwritten by the next
                 self._write(text)
         elif not isinstance(self._file, RunWriter | PartWriter):
             self._file.add(columns)
+        if self.records == self._limit:
+            raise Enough
 
     def end_folder(self, folder: str) -> None:
         """Ends the part file of the rows since the last call, which belongs into a folder."""

@@ -74,7 +74,8 @@ def write_rows(
         if program.merging is None:
             skipped = _reduce(spec, program, ctx, env, merge, output)
         else:
-            write_merged(merge, *program.merging, output, env.progress, target.folders)
+            with contextlib.suppress(Enough):
+                write_merged(merge, *program.merging, output, env.progress, target.folders)
         output.finish()
     return TaskResult(
         spec.task, path or env.output, merging.bytes_in, output.size, merge.records_in, output.records, output.check,

@@ -91,6 +91,7 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
 
 FLAT_MAPS_MAX = 5000  # in one chain: each takes some hundred bytes of the stack
 HELD_MAX = 32  # broadcast joins in one stage; each also takes a batch of all columns
+TOP_ROWS_MAX = 10_000  # that a sort leaves in one column file; more may be divided among part files
 NESTED_MAX = 32  # unions with steps between them in one stage, whose size is the square of that
 _NOT_CLOSED = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit)
 """Several stages can read these as they are."""
@@ -227,7 +228,7 @@ class _Lowering:
             self.verify |= isinstance(node, nodes.Verify)
             return stage
         if isinstance(node, nodes.Limit):
-            return self._close(stage, Elements(node.limit), ordered=True)
+            return self._limit(stage, node.limit)
         if isinstance(node, nodes.Checkpoint | nodes.Cache):
             cell, ordered = (node.cell, True) if isinstance(node, nodes.Cache) else (None, ordered)
             if node.columns and can_be_left(node.columns):
@@ -254,6 +255,21 @@ class _Lowering:
         if columns and can_be_left(columns):
             return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell)
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
+
+    def _limit(self, stage: OpenStage, limit: int) -> OpenStage:
+        """Lowers a limit. The first rows of a sort stay rows, which a single reduce task leaves."""
+        if stage.after.operator is not None and limit <= TOP_ROWS_MAX:
+            from mrcore.plan.physical.native_rows import merged_columns
+            from mrcore.plan.physical.operators import RowSort
+
+            if isinstance(stage.after.operator, RowSort) and stage.after.operator.key.columns:
+                columns = merged_columns(Stage(stage.sources, stage.exchange, stage.fold, stage.after))
+                if columns and can_be_left(columns):
+                    read = self._materialize(stage._replace(exchange=Exchange(partitions=1)), columns, ordered=True)
+                    replace, made = msgspec.structs.replace, self.stages[-1]
+                    self.stages[-1] = replace(made, emit=replace(made.emit, limit=limit))
+                    return read
+        return self._close(stage, Elements(limit), ordered=True)
 
     def _keyed(self, key: ShuffleKey, stage: OpenStage) -> OpenStage:
         """Lowers the map side of an operator. Rows from a shuffle are materialized, so that native code keys them."""

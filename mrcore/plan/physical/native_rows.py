@@ -156,6 +156,20 @@ def _replaces(call: Call, inner: Columns) -> bool:
 
 def merging_of(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
     """Returns how native code writes the rows that the shuffle of a stage gives; None: only functions can."""
+    merged = _merged(stage)
+    if merged is None or (writing := _writing(stage.after, merged[1], stage.emit)) is None:
+        return None
+    return merged[0], writing
+
+
+def merged_columns(stage: Stage) -> Columns:
+    """Returns the columns of the rows that the reduce tasks of a stage make; none if only functions can make them."""
+    merged = _merged(stage)
+    found = None if merged is None else _steps(stage.after.calls, stage.after.hooks, merged[1])
+    return () if found is None else found[1]
+
+
+def _merged(stage: Stage) -> tuple[RowMerging, Columns] | None:
     if stage.after.operator is None:
         return None
     sides = list[Columns]()
@@ -165,10 +179,7 @@ def merging_of(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
         if not isinstance(doing, RowPairing):
             return None
         sides.append(columns_after(doing.columns, doing.steps))
-    merged = stage.after.operator.native(sides)
-    if merged is None or (writing := _writing(stage.after, merged[1], stage.emit)) is None:
-        return None
-    return merged[0], writing
+    return stage.after.operator.native(sides)
 
 
 def leaves_merged(stage: Stage, columns: Columns) -> bool:

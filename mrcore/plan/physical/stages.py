@@ -245,6 +245,7 @@ class Lines(msgspec.Struct, frozen=True):
         folders: further columns, whose values are the names of folders.
         grouped: groups that a later stage makes of the rows. The tasks make them instead of lines, and leave run files.
         text: what happens to the text on its way into the files; None: nothing.
+        limit: of ``rows`` that a single task leaves: only so many are wanted.
     """
 
     format: str = "tsv"
@@ -253,6 +254,7 @@ class Lines(msgspec.Struct, frozen=True):
     folders: tuple[Column, ...] = ()
     grouped: GroupRows | None = None
     text: TextOptions | None = None
+    limit: int | None = None
 
     @property
     def table(self) -> TableForm | None:
@@ -404,7 +406,7 @@ class Stage(msgspec.Struct, frozen=True):
     def limit(self) -> int | None:
         """How many elements are wanted, which are the first ones; None: all."""
         emit = self.emit.then if isinstance(self.emit, Top) else self.emit
-        return emit.limit if isinstance(emit, Elements) else None
+        return emit.limit if isinstance(emit, Elements | Lines) else None
 
 
 class StageGraph(msgspec.Struct, frozen=True, dict=True):

@@ -65,7 +65,8 @@ def _of_order(node: Node, limit: int, alone: Collection[bytes]) -> Node | None:
         node = node.inputs[0]
     if node.digest not in alone or not isinstance(node, Order):
         return None
-    return on_top_of(FirstOfOrder(input=node.input, by=node.by, names=node.names, limit=limit), steps)
+    first = FirstOfOrder(input=node.input, by=node.by, names=node.names, columns=node.columns, limit=limit)
+    return on_top_of(first, steps)
 
 
 def _is_one_by_one(node: Node) -> bool:

@@ -155,7 +155,7 @@ class PythonStages:
             fetch([part.output])
             return merger.first(part, path, count)
 
-        if limit is not None and not by_key:
+        if limit is not None and not by_key and self._graph.stages[index].left_columns is None:
             read, others = first_parts(parts, limit, first)
             left.put(index, read)
             left.drop(index, others)

@@ -285,7 +285,8 @@ class PythonTasks:
                 yield ElementSource((elements,))
         elif isinstance(source.read, LeftRows):
             columns, _ = columns_read(source)
-            parts = [part for part in self._left.read_by(index, source.read.stage) if part.rows]
+            is_limited = self._graph.stages[source.read.stage].limit is not None  # it has a part file even if empty
+            parts = [part for part in self._left.read_by(index, source.read.stage) if part.rows or is_limited]
             files, raw_bytes = [span_of(part) for part in parts], sum(part.raw_bytes for part in parts)
             sides = side_sources(self._left, index, source.sides)
             for span in split_left(files, self._graph, index, source, self._sizing.slots, raw_bytes):
