@@ -23,7 +23,8 @@ _DECOMPRESSORS = {
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
 EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task")
 ROWS = ("engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index")
-COLUMNAR = (PYARROW, *ROWS, "engine.scan.parquet_rows", "engine.expr.expression_types")
+COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.expr.expression_types")
+BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
 )  # fmt: skip
@@ -62,11 +63,14 @@ def warm_up() -> None:
         parse_attempt("")  # compiles its pattern
 
 
-def modules_of(graph: StageGraph, packings: Iterable[str], *, has_user_code: bool) -> tuple[str, ...]:
+def modules_of(
+    graph: StageGraph, packings: Iterable[str], *, has_user_code: bool, needs_pyarrow: bool
+) -> tuple[str, ...]:
     """Returns the modules that the tasks of a graph need.
 
     Args:
         packings: the compressions of its input files.
+        needs_pyarrow: to read some of these.
     """
     from mrcore.engine.spec import REGEX
     from mrcore.formats.row_form import Columnar
@@ -87,7 +91,7 @@ def modules_of(graph: StageGraph, packings: Iterable[str], *, has_user_code: boo
     if any(read.form is not None for read in graph.inputs) or any(stage.grouping for stage in graph.stages):
         names += ROWS
     if any(isinstance(read.form, Columnar) for read in graph.inputs):
-        names += COLUMNAR
+        names += BY_PYARROW if needs_pyarrow else COLUMNAR
     if any(stage.table for stage in graph.stages):
         names += [PYARROW, "engine.rows.parquet_part", "formats.parquet"]
     if any(stage.line_order is not None for stage in graph.stages):

@@ -32,7 +32,7 @@ from mrcore.executors.attach import FREE, Attach, decode_attach
 from mrcore.executors.beginning import bind_to, take_no_requests
 from mrcore.executors.departure import depart
 from mrcore.executors.forked import SignalsGivenBack
-from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, PYARROW, load_module, warm_up
+from mrcore.executors.job_modules import BY_PYARROW, EVERY_JOB, PYARROW, load_module, warm_up
 from mrcore.executors.process_state import process_state
 from mrcore.executors.questions import CLONES_MAX, MARK, answer, decode_question, encode_clones
 from mrcore.executors.task_log import TaskLog
@@ -140,7 +140,7 @@ class Worker:
         """Loads what the job will need, until the parent says something."""
         poll = select.poll()
         poll.register(self._control, select.POLLIN)
-        for name in (*EVERY_JOB, *COLUMNAR):
+        for name in (*EVERY_JOB, *BY_PYARROW):
             if poll.poll(_PAUSE_MS):
                 return
             self._load(name)

@@ -2,8 +2,7 @@
 
 A file has a footer that says where its record batches are, so several tasks can read one file. A stream has none, and
 one task reads it. The few numbers that are read here without pyarrow are those that it does not tell: at which byte a
-record batch begins, and how many rows are before it. Both formats are tables of FlatBuffers: a table begins with the
-distance back to its list of fields, which has the place of each field in the table, or 0::
+record batch begins, and how many rows are before it. Both formats have tables of :mod:`mrcore.formats.flatbuffers`::
 
     file   := "ARROW1" 00 00 message* footer:table size:i32 "ARROW1"
     footer := fields[3]: u32 distance to a vector, count:u32 block*
@@ -20,6 +19,7 @@ import os
 import struct
 from typing import Any
 
+from mrcore.formats.flatbuffers import child, scalar, target_of
 from mrcore.formats.parquet import BATCH_ROWS, RowGroup, TableFile
 from mrcore.formats.registry import ARROW_MEMORY, has_trailer
 from mrcore.formats.table_writer import TableWriter
@@ -96,10 +96,9 @@ def _blocks(fd: int, size: int) -> list[tuple[int, int, int]]:
     end = size - len(MAGIC) - 4
     (length,) = struct.unpack("<i", os.pread(fd, 4, end))
     footer = os.pread(fd, length, end - length)
-    at = _field(footer, struct.unpack_from("<I", footer)[0], 3)
+    at = child(footer, target_of(footer), 3)
     if not at:
         return []
-    at += struct.unpack_from("<I", footer, at)[0]
     (count,) = struct.unpack_from("<I", footer, at)
     return list(_BLOCK.iter_unpack(footer[at + 4 : at + 4 + count * _BLOCK.size]))
 
@@ -107,9 +106,7 @@ def _blocks(fd: int, size: int) -> list[tuple[int, int, int]]:
 def _rows(message: bytes) -> int:
     """Returns the number of rows of the record batch that a message has."""
     table = message[8 if message.startswith(STREAM) else 4 :]
-    at = _field(table, struct.unpack_from("<I", table)[0], 2)
-    at = _field(table, at + struct.unpack_from("<I", table, at)[0], 0)
-    return int(struct.unpack_from("<q", table, at)[0]) if at else 0
+    return scalar(table, child(table, target_of(table), 2), 0, "q")
 
 
 def is_complete(fd: int) -> bool:
@@ -120,17 +117,8 @@ def is_complete(fd: int) -> bool:
     with contextlib.suppress(struct.error):  # the last message is incomplete
         while at + 8 <= size and (length := struct.unpack("<4xI", os.pread(fd, 8, at))[0]):
             table = os.pread(fd, min(length, size), at + 8)
-            body = _field(table, struct.unpack_from("<I", table)[0], 3)
-            at += 8 + length + (struct.unpack_from("<Q", table, body)[0] if body else 0)
+            at += 8 + length + scalar(table, target_of(table), 3, "Q")
     return at + 8 == size
-
-
-def _field(data: bytes, table: int, index: int) -> int:
-    """Returns the offset of a field of a table; 0: it has its default."""
-    fields = table - struct.unpack_from("<i", data, table)[0]
-    (size,) = struct.unpack_from("<H", data, fields)
-    place = struct.unpack_from("<H", data, fields + 4 + 2 * index)[0] if 4 + 2 * index < size else 0
-    return table + place if place else 0
 
 
 class ArrowWriter(TableWriter):

@@ -19,6 +19,10 @@ _THREAD = "JE_ARROW_MALLOC_CONF"
 make clones of itself (:func:`mrcore.kernels.process.clone`)."""
 
 
+class NeedsArrow(Exception):
+    """The footer of a Parquet file does not answer a question about it, so pyarrow must."""
+
+
 class NumPy:
     """Whether pyarrow may load without NumPy and cloudpickle, which it can do without, and which take longer than the
     rest.

@@ -14,7 +14,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import functools
-from typing import Any
+from typing import Any, NamedTuple
 
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.row_form import WIDE_DECIMALS
@@ -22,7 +22,7 @@ from mrcore.kernels.value import DECIMALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from mrcore.formats.row_form import Column
 
@@ -36,6 +36,39 @@ _KINDS = {
     **dict.fromkeys(("binary", "large_binary", "binary_view"), "binary"),
     "extension<arrow.uuid>": "uuid",
 }
+
+
+class FieldType(NamedTuple):
+    """The type of a column, or of a field of a struct, in one file.
+
+    Attributes:
+        kind: as of :class:`mrcore.formats.row_form.Column`.
+        arrow: the type of pyarrow, or its name if a Parquet footer gave it; None: that footer gives no name.
+        precision, scale: of a decimal.
+    """
+
+    kind: str
+    arrow: Any
+    precision: int = 0
+    scale: int = 0
+    is_uint64: bool = False
+    is_null: bool = False
+
+
+def field_types(fields: Any, above: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], FieldType]]:
+    """Yields the path and the type of each field of a schema of pyarrow, and of the structs in it."""
+    types = import_pyarrow().types
+    for field in fields:
+        yield (*above, field.name), field_type(field.type)
+        if types.is_struct(field.type):
+            yield from field_types(field.type, (*above, field.name))
+
+
+def field_type(found: Any) -> FieldType:
+    """Describes a type of pyarrow."""
+    types = import_pyarrow().types
+    digits = (found.precision, found.scale) if types.is_decimal(found) else (0, 0)
+    return FieldType(type_of_array(types, found), found, *digits, types.is_uint64(found), types.is_null(found))
 
 
 def type_of_array(types: Any, kind: Any) -> str:

@@ -1,27 +1,29 @@
-"""Reads Parquet with pyarrow."""
+"""Reads columnar files with pyarrow, including the Parquet files that the native scan cannot read."""
 
 from __future__ import annotations
 
 import functools
-import os
-from typing import Any, NamedTuple
+from typing import Any
 
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
-from mrcore.findings import Kind, report
 from mrcore.formats.arrow_arrays import addresses_of, decoded, is_as_stated, native_array, objects_of, typed_array
 from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import STORED, output_type, schema_of, type_of_array, without_views
-from mrcore.formats.column_ranges import counts_of, range_of, sorts_decimals
-from mrcore.formats.row_form import PLAIN_TYPES, WIDE_DECIMALS
+from mrcore.formats.arrow_types import STORED, field_types, output_type, schema_of, type_of_array, without_views
+from mrcore.formats.column_notes import report_missing, report_truncated
+from mrcore.formats.parquet_footer import RowGroup as RowGroup
+from mrcore.formats.parquet_footer import open_footer
+from mrcore.formats.parquet_schema import BYTE_ARRAY, INT96
+from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
-from mrcore.storage.mapped import FileState, state_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.formats.arrow_arrays import Batch
+    from mrcore.formats.arrow_types import FieldType
     from mrcore.formats.column_ranges import Range
+    from mrcore.formats.parquet_footer import Footer
     from mrcore.formats.row_form import Column
 
     Path = tuple[str, ...]
@@ -30,7 +32,6 @@ SIZE_BYTES = 4  # of the size before each string
 BATCH_ROWS = 1 << 16
 BATCH_BYTES = 32 << 20  # of rows that are so long that fewer of them make a batch
 INT96_ROWS = 1 << 10  # of a row group, in which nanoseconds are looked for
-BUFFER = 1 << 12  # with one, pyarrow opens columns without reading them
 _DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
 _BECOMES = {
     "int": ("float", "string", "uint64", *_DECIMALS), "binary": ("string",), "string": ("binary",),
@@ -38,33 +39,8 @@ _BECOMES = {
 }  # fmt: skip
 """As which other types a column may be read."""
 _WIDER = {"int": "uint64", **dict(zip(DECIMALS, WIDE_DECIMALS, strict=False))}
-
-
-class RowGroup(NamedTuple):
-    """A part of a file, whose rows can be read alone: of Parquet a row group, of Arrow a record batch.
-
-    Attributes:
-        number: its index in the file.
-        start: offset of its first byte.
-        first_row: number of rows before it.
-    """
-
-    number: int
-    start: int
-    first_row: int
-
-
-class _Footer(NamedTuple):
-    """What the end of a Parquet file says. The tasks of a process read the same file one after the other."""
-
-    state: FileState
-    metadata: Any
-    schema: Any
-    leaves: list[tuple[str, str, str]]
-    row_groups: list[RowGroup]  # empty until they are asked for
-
-
-_last: _Footer | None = None
+_last: tuple[Footer, Any, Any] | None = None
+"""A footer, with pyarrow's metadata and schema for it. Consecutive tasks mostly read the same file."""
 
 
 class TableFile:
@@ -126,6 +102,11 @@ class TableFile:
                 raise InputError(f"duplicate column name: {shown(self._path)}: {field.name!r}: rename one")
             found[field.name] = type_of_array(self._arrow.types, field.type)
         return found
+
+    @property
+    def fields(self) -> dict[Path, FieldType]:
+        """The types of the columns, and of the fields of structs."""
+        return dict(field_types(map(self.schema.field, self.types)))
 
     def _type_at(self, path: Path) -> Any:
         """Returns the type of a column, or of a field of a struct; None if the file has none."""
@@ -191,7 +172,7 @@ class TableFile:
                 known = f"{did_you_mean(name, self.types)}: its columns are {', '.join(self.types)}"
                 raise InputError(f"no column {name!r}: {shown(self._path)}{known}")
             if not path:
-                report(Kind("columns_missing", f"column {name!r} is null in files that lack it"), 0, shown(self._path))
+                report_missing(name, self._path)
             if not path or column.type == "json" or column.arrow.startswith(STORED):
                 continue
             known = type_of_array(self._arrow.types, self._type_at(path))
@@ -240,12 +221,8 @@ class TableFile:
             path = column.path or (column.name,)
             is_kept = any(one.path == path and one.arrow.startswith(STORED) for one in columns)
             if not is_kept and not made.cast(array.type).equals(array):
-                self._report_cut(column)
+                report_truncated(column.name, self._path)
         return made
-
-    def _report_cut(self, column: Column) -> None:
-        advice = "only Parquet and Arrow output keeps them, unless rows pass through a function or are grouped"
-        report(Kind("times_cut", f"nanoseconds of column {column.name!r} are truncated", advice), 0, shown(self._path))
 
     def objects_of(self, array: Any, column: Column) -> list[Any]:
         """Returns the values of an array of :meth:`as_stated` as Python objects.
@@ -263,7 +240,7 @@ class TableFile:
             what = "a time outside the years 1 to 9999" if isinstance(error, OverflowError) else str(error)
             raise InputError(f"{what}: {place}: drop the column with select(), or with a schema") from None
         if is_cut:
-            self._report_cut(column)
+            report_truncated(column.name, self._path)
         return values
 
     def buffers_of(self, arrays: Sequence[Any], columns: Sequence[Column]) -> tuple[list[tuple[int, ...]], object]:
@@ -305,83 +282,28 @@ class ParquetFile(TableFile):
     def __init__(self, fd: int, path: bytes) -> None:
         global _last
         super().__init__(path)
-        self._place, state = f"/proc/self/fd/{fd}", state_of(os.fstat(fd))
-        if (footer := _last) is None or footer.state != state:  # another thread may replace it
+        self._place, self._footer = f"/proc/self/fd/{fd}", open_footer(fd, path)
+        if (last := _last) is None or last[0] is not self._footer:  # another thread may replace it
             self._file = self._open()
-            schema, leaves = self._try(self._read_schema)
-            footer = _last = _Footer(state, self._file.metadata, schema, leaves, [])
+            last = _last = self._footer, self._file.metadata, self._try(lambda: self._file.schema_arrow)
         else:
-            self._file = self._open(metadata=footer.metadata)
-        self.schema, self._leaves, self._row_groups = footer.schema, footer.leaves, footer.row_groups
+            self._file = self._open(metadata=last[1])
+        self.schema, self._leaves = last[2], self._footer.schema.leaves
         self._coded: dict[tuple[str, ...], Any] = {}
-        self._opener: Any = None
 
     def _open(self, **options: Any) -> Any:
         # In nanoseconds, the timestamps of Spark, Hive and Impala would wrap around outside of the years 1677 to 2262.
         how = {"pre_buffer": False, "memory_map": False, "coerce_int96_timestamp_unit": "us", **options}
         return self._try(lambda: self._arrow.parquet.ParquetFile(self._place, page_checksum_verification=True, **how))
 
-    def _read_schema(self) -> tuple[Any, list[tuple[str, str, str]]]:
-        """Returns the types of the columns, and name, type and path of what is stored; if nested, it has no name."""
-        stored = self._file.schema
-        leaves = [stored.column(index) for index in range(len(stored))]
-        named = [leaf.name if leaf.name == leaf.path and not leaf.max_repetition_level else "" for leaf in leaves]
-        found = [(name, leaf.physical_type, leaf.path) for name, leaf in zip(named, leaves, strict=True)]
-        return self._file.schema_arrow, found
-
     @property
     def row_groups(self) -> list[RowGroup]:
         """The row groups, in their order."""
-        if self._row_groups:
-            return self._row_groups
-        found, rows, metadata = [], 0, self._file.metadata
-        for index in range(metadata.num_row_groups):
-            for first in self._chunks(index, [0] if self._leaves else []):
-                place = first.dictionary_page_offset or first.data_page_offset
-                found.append(RowGroup(index, place, rows))
-            rows += metadata.row_group(index).num_rows
-        self._row_groups += found
-        return self._row_groups
-
-    def _chunks_of(self, group: RowGroup, names: Sequence[str]) -> dict[str, Any]:
-        wanted = dict.fromkeys(names)
-        found = {index: name for index, (name, _, _) in enumerate(self._leaves) if name and name in wanted}
-        return dict(zip(found.values(), self._chunks(group.number, list(found)), strict=True))
-
-    def _chunks(self, number: int, columns: list[int]) -> list[Any]:
-        """Returns what the file says of columns in a row group.
-
-        Where this is damaged, pyarrow ends the process, but a reader of the columns raises an error. So one is made
-        first, which reads nothing.
-        """
-        if not columns:
-            return []
-        if self._opener is None:
-            self._opener = self._open(metadata=self._file.metadata, buffer_size=BUFFER).reader
-        self._try(lambda: next(self._opener.iter_batches(0, [number], columns, use_threads=False), None))
-        group = self._file.metadata.row_group(number)
-        found = [group.column(index) for index in columns]
-        for index, chunk in zip(columns, found, strict=True):
-            if chunk.physical_type != self._leaves[index][1]:
-                raise self._damaged(f"{chunk.physical_type} in column {chunk.path_in_schema!r}")
-        return found
-
-    def ranges(self, group: RowGroup, columns: Sequence[Column]) -> dict[str, Range]:
-        """See :meth:`TableFile.ranges`."""
-        kinds = {one.name: one.type for one in columns if one.type in PLAIN_TYPES and self.path_of(one) == (one.name,)}
-        writer, chunks = self._file.metadata.created_by, self._chunks_of(group, list(kinds))
-        return {name: range_of(one, self.types[name], kinds[name], writer) for name, one in chunks.items()}
+        return self._footer.row_groups
 
     def _magnitudes(self, group: RowGroup, path: Path) -> Iterator[tuple[int, int]]:
-        found = [index for index, (_, _, dotted) in enumerate(self._leaves) if dotted == ".".join(path)]
-        chunk = self._chunks(group.number, found)[0] if len(found) == 1 else None
-        writer = self._file.metadata.created_by
-        if chunk is not None and (chunk.physical_type.startswith("INT") or sorts_decimals(writer)):
-            ends = counts_of(chunk.statistics, is_signed=not self._arrow.types.is_uint64(self._type_at(path)))
-            if ends is not None:
-                yield max(map(abs, ends)), chunk.num_values
-                return
-        yield from super()._magnitudes(group, path)
+        found = self._footer.magnitude(group, path)
+        return super()._magnitudes(group, path) if found is None else iter((found,))
 
     def batches(self, group: RowGroup, paths: Sequence[Path], *, coded: bool = False) -> Iterator[Batch]:
         """See :meth:`TableFile.batches`."""
@@ -403,7 +325,8 @@ class ParquetFile(TableFile):
 
     def _check_int96(self, group: RowGroup, columns: Sequence[str]) -> None:
         """Reports if the first timestamps of type INT96 in a row group have nanoseconds, which are not read."""
-        names = [name for name, kind, _ in self._leaves if kind == "INT96" and name and name in columns]
+        known = self._footer.schema.columns
+        names = [name for name in columns if (leaf := known.get(name)) is not None and leaf.physical == INT96]
         if not names:
             return
         from pyarrow import compute  # which takes a while
@@ -415,24 +338,24 @@ class ParquetFile(TableFile):
         fine = first(self._open(metadata=self._file.metadata, coerce_int96_timestamp_unit="ns"))
         for name in names if coarse is not None else ():
             if not compute.multiply(coarse[name].cast(int64), 1000).equals(fine[name].cast(int64)):  # both wrap around
-                report(Kind("times_cut", f"nanoseconds of INT96 column {name!r} are truncated"), 0, shown(self._path))
+                report_truncated(name, self._path, is_int96=True)
 
     def _batch_rows(self, group: RowGroup, columns: Sequence[str]) -> int:
         """Returns how many rows of a row group a batch may have, so that long texts do not leave the memory."""
-        whole = self._file.metadata.row_group(group.number)
-        if whole.total_byte_size * BATCH_ROWS <= BATCH_BYTES * whole.num_rows:
+        if group.size * BATCH_ROWS <= BATCH_BYTES * group.rows:
             return BATCH_ROWS
         wanted = dict.fromkeys(name.partition(".")[0] for name in columns)
-        read = [index for index, (_, _, path) in enumerate(self._leaves) if path.partition(".")[0] in wanted]
-        size = sum([chunk.total_uncompressed_size for chunk in self._chunks(group.number, read)])
-        return max(1, min(BATCH_ROWS, BATCH_BYTES * whole.num_rows // max(1, size)))
+        read = [leaf for leaf in self._leaves if leaf.path[0].partition(".")[0] in wanted]
+        size = sum([self._footer.chunk(group, leaf).uncompressed_size for leaf in read])
+        return max(1, min(BATCH_ROWS, BATCH_BYTES * group.rows // max(1, size)))
 
     def _repeated(self, group: RowGroup, columns: Sequence[str]) -> tuple[str, ...]:
         """Returns the columns whose strings a row group has once, with a number for each row."""
         found = []
-        for name, chunk in self._chunks_of(group, columns).items():
-            if chunk.physical_type == "BYTE_ARRAY" and chunk.has_dictionary_page:
-                is_small = chunk.total_uncompressed_size < SIZE_BYTES * chunk.num_values
-                if self.types[name] in ("string", "binary") and is_small:
+        for name in columns:
+            leaf = self._footer.schema.columns.get(name)
+            if leaf is not None and leaf.physical == BYTE_ARRAY and self.types[name] in ("string", "binary"):
+                chunk = self._footer.chunk(group, leaf)
+                if chunk.has_dictionary and chunk.uncompressed_size < SIZE_BYTES * chunk.values:
                     found.append(name)
         return tuple(found)

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from mrcore.formats.table_writer import TableWriter
 
 ARROW_MEMORY = 96 << 20  # bytes that pyarrow takes with its buffers, for row groups of the usual size
+SCAN_LEAST = 4 << 20  # bytes that the native Parquet scan may always hold; pages beyond its limit go to a mapped file
+SCAN_SHARE = 3  # it may also hold this fraction of a task's memory
 FORMATS: dict[str, FileFormat] = {}
 COLUMNAR: dict[str, FileFormat] = {}
 SUFFIXES: dict[bytes, str] = {}  # to the names of formats

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
 from mrcore.errors import InputError, shown
-from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type, holds, name_of, type_of_array
+from mrcore.formats.arrow_library import NeedsArrow
+from mrcore.formats.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type, field_type, name_of, narrow_type
+from mrcore.formats.parquet_schema import plain_name
 from mrcore.formats.row_form import WIDE_DECIMALS, Column
 from mrcore.kernels.value import DECIMALS
 from mrcore.storage.mapped import open_input
@@ -17,8 +18,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
+    from mrcore.formats.arrow_types import FieldType
     from mrcore.formats.inputs import Input
-    from mrcore.formats.parquet import TableFile
 
     Path = tuple[str, ...]
 
@@ -27,15 +28,29 @@ WIDE_PLACES = 12
 """With so many places, 64 bits end at 9 million, which ordinary sums and bounds of a condition exceed."""
 
 
+class Described(Protocol):
+    """A :class:`mrcore.formats.parquet.TableFile`, or just the :class:`mrcore.formats.parquet_footer.Footer` of one."""
+
+    @property
+    def fields(self) -> dict[Path, FieldType]:
+        """The types of the columns, and of the fields of structs."""
+
+    def is_null(self, path: Path) -> bool:
+        """Whether a column has no value."""
+
+    def magnitudes(self, path: Path) -> Iterator[tuple[int, int]]:
+        """Yields for parts of a column how many units its values have at most, and their number."""
+
+
 class _Files(NamedTuple):
     """Files with one schema."""
 
-    fields: dict[Path, Any]  # the types of the columns, and of the fields of structs
+    fields: dict[Path, FieldType]
     inputs: list[Input]
 
 
 def find_table_columns(
-    inputs: Sequence[Input], open_file: Callable[[int, bytes], TableFile], stated: Sequence[Column] = ()
+    inputs: Sequence[Input], open_file: Callable[[int, bytes], Described], stated: Sequence[Column] = ()
 ) -> tuple[Column, ...]:
     """Returns the columns that any of the files has, and behind them the fields of structs, which have a ``path``.
 
@@ -46,17 +61,15 @@ def find_table_columns(
     Raises:
         InputError: a file cannot be read or has no column of the first, or a column has types that do not go together.
         UsageError: pyarrow is missing.
+        NeedsArrow: ``open_file`` returns footers, and these do not tell enough.
     """
-    look, schemas = _Look(open_file), dict[Any, _Files]()
+    look, schemas = _Look(open_file), dict[object, _Files]()
     for source in inputs:
         if source.size is None:
             raise InputError(f"columnar input from a pipe: {shown(source.path)}: save it as a file first")
         with open_input(source.path, source.state) as fd:
-            file = open_file(fd, source.path)
-            key = tuple(zip(file.types, file.schema.types, strict=True))
-            if key not in schemas:
-                schemas[key] = _Files(dict(_fields_of(file.schema, ())), [])
-            schemas[key].inputs.append(source)
+            fields = open_file(fd, source.path).fields
+        schemas.setdefault(tuple(fields.items()), _Files(fields, [])).inputs.append(source)
     groups = [files for files in schemas.values() if files.fields]
     paths = dict.fromkeys(path for files in groups for path in files.fields)
     if stated:
@@ -100,36 +113,28 @@ def as_growing(column: Column) -> Column:
     return replace(column, optional=True)
 
 
-def _fields_of(fields: Any, above: Path) -> Iterator[tuple[Path, Any]]:
-    is_struct = import_pyarrow().types.is_struct
-    for field in fields:
-        yield (*above, field.name), field.type
-        if is_struct(field.type):
-            yield from _fields_of(field.type, (*above, field.name))
-
-
 class _Look:
     """Decides single columns. Where their types do not tell enough, it looks into the files."""
 
-    def __init__(self, open_file: Callable[[int, bytes], TableFile]) -> None:
-        self._open_file, self._arrow = open_file, import_pyarrow()
+    def __init__(self, open_file: Callable[[int, bytes], Described]) -> None:
+        self._open_file = open_file
 
-    def _opened(self, files: _Files) -> Iterator[TableFile]:
+    def _opened(self, files: _Files) -> Iterator[Described]:
         for source in files.inputs:
             with open_input(source.path, source.state) as fd:
                 yield self._open_file(fd, source.path)
 
     def column(self, path: Path, groups: list[_Files], schemas: int) -> Column:
         """Returns a column, given the files that have it, and how many schemas there are."""
-        name, types, is_inner = ".".join(path), self._arrow.types, len(path) > 1
+        name, is_inner = ".".join(path), len(path) > 1
         optional = len(groups) < schemas or is_inner
-        groups = [files for files in groups if not types.is_null(files.fields[path])]
+        groups = [files for files in groups if not files.fields[path].is_null]
         if not groups:
             return Column(name, "int", path=path * is_inner, arrow="null", optional=optional, is_empty=True)
-        if len({type_of_array(types, files.fields[path]) for files in groups}) > 1:
+        if len({files.fields[path].kind for files in groups}) > 1:
             filled = [files for files in groups if not all(file.is_null(path) for file in self._opened(files))]
             groups = filled or groups[:1]
-        kinds = {type_of_array(types, files.fields[path]): files.inputs[0] for files in reversed(groups)}
+        kinds = {files.fields[path].kind: files.inputs[0] for files in reversed(groups)}
         kind = _common(list(kinds)) or "json" * is_inner
         if not kind:
             (now, here), *_, (then, there) = kinds.items()
@@ -137,24 +142,23 @@ class _Look:
             remedy = "read them separately, or list the columns you need, and their types, with --schema or schema="
             raise InputError(f"files have different columns: {what}: {remedy}")
         kind = self._widened(kind, path, groups)
-        common = common_type([files.fields[path] for files in groups])
-        return Column(name, kind, path=path * is_inner, arrow=name_of(common, kind), optional=optional)
+        common = _common_field([files.fields[path] for files in groups])
+        return Column(name, kind, path=path * is_inner, arrow=_name_of(common, kind), optional=optional)
 
     def stated(self, path: Path, kind: str, groups: list[_Files]) -> Column:
         """Returns a column whose type the user states. In output it keeps that of the files, if it is such a one."""
         found, is_inner = [files.fields[path] for files in groups if path in files.fields], len(path) > 1
-        common = common_type(found)
-        is_kept = common is not None and holds(common, kind) and not self._arrow.types.is_null(common)
+        common = _common_field(found)
+        is_kept = common is not None and common.kind == narrow_type(kind) and not common.is_null
         optional = len(found) < len(groups) or is_inner
-        arrow = name_of(common, kind) if is_kept else ""
+        arrow = _name_of(common, kind) if is_kept else ""
         return Column(".".join(path), kind, path=path * is_inner, arrow=arrow, optional=optional)
 
     def _widened(self, kind: str, path: Path, groups: list[_Files]) -> str:
         """Returns the type of a column of ints or decimals: a wide one if 64 bits may not do for it."""
-        types, found = self._arrow.types, [files.fields[path] for files in groups]
-        digits = max([one.precision for one in found if types.is_decimal(one)], default=0)
+        digits = max([files.fields[path].precision for files in groups])
         if kind == "int":
-            groups = [files for files in groups if types.is_uint64(files.fields[path])]
+            groups = [files for files in groups if files.fields[path].is_uint64]
         elif kind not in DECIMALS or digits < DECIMAL_DIGITS:
             return kind
         places = 0 if kind == "int" else DECIMALS.index(kind)
@@ -162,7 +166,7 @@ class _Look:
             return WIDE_DECIMALS[places]
         largest = total = 0
         for files in groups:
-            scale = getattr(files.fields[path], "scale", 0)
+            scale = files.fields[path].scale
             for file in self._opened(files):
                 for magnitude, rows in file.magnitudes(path):
                     units = magnitude * 10 ** (places - scale)
@@ -171,6 +175,26 @@ class _Look:
         if (total if is_summed else largest) <= INT_MAX:
             return kind
         return "uint64" if kind == "int" else WIDE_DECIMALS[places] if largest < 10**WIDE_DIGITS else "json"
+
+
+def _common_field(found: list[FieldType]) -> FieldType | None:
+    """Returns a type that has the values of all of these; None if there is none, or it is the plain one."""
+    different = list(dict.fromkeys([one for one in found if not one.is_null] or found))
+    if len(different) == 1:
+        return different[0]
+    if isinstance(different[0].arrow, str):
+        raise NeedsArrow
+    common = common_type([one.arrow for one in different])
+    return None if common is None else field_type(common)
+
+
+def _name_of(found: FieldType | None, kind: str) -> str:
+    """Returns what ``Column.arrow`` has for a type."""
+    if found is None:
+        return ""
+    if isinstance(found.arrow, str):
+        return "" if found.arrow == plain_name(kind) else found.arrow
+    return name_of(found.arrow, kind)
 
 
 def _common(kinds: list[str]) -> str:

@@ -311,7 +311,8 @@ class _Driver:
             sizing, most = self.steps.sizing, self._tasks_most(python)
             places = None if python is None else python.tasks.places
             self.steps.enter(self._execution.executor(
-                sizing.workers, most, streams=sizing.has_streams, places=places, graph=self._graph
+                sizing.workers, most, streams=sizing.has_streams, places=places, graph=self._graph,
+                needs_pyarrow=sizing.needs_pyarrow,
             ))  # fmt: skip
         self.steps.clock.lap("plan")
         if self._execution.is_resumed:

@@ -193,7 +193,7 @@ class JobScope:
 
     def executor(
         self, workers: int, tasks: int, *, streams: bool = False, places: tuple[bytes, ...] | None = None,
-        graph: StageGraph | None = None,
+        graph: StageGraph | None = None, needs_pyarrow: bool = False,
     ) -> Executor:  # fmt: skip
         """Returns a local executor with at most ``workers`` processes, and no more than there are tasks.
 
@@ -203,6 +203,7 @@ class JobScope:
             streams: whether some tasks read a stream, which only a process that is started for them can do.
             places: where users' modules come from; None: the job calls no user function.
             graph: the job's stages, whose modules the workers load before their first tasks.
+            needs_pyarrow: to read its input.
         """
         options = self._options
         if workers == 0 and not self._sinks.resumed:
@@ -223,7 +224,7 @@ class JobScope:
         processes = max(1, min(workers, tasks))
         if not streams and options.attachments is None:  # else they would have the wrong variables
             with PausedGC():
-                self._start_workers(processes, places, graph)
+                self._start_workers(processes, places, graph, needs_pyarrow)
         with PausedGC():
             from mrcore.executors.local.executor import LocalExecutor
 
@@ -235,7 +236,9 @@ class JobScope:
             )
         )  # fmt: skip
 
-    def _start_workers(self, processes: int, places: tuple[bytes, ...] | None, graph: StageGraph | None) -> None:
+    def _start_workers(
+        self, processes: int, places: tuple[bytes, ...] | None, graph: StageGraph | None, needs_pyarrow: bool
+    ) -> None:
         """Starts workers, which load their modules while this process loads the coordinator."""
         from mrcore.executors.job_modules import EVERY_JOB, load_protocol, modules_of
         from mrcore.executors.local.pool import forking_pool, worker_pool
@@ -247,7 +250,9 @@ class JobScope:
         else:
             pool = worker_pool()
         packings = {source.packing for source in self._inputs}
-        modules = EVERY_JOB if graph is None else modules_of(graph, packings, has_user_code=places is not None)
+        modules: tuple[str, ...] = EVERY_JOB
+        if graph is not None:
+            modules = modules_of(graph, packings, has_user_code=places is not None, needs_pyarrow=needs_pyarrow)
         pool.loop.soon(lambda: pool.prepare(processes, places, modules))
 
     def cluster_executor(self, *, streams: bool) -> ClusterExecutor:

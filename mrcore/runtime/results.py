@@ -191,7 +191,7 @@ def _read_rows(columns: tuple[Column, ...], delimiter: str, path: str) -> Iterat
 
 
 def _read_table(table: TableForm, path: str) -> Iterator[Any]:
-    from mrcore.engine.scan.parquet_rows import read_table_rows
+    from mrcore.engine.scan.table_rows import read_table_rows
 
     return read_table_rows(os.fsencode(path), table)
 

@@ -107,13 +107,14 @@ def test_a_column_without_values_fits_every_type(tmp_path, value):
 
 @pytest.mark.parametrize("dictionary", [True, False, ["few"]])
 def test_strings_that_a_file_has_once(folder, monkeypatch, dictionary):
-    """Few different strings are read as the numbers that stand for them; the rows are the same."""
+    """pyarrow reads few different strings as the numbers that stand for them; the rows are the same."""
     rows = [
         {"few": ["", "a", None, "é"][n % 4] if n < 6000 else None, "many": f"text {n * 7919 % 6000}", "n": n}
         for n in range(9000)
     ]
     table = pa.Table.from_pylist(rows)
     pq.write_table(table, "x.parquet", row_group_size=2000, use_dictionary=dictionary, dictionary_pagesize_limit=9000)
+    monkeypatch.setattr("mrcore.engine.scan.parquet_rows.leaves_of", lambda *_: "a test")
     coded, repeated = [], ParquetFile._repeated
     monkeypatch.setattr(
         ParquetFile, "_repeated", lambda *arguments: coded.append(repeated(*arguments)) or coded[-1]
@@ -171,8 +172,13 @@ def test_damaged_files_and_values_that_do_not_fit(shell, folder):
 
 
 def test_without_pyarrow_the_error_names_the_extra(folder, monkeypatch):
-    pq.write_table(pa.table({"k": [1]}), "x.parquet")
+    pq.write_table(pa.table({"k": [[1]]}), "x.parquet")
+    pq.write_table(pa.table({"k": [1]}), "plain.parquet")
+    pq.write_table(pa.table({"k": [1]}), "brotli.parquet", compression="brotli")
     monkeypatch.setitem(sys.modules, "pyarrow", None)
+    assert mr.read_parquet("plain.parquet").collect(mr.Inline()) == [{"k": 1}]
+    with pytest.raises(mr.UsageError, match=r"brotli.parquet \(Brotli compression\) needs pyarrow: pip install"):
+        mr.read_parquet("brotli.parquet").collect(mr.Inline())
     with pytest.raises(mr.UsageError, match=r"Parquet needs pyarrow: pip install '\.\[arrow\]'"):
         mr.read_parquet("x.parquet")
 
@@ -229,7 +235,7 @@ def test_row_groups_that_have_no_wanted_row_are_not_read(folder, monkeypatch):
         results = [way(few).write_jsonl(out, split=split, executor=mr.Inline()) for out, split in outs.items()]
         assert [result.counters["row_groups_skipped"] for result in results] == [19, 19]
         with monkeypatch.context() as without:
-            without.setattr("mrcore.engine.scan.parquet_rows.may_be_true", lambda *_: True)
+            without.setattr("mrcore.engine.scan.parquet_splits.may_be_true", lambda *_: True)
             whole = way(few).write_jsonl(f"w{number}", executor=mr.Inline())
         assert "row_groups_skipped" not in whole.counters
         assert list(whole.read()) == list(results[0].read()) == list(results[1].read()) != []

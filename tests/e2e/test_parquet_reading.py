@@ -11,7 +11,7 @@ import pyarrow.parquet as pq
 import pytest
 
 import mrcore as mr
-from mrcore.formats.column_ranges import sorts_decimals
+from mrcore.formats.parquet_statistics import sorts_decimals
 
 HERE = mr.Inline()
 col = mr.col

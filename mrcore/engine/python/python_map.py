@@ -314,7 +314,7 @@ def _run_rows(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> tuple
     from mrcore.engine.scan.row_reader import reader_of
 
     feed = _feed_behind(task, source, chain, sink) or _row_feed(task, chain)
-    reader = reader_of(source, task.spec.memory, task.env.progress, task.env.left_out)
+    reader = reader_of(source, task.spec.memory, task.env.progress, task.env.left_out, task.env.folder)
     task.ctx.open(None, lambda: feed.offset)
     bytes_in, errors = 0, UserErrors(task.where, task.spec.memory, task.page.read)
     native = task.rows if isinstance(feed, ElementFeed) else None

@@ -47,14 +47,15 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     source, operator, target = spec.source, spec.operator, spec.target
     assert isinstance(source, RowSource) and isinstance(operator, GroupRows) and isinstance(target, ShuffleWrite)
     partitions = target.partitions if target.splitters is None else len(target.splitters) + 1
-    memory = spec.memory - held_by_reader(source.form, spec.memory) - held_by_unpacking(source, spec.memory)
+    memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
+    memory -= held_by_unpacking(source, spec.memory)
     tables = tables_of(source.steps, source.sides, memory, env)
     memory -= sum(table.memory_bytes for table in tables)
     ids = memory_of_ids(source.steps, memory)
     memory -= ids
     windows = overlap_of(source.steps, operator.grouping)
     grouper = env.take(Grouper, GroupScheme(operator.grouping, partitions, target.splitters, memory, windows))
-    reader = reader_of(source, spec.memory, env.progress, env.left_out)
+    reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env, together=windows != (0, 0))
     pipeline.begin_task(spec.task)
     pipeline.hold_ids(ids, os.path.dirname(env.output))

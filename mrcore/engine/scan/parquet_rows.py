@@ -1,28 +1,31 @@
 """Reads the rows of columnar files, as :class:`mrcore.engine.scan.row_reader.RowReader` reads those of text.
 
-A span owns the row groups that begin in it.
+Parquet is decoded natively wherever :mod:`mrcore.engine.scan.parquet_columns` allows it. All other row groups and
+formats go to :mod:`mrcore.engine.scan.table_rows`, which loads pyarrow.
 """
 
 from __future__ import annotations
 
+import functools
 import itertools
-import os
 from typing import Any
 
-import msgspec
-
-from mrcore.engine.expr.expressions import columns_in
-from mrcore.engine.expr.pruning import may_be_true
-from mrcore.engine.spec import RowRange, RowSource, Span
-from mrcore.errors import InputError, shown
-from mrcore.formats.arrow_arrays import native_type
+from mrcore.engine.scan.bad_values import bad_value
+from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
+from mrcore.engine.scan.parquet_splits import Piece, Pruner, owned_groups, pieces_of
+from mrcore.errors import BadRecordError, shown
 from mrcore.formats.arrow_library import import_pyarrow
-from mrcore.formats.arrow_types import STORED, has_own_type, output_type, type_of_array
-from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, columnar_form, file_format
-from mrcore.kernels.arrow import ArrowReader
+from mrcore.formats.arrow_types import DECIMAL_DIGITS
+from mrcore.formats.column_notes import report_missing, report_truncated
+from mrcore.formats.parquet_codecs import codec_of
+from mrcore.formats.parquet_footer import read_footer
+from mrcore.formats.parquet_schema import INT96
+from mrcore.formats.row_form import Columnar, Parquet, file_format
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.hash import drawn
-from mrcore.kernels.value import dicts_of
+from mrcore.kernels.parquet_pages import BadValueError, ColumnCursor, PagePool
+from mrcore.kernels.parquet_scan import Scan
+from mrcore.storage.byte_ranges import FileRanges
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 
@@ -30,183 +33,218 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
+    from mrcore.engine.scan.table_rows import TableReader
+    from mrcore.engine.spec import RowRange, RowSource, Span
+    from mrcore.errors import InputError
     from mrcore.formats.arrow_arrays import Batch
-    from mrcore.formats.column_ranges import Range
-    from mrcore.formats.parquet import RowGroup, TableFile
-    from mrcore.formats.row_form import TableForm
+    from mrcore.formats.parquet import TableFile
+    from mrcore.formats.parquet_footer import Footer
+    from mrcore.formats.parquet_schema import Leaf
+    from mrcore.formats.row_form import Column
+    from mrcore.storage.byte_ranges import ByteRanges
+    from mrcore.storage.mapped_out import FileBuffers
 
-
-class BadValue(Exception):
-    """The cause of the error for a value that no column can hold: the number of its row, its column, and why."""
-
-    def __init__(self, row: int, column: str, reason: str) -> None:
-        super().__init__(row, column, reason)
-        self.row, self.column, self.reason = row, column, reason
-
-
-class _TableColumns(Columns):
-    """Columns whose rows have the objects that pyarrow makes. Native code has text of these, which lacks their types.
-
-    Attributes:
-        objects: returns the values of such columns in the present rows, by their indices.
-    """
-
-    objects: Callable[[], dict[int, list[Any]]]
-
-    def dicts(self, names: tuple[Any, ...], start: int = 0, stop: int | None = None) -> list[dict[Any, Any]]:
-        """See :meth:`mrcore.kernels.columns.Columns.dicts`."""
-        objects = self.objects()
-        values = [objects[index] if index in objects else self.values(index) for index in range(len(names))]
-        return dicts_of(names, values)[start:stop]
+SAMPLE_ROWS = 2 * BATCH  # at each place of a file that is sampled
+_DAY_US = 86_400_000_000
 
 
 class ParquetReader:
     """Reads the spans of a source; see :class:`mrcore.engine.scan.row_reader.RowReader`, whose members it has.
 
+    Args:
+        limit: bytes of memory for pages and dictionaries. What exceeds it is mapped from files in ``folder``.
+
     Attributes:
         pruned: number of row groups that were left out, because a condition on the rows is true for none of them.
     """
 
-    def __init__(self, source: RowSource, progress: Callable[[int], None] = lambda count: None) -> None:
+    def __init__(
+        self, source: RowSource, limit: int, progress: Callable[[int], None] = lambda count: None, folder: bytes = b""
+    ) -> None:
         assert isinstance(source.form, Columnar)
-        self._wanted, self._progress, self._is_whole = source.columns, progress, source.whole
-        self._format, self._where, self._sample = file_format(source.form), source.where, source.sample
-        conditioned = {name for condition in source.where for name in columns_in(condition)}
-        self._conditioned = [column for column in source.columns if column.name in conditioned]
-        self._names = tuple([column.name for column in source.columns])
-        types = [native_type(column.type) for column in source.columns]
-        self.columns = _TableColumns(types) if "json" in types else Columns(types)
-        if isinstance(self.columns, _TableColumns):
-            self.columns.objects = self._objects
-        is_stored = any(column.type == "binary" and column.arrow.startswith(STORED) for column in source.columns)
-        self._is_encoded = not source.whole and (is_stored or "json" in types)  # value by value, so in few rows at once
-        self._reader = ArrowReader(self.columns)
-        self._file: TableFile
-        self._arrays = list[Any]()  # of the columns, in the last record batch
-        self._first_row = 0  # of the batch, in its file
-        self._numbers: Sequence[int] = ()  # of the rows of the batch, in their file
+        self._source, self._wanted, self._progress = source, source.columns, progress
+        self._pruner = Pruner(source.where, source.columns)
+        self._pool = PagePool(limit, _overflow_in(folder))
+        self._leaves: list[Leaf | None] = []  # for which the cursors are
+        self._cursors: list[ColumnCursor | None] = []
+        self._is_native = False  # whether the last batch was read natively
         self.skipped = self.rows = self.pruned = 0
         self.ranges: Sequence[RowRange] = ()  # a row group begins with a row
 
+    @functools.cached_property
+    def _scan(self) -> Scan:
+        return Scan(Columns([column.type for column in self._wanted]))
+
+    @functools.cached_property
+    def _table(self) -> TableReader:
+        from mrcore.engine.scan.table_rows import TableReader
+
+        return TableReader(self._source)
+
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """Returns the rows of the last batch, and the number of each in the file."""
-        if not self._is_whole:
-            return self.columns.dicts(self._names), list(self.places())
-        rows = dicts_of(self._names, list(map(self._file.objects_of, self._arrays, self._wanted)))
-        return rows if self._names else [{} for _ in self._numbers], list(self._numbers)
-
-    def _objects(self) -> dict[int, list[Any]]:
-        found, rows = {}, self.columns.rows
-        for index, (array, column) in enumerate(zip(self._arrays, self._wanted, strict=True)):
-            if column.type not in PLAIN_TYPES:
-                (stated,) = self._file.as_stated([array.slice(self._reader.at - rows, rows)], [column])
-                found[index] = self._file.objects_of(stated, column)
-        return found
+        if not self._is_native:
+            return self._table.rows_at()
+        names, places = tuple([column.name for column in self._wanted]), self._scan.places()
+        return self._scan.columns.dicts(names) if names else [{} for _ in places], places
 
     def places(self) -> Sequence[int]:
         """Returns the number of each row of the last batch in its file."""
-        return self._numbers[self._reader.at - self.columns.rows : self._reader.at]
+        return self._scan.places() if self._is_native else self._table.places()
 
     @property
     def batch(self) -> Batch | None:
-        """The last record batch, if whole rows are wanted."""
-        return import_pyarrow().RecordBatch.from_arrays(self._arrays, self._names) if self._is_whole else None
+        """The last record batch, if pyarrow has read it and whole rows are wanted."""
+        return None if self._is_native else self._table.batch
 
     @property
     def begin(self) -> int:
         """The number of the first row of the last batch."""
-        return self._first_row
+        return self._scan.first_row if self._is_native else self._table.begin
 
     def batches(self, span: Span) -> Iterator[Columns]:
-        """Yields :attr:`columns` for each batch of a span's rows, or :meth:`rows_at` has them if whole rows are wanted.
+        """Yields each batch of a span's rows. If whole rows are wanted, only :meth:`rows_at` may have them.
 
         Raises:
             InputError: the file cannot be read or is damaged, has changed, or has text that is not UTF-8.
         """
         with open_input(span.original, span.state) as fd, reading(span.path):
-            file = self._format.open(fd, span.path)
-            file.check(self._wanted)
-            for group in file.row_groups:
-                if not span.start <= group.start < span.stop:
-                    continue
-                if self._where and not self._is_wanted(file.ranges(group, self._conditioned)):
-                    self.pruned += 1
-                else:
-                    yield from self._read(file, group, span.path)
+            if isinstance(self._source.form, Parquet):
+                source = FileRanges(fd)
+                footer = read_footer(source, span.path)
+                leaves = self._leaves_of(footer)
+                may_divide = not isinstance(leaves, str)
+                pieces, pruned = pieces_of(footer, span, self._wanted, self._pruner, may_divide=may_divide)
+                self.pruned += pruned
+                yield from self._read_parquet(fd, source, footer, leaves, pieces)
+            else:
+                file = self._open_table(fd, span.path)
+                owned = owned_groups(file.row_groups, span)
+                wanted = self._pruner.wanted(file, owned)
+                self.pruned += len(owned) - len(wanted)
+                for group in wanted:
+                    yield from self._read_table(file, Piece(group, 0, -1), span.path)
         self._progress(span.stop - span.start)
 
-    def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
-        """Yields the first rows of so many row groups at most, evenly over a file."""
+    def sample(self, path: bytes, places: int) -> Iterator[Columns]:
+        """Yields some rows at so many places at most, evenly over a file."""
         with open_input(path) as fd, reading(path):
-            file = self._format.open(fd, path)
+            if isinstance(self._source.form, Parquet):
+                source = FileRanges(fd)
+                footer = read_footer(source, path)
+                if not isinstance(leaves := self._leaves_of(footer), str):
+                    yield from self._read_parquet(fd, source, footer, leaves, self._sampled(footer, places))
+                    return
+            file = file_format(self._source.form).open(fd, path)
             groups = file.row_groups
-            for group in groups[:: -(-len(groups) // row_groups) or 1]:
-                yield from itertools.islice(self._read(file, group, path), 2)
+            for group in groups[:: -(-len(groups) // places) or 1]:
+                yield from itertools.islice(self._read_table(file, Piece(group, 0, -1), path), 2)
 
-    def _read(self, file: TableFile, group: RowGroup, path: bytes) -> Iterator[Columns]:
-        first_row = group.first_row
-        for batch in file.batches(group, file.paths_of(self._wanted), coded=not self._is_whole):
-            yield from self.take(file, batch, first_row, path)
-            first_row += batch.num_rows
+    def _sampled(self, footer: Footer, places: int) -> list[Piece]:
+        groups, found = [group for group in footer.row_groups if group.rows], list[Piece]()
+        rows = SAMPLE_ROWS if self._source.sample is None else 32 * SAMPLE_ROWS
+        for group in groups[:: -(-len(groups) // places) or 1]:
+            step = max(rows, -(-group.rows // max(1, places // len(groups))))
+            found += [Piece(group, start, min(group.rows, start + rows)) for start in range(0, group.rows, step)]
+        return found
 
-    def take(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
-        """Yields :attr:`columns` for the rows of a record batch, of which the first has this number in its file."""
-        if batch.num_rows > BATCH and self._is_encoded:
-            for start in range(0, batch.num_rows, BATCH):
-                yield from self.take(file, batch.slice(start, BATCH), first_row + start, path)
+    def _leaves_of(self, footer: Footer) -> list[Leaf | None] | str:
+        return AS_BATCHES if self._source.whole and self._source.as_batches else leaves_of(footer, self._wanted)
+
+    def _read_parquet(
+        self, fd: int, source: ByteRanges, footer: Footer, leaves: list[Leaf | None] | str, pieces: Sequence[Piece]
+    ) -> Iterator[Columns]:
+        file = None
+        if isinstance(leaves, str):
+            file, leaves = self._open_table(fd, footer.path, leaves), []
+            for piece in pieces:
+                yield from self._read_table(file, piece, footer.path)
             return
-        self._file, self._first_row, kept = file, first_row, None
-        self._numbers = range(first_row, first_row + batch.num_rows)
-        if self._sample is not None:
-            kept = drawn(self._numbers, self._sample.salt(path), self._sample.fraction)
-            self._numbers = [self._numbers[row] for row in kept]
-        self._arrays = file.columns_of(batch, self._wanted, kept)
-        if self._is_whole:
-            self._arrays = file.as_stated(self._arrays, self._wanted)
-            self.rows += len(self._numbers)
-            yield self.columns
-        else:
-            self._reader.begin(len(self._numbers), *file.buffers_of(self._arrays, self._wanted))
-            yield from self._columns(path)
+        self._begin_file(footer, leaves)
+        for piece in pieces:
+            chunks = [leaf and footer.chunk(piece.group, leaf) for leaf in leaves]
+            reasons = [why_unreadable(leaf, one) for leaf, one in zip(leaves, chunks, strict=True) if leaf and one]
+            if any(reasons):
+                file = file or self._open_table(fd, footer.path, max(reasons))
+                yield from self._read_table(file, piece, footer.path)
+                continue
+            for cursor, chunk in zip(self._cursors, chunks, strict=True):
+                if cursor is not None and chunk is not None and (codec := codec_of(chunk.codec)) is not None:
+                    cursor.open(source.read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
+            yield from self._read_native(piece, footer.path)
 
-    def _is_wanted(self, ranges: dict[str, Range]) -> bool:
-        return all(may_be_true(condition, ranges) for condition in self._where)
+    def _begin_file(self, footer: Footer, leaves: list[Leaf | None]) -> None:
+        """Makes a cursor for each leaf, unless the last file had the same ones."""
+        if leaves != self._leaves:
+            self._leaves, self._cursors = leaves, [
+                leaf and _cursor_of(self._pool, index, leaf, column)
+                for index, (leaf, column) in enumerate(zip(leaves, self._wanted, strict=True))
+            ]  # fmt: skip
+        for column in self._wanted:
+            name = ".".join(column.path) or column.name
+            if name not in footer.schema.columns:
+                report_missing(name, footer.path)
 
-    def _columns(self, path: bytes) -> Iterator[Columns]:
+    def _read_native(self, piece: Piece, path: bytes) -> Iterator[Columns]:
+        scan, columns, sample, draw = self._scan, self._scan.columns, self._source.sample, None
+        if sample is not None:
+            salt, fraction = sample.salt(path), sample.fraction
+
+            def draw(numbers: range) -> Sequence[int]:
+                return drawn(numbers, salt, fraction)
+
+        self._is_native = True
         try:
-            while rows := self._reader.read():
+            scan.begin(self._cursors, piece.group.first_row, piece.start, piece.stop, draw)
+            while rows := scan.read():
                 self.rows += rows
-                yield self.columns
-        except (ValueError, OverflowError) as error:
-            column, row = error.args
-            kind = self._wanted[column].type
-            place = f"{shown(path)}, row {self._numbers[row] + 1}, column {self._wanted[column].name}"
-            if kind == "string":
-                what = f"text that is not UTF-8: {place}: state the type binary for the column, in a schema"
-            elif kind in ("date", "timestamp"):
-                what = f"a time outside the years 1 to 9999: {place}: drop the column with select()"
-            else:
-                wide = kind.replace("(", "(38,")
-                what = f"a decimal of more than 18 digits: {place}: state its type as {wide} or float, in a schema"
-            raise InputError(what) from BadValue(self._numbers[row], self._wanted[column].name, what.partition(":")[0])
+                yield columns
+        except BadValueError as error:
+            index, row = error.args
+            error_for_user = self._bad_value(path, piece.group.first_row + row, index)
+            raise error_for_user from error_for_user.__cause__
+        for cursor, leaf, column in zip(self._cursors, self._leaves, self._wanted, strict=True):
+            if cursor is not None and leaf is not None and cursor.is_cut:
+                report_truncated(column.name, path, is_int96=leaf.physical == INT96)
+
+    def _bad_value(self, path: bytes, row: int, index: int) -> InputError:
+        leaf, column = self._leaves[index], self._wanted[index]
+        assert leaf is not None and leaf.type is not None
+        if not leaf.type.is_uint64 and leaf.type.precision <= DECIMAL_DIGITS:
+            return bad_value(path, row, column)
+        wide = "uint64" if leaf.type.is_uint64 else column.type.replace("(", "(38,")
+        what = f"a value that does not fit type {column.type}: {shown(path)}, column {column.name}: row {row + 1}"
+        return BadRecordError(f"{what} needs more than 63 bits: state its type as {wide} or float, in a schema")
+
+    def _open_table(self, fd: int, path: bytes, reason: str = "") -> TableFile:
+        if reason:
+            import_pyarrow(f"{shown(path)} ({reason})")
+        file = file_format(self._source.form).open(fd, path)
+        file.check(self._wanted)
+        return file
+
+    def _read_table(self, file: TableFile, piece: Piece, path: bytes) -> Iterator[Columns]:
+        """Reads a piece with pyarrow. A stop of -1 is the end of the row group."""
+        self._is_native, table = False, self._table
+        for columns in table.read(file, piece.group, path, piece.start, piece.stop):
+            self.rows, table.rows = self.rows + table.rows, 0
+            yield columns
 
 
-def read_table_rows(path: bytes, table: TableForm) -> Iterator[dict[str, Any]]:
-    """Yields the rows of a file that a job wrote."""
-    size = os.path.getsize(path)
-    types = import_pyarrow().types
-    columns = tuple([Column(one.name, type_of_array(types, output_type(one))) for one in table.columns])
-    reader = ParquetReader(RowSource((), columnar_form(table.form), columns, whole=True))
-    objects = [one.name for one in table.columns if one.type == "json" and not has_own_type(one)]  # as text
-    for _ in reader.batches(Span(path, 0, size, size, raw=True)):
-        for row in reader.rows_at()[0]:
-            row.update({name: _value_of(row[name]) for name in objects if row[name] is not None})
-            yield row
+def _overflow_in(folder: bytes) -> Callable[[int], memoryview]:
+    @functools.cache
+    def buffers() -> FileBuffers:
+        from mrcore.storage.mapped_out import FileBuffers  # which loads tempfile
+
+        return FileBuffers(folder)
+
+    return lambda size: buffers().allocate(size)
 
 
-def _value_of(text: str) -> Any:
-    """Returns a value of type ``json``. Strings and times of day were written without quotes."""
-    try:
-        return msgspec.json.decode(text)
-    except msgspec.DecodeError:
-        return text
+def _cursor_of(pool: PagePool, index: int, leaf: Leaf, column: Column) -> ColumnCursor:
+    assert leaf.type is not None
+    multiplier = _DAY_US if leaf.type.kind == "date" != column.type else 1000 if leaf.unit == "ms" else 1
+    return ColumnCursor(
+        pool, index, column.name, leaf.physical, column.type, leaf.width, int(leaf.is_optional), leaf.bits,
+        leaf.is_unsigned, multiplier, leaf.unit == "ns",
+    )  # fmt: skip

@@ -20,7 +20,7 @@ from mrcore.engine.skipped_rows import TEXT_BYTES, SkipLog, SkippedRow
 from mrcore.engine.spec import RowRange, RowSource, Span
 from mrcore.errors import BudgetError, InputError, shown
 from mrcore.formats.csv_header import row_end
-from mrcore.formats.registry import ARROW_MEMORY
+from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
 from mrcore.formats.row_form import Column, Columnar, ColumnFiles, Csv, JsonLines, Pairs
 from mrcore.kernels.csv import CsvReader
 from mrcore.kernels.hash import drawn
@@ -30,7 +30,7 @@ from mrcore.storage.remote_files import read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
     from typing import TypeAlias
 
     from mrcore.engine.row_spec import Sampling
@@ -325,9 +325,14 @@ class RowReader:
 
 
 def reader_of(
-    source: RowSource, memory: int, progress: Callable[[int], None] = lambda count: None, log: SkipLog | None = None
-) -> Reader:
-    """Returns a reader for the form of a source's files; see :class:`RowReader`."""
+    source: RowSource, memory: int, progress: Callable[[int], None] = lambda count: None, log: SkipLog | None = None,
+    folder: bytes = b"",
+) -> Reader:  # fmt: skip
+    """Returns a reader for the form of a source's files; see :class:`RowReader`.
+
+    Args:
+        folder: for temporary files of a Parquet scan whose pages exceed its memory.
+    """
     if isinstance(source.form, ColumnFiles):
         from mrcore.engine.scan.column_rows import ColumnReader
 
@@ -335,12 +340,12 @@ def reader_of(
     if any(column.in_path for column in source.columns):
         from mrcore.engine.scan.folder_reader import FolderReader, without_folders
 
-        reader = reader_of(without_folders(source), memory, progress, log)
+        reader = reader_of(without_folders(source), memory, progress, log, folder)
         return FolderReader(source, cast("RowReader | ParquetReader", reader))
     if isinstance(source.form, Columnar):
         from mrcore.engine.scan.parquet_rows import ParquetReader
 
-        return ParquetReader(source, progress)
+        return ParquetReader(source, _scan_bytes(source.spans, memory), progress, folder)
     return RowReader(source, memory, progress, log)
 
 
@@ -349,9 +354,17 @@ def mended(files: CsvRows | JsonRows, reader: TextReader, row: bytearray) -> byt
     return files.mended(reader, row) if isinstance(files, CsvRows) else files.mended(reader.fault, row)
 
 
-def held_by_reader(form: RowForm, memory: int) -> int:
+def held_by_reader(form: RowForm, spans: Sequence[Span], memory: int) -> int:
     """Returns how many of a task's bytes of memory its reader may hold."""
-    return ARROW_MEMORY if isinstance(form, Columnar) else memory // ROW_SHARE
+    if not isinstance(form, Columnar):
+        return memory // ROW_SHARE
+    return _scan_bytes(spans, memory) if all(span.reader_bytes for span in spans) else ARROW_MEMORY
+
+
+def _scan_bytes(spans: Sequence[Span], memory: int) -> int:
+    """A worker of a cluster may have less memory than the planner assumed."""
+    planned = max([span.reader_bytes for span in spans], default=0) or ARROW_MEMORY
+    return min(planned, max(SCAN_LEAST, memory // SCAN_SHARE))
 
 
 def row_too_long(path: bytes, at: int, size: int, memory: int) -> BudgetError:

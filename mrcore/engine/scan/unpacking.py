@@ -133,7 +133,8 @@ def _feed_column(feed: KeyFeed, span: Span, source: RowSource, env: TaskEnv, *, 
     """Feeds the keys that the values of a column have, in the rows of a plain file."""
     from mrcore.engine.scan.row_reader import reader_of
 
-    reader = reader_of(msgspec.structs.replace(source, spans=(span,)), feed.sink.memory, env.progress, env.left_out)
+    source = msgspec.structs.replace(source, spans=(span,))
+    reader = reader_of(source, feed.sink.memory, env.progress, env.left_out, env.folder)
     is_located = hasattr(feed.sink, "locate")
     for columns in reader.batches(span):
         if crosses:  # n-grams go on over the ends of lines, but not of values
@@ -159,7 +160,7 @@ def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:
     if isinstance(source, TextSource) and source.rows is not None:
         from mrcore.engine.scan.row_reader import held_by_reader
 
-        most += held_by_reader(source.rows.form, memory)
+        most += held_by_reader(source.rows.form, source.spans, memory)
     return most
 
 

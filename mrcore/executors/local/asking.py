@@ -6,6 +6,7 @@ of them is started when the columns of files are wanted, and looks at the files 
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import sys
 
@@ -13,8 +14,8 @@ import msgspec
 
 from mrcore.config import SMALL_INPUT
 from mrcore.errors import MrcoreError
-from mrcore.formats.arrow_library import NumPy
-from mrcore.formats.row_form import Columnar, file_format
+from mrcore.formats.arrow_library import NeedsArrow, NumPy
+from mrcore.formats.row_form import Columnar, Parquet, file_format
 from mrcore.gc_pause import PausedGC
 
 TYPE_CHECKING = False
@@ -42,9 +43,17 @@ def find_columns(
 ) -> tuple[Column, ...]:
     """Returns the columns of files; see :func:`mrcore.formats.table_columns.find_table_columns`.
 
-    This process looks itself if it has pyarrow already, if it is a worker, or if no job with workers will follow. So
-    does a process that can load pyarrow without NumPy, if the files are so small that it can run the job itself.
+    The footers of most Parquet files tell all. For other files, this process looks itself if it has pyarrow already, if
+    it is a worker, or if no job with workers will follow. So does a process that can load pyarrow without NumPy, if the
+    files are so small that it can run the job itself.
     """
+    from mrcore.formats.table_columns import find_table_columns
+
+    if isinstance(form, Parquet):
+        from mrcore.formats.parquet_footer import open_footer
+
+        with contextlib.suppress(NeedsArrow):
+            return find_table_columns(inputs, open_footer, stated)
     is_small = not NumPy.is_wanted and sum(source.size or 0 for source in inputs) <= SMALL_INPUT
     if has_workers and not is_small and _may_ask():
         from mrcore.executors.questions import Question
@@ -53,8 +62,6 @@ def find_columns(
         question = Question(form, files, stated=stated)
         if found := _ask(question, may_start=True):
             return found.columns
-    from mrcore.formats.table_columns import find_table_columns
-
     return find_table_columns(inputs, file_format(form).open, stated)
 
 
@@ -64,7 +71,7 @@ def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
 
     This process looks at the files itself if it need not load pyarrow for it, or if no worker is idle.
     """
-    if isinstance(wanted.rows.form, Columnar) and _may_ask():
+    if isinstance(wanted.rows.form, Columnar) and _may_ask() and not _is_native(wanted):
         from mrcore.executors.questions import Question
 
         found = _ask(Question(keys=msgspec.msgpack.encode(wanted)), may_start=False)
@@ -73,6 +80,20 @@ def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
     from mrcore.engine.shuffle.row_sampling import plan_row_splitters
 
     return plan_row_splitters(wanted)
+
+
+def _is_native(wanted: RowKeys) -> bool:
+    """Whether the first file is Parquet with columns that the native scan reads."""
+    if not isinstance(wanted.rows.form, Parquet) or not wanted.files:
+        return False
+    from mrcore.engine.scan.parquet_columns import leaves_of
+    from mrcore.formats.parquet_footer import open_footer
+    from mrcore.storage.files import reading
+    from mrcore.storage.mapped import open_input
+
+    path, columns = wanted.files[0][0], [column for column in wanted.rows.columns if not column.in_path]
+    with open_input(path) as fd, reading(path):
+        return not isinstance(leaves_of(open_footer(fd, path), columns), str)
 
 
 def _may_ask() -> bool:

@@ -9,6 +9,7 @@ from mrcore.plan.physical.stages import Files, Number, Objects, Runs, Shuffled, 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.physical.parquet_scans import ParquetScan
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Rows, Stage, StageGraph
 
@@ -56,7 +57,16 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
         size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         made = _show_made(graph.stages[index])
         lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {_show_files(read)}{made}")
+        if splits.scan is not None:
+            lines.append(f"scan       {_show_scan(splits.scan, len(splits.inputs))}")
     return lines
+
+
+def _show_scan(scan: ParquetScan, files: int) -> str:
+    if not scan.by_pyarrow:
+        return "native Parquet"
+    some = f" for {scan.by_pyarrow:,} of {files:,} files, native for the rest" if scan.by_pyarrow < files else ""
+    return f"pyarrow{some}: {scan.reason}"
 
 
 def _show_files(read: Text | Rows) -> str:

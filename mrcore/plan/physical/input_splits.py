@@ -6,6 +6,8 @@ import codecs
 import itertools
 from collections import Counter
 
+from msgspec.structs import replace
+
 from mrcore import config
 from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
 from mrcore.engine.scan.unpacking import needs_unpacker
@@ -15,7 +17,7 @@ from mrcore.formats.compressed import HEAD_BYTES, UNICODE
 from mrcore.formats.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
 from mrcore.formats.paths import Operands
-from mrcore.formats.row_form import Columnar, Csv, file_format
+from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.stages import LeftRows, Rows, Text
 from mrcore.storage import streams
 from mrcore.storage.mapped import FileState, shown_name
@@ -30,6 +32,7 @@ if TYPE_CHECKING:
     from mrcore.formats.line_order import LineOrder
     from mrcore.formats.packed_blocks import Entry
     from mrcore.plan.options import Options
+    from mrcore.plan.physical.parquet_scans import ParquetScan
     from mrcore.plan.physical.stages import Source, Stage
 
 TASKS_MAX = 1 << 20
@@ -55,6 +58,8 @@ class Splits(NamedTuple):
     density: int = 1  # bytes of text for each byte of the inputs, about: Parquet is compressed inside
     is_equal: bool = False  # the tasks are equal, and their number follows the slots; else split_bytes is their limit
     logs: tuple[dict[bytes, FileState], ...] = ()  # the files of each rotated log, if a stream's cut names the inputs
+    scan: ParquetScan | None = None  # if the files are Parquet
+    needs_pyarrow: bool = False  # to read some of the files
 
     @property
     def text_bytes(self) -> int:
@@ -140,6 +145,29 @@ def find_source(
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
     size, is_known = sum([source.bytes for source in inputs]), not any(source.is_stream for source in inputs)
     return Splits(inputs, [], 0, size, is_known, found, density=density, logs=tuple(logs))
+
+
+def with_scan(found: Splits, source: Source) -> Splits:
+    """Adds to the inputs of a source how they are read, if they are columnar."""
+    assert isinstance(source.read, Text | Rows)
+    if not isinstance(source.read.form, Parquet):
+        return found._replace(needs_pyarrow=isinstance(source.read.form, Columnar))
+    from mrcore.plan.physical.parquet_scans import plan_scan
+
+    scan = plan_scan(source, found.inputs)
+    return found._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0)
+
+
+def with_scan_memory(found: Splits, most: int) -> Splits:
+    """Tells the tasks of a Parquet source whether their splits are balanced, and how many bytes their scan may hold."""
+    if found.scan is None:
+        return found
+    held = 0 if found.needs_pyarrow else min(found.scan.bytes, most)
+    balanced = found.split_bytes if found.is_equal else 0
+    tasks = [
+        tuple([replace(span, balanced_bytes=balanced, reader_bytes=held) for span in spans]) for spans in found.tasks
+    ]
+    return found._replace(tasks=tasks)
 
 
 def split_inputs(

@@ -23,12 +23,18 @@ from mrcore.errors import BudgetError, UsageError, shown
 from mrcore.formats.compressed import large_window
 from mrcore.formats.decompression import window_error
 from mrcore.formats.inputs import Input
-from mrcore.formats.registry import ARROW_MEMORY
-from mrcore.formats.row_form import Columnar
+from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
 from mrcore.plan.key_checks import check_keys
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.options import WORKERS_MAX, check_number, check_options, check_reducers, most_workers
-from mrcore.plan.physical.input_splits import Splits, find_source, is_read_natively, split_inputs
+from mrcore.plan.physical.input_splits import (
+    Splits,
+    find_source,
+    is_read_natively,
+    split_inputs,
+    with_scan,
+    with_scan_memory,
+)
 from mrcore.plan.physical.partitions import is_index, is_stream, native_partitions, parts_of
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import Exchange, Files, Lines, Rows, Runs, Text, Top
@@ -83,6 +89,11 @@ class Sizing(NamedTuple):
         return sum(splits.size for splits in self.splits.values())
 
     @property
+    def needs_pyarrow(self) -> bool:
+        """Whether pyarrow reads any input."""
+        return any(splits.needs_pyarrow for splits in self.splits.values())
+
+    @property
     def has_streams(self) -> bool:
         """Whether any input is a stream, whose size is unknown."""
         return not all(splits.is_known for splits in self.splits.values())
@@ -105,12 +116,12 @@ def size_graph(
     check_graph(graph)
     check_options(options)
     splits = {
-        at: find_source(
+        at: with_scan(find_source(
             read, options, is_index=is_index(stage), where=conditions_on(source), snapshots=snapshots,
             order=stage.line_order,
-        )
+        ), source)
         for at, stage, source, read in _file_sources(graph)
-    }
+    }  # fmt: skip
     _check_streams(splits)
     if slots is None and options.cluster is None:
         slots = _local_slots(graph, options, is_small=_is_small(splits))
@@ -140,7 +151,9 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
     samples = frozenset(index for index in partitions if (index, 0) in splits and _samples(graph, index, splits))
     made = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
     made = made._replace(slots=max(1, slots), is_legacy=slots == LEGACY)
-    return _divide(graph, options, made)
+    made = _divide(graph, options, made)
+    scan_bytes = SCAN_LEAST + (made.memory - made.memory_least) // max(1, made.workers) // SCAN_SHARE
+    return made._replace(splits={at: with_scan_memory(found, scan_bytes) for at, found in splits.items()})
 
 
 def check_graph(graph: StageGraph) -> None:
@@ -211,7 +224,7 @@ def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: 
     if all(stage.is_native for stage in graph.stages):
         tasks = sum(len(found.tasks) for found in splits.values())
         if _is_small(splits) or (tasks == 1 and not any(found.size for found in splits.values())):
-            return 1 if _needs_pyarrow(graph) else 0
+            return 1 if _needs_pyarrow(splits) else 0
     return min(resources.cores(), WORKERS_MAX)
 
 
@@ -227,9 +240,9 @@ def _memory(options: Options) -> int:
     return resources.available_memory() // 2 if options.memory is None else options.memory
 
 
-def _needs_pyarrow(graph: StageGraph) -> bool:
-    """Whether this process would have to load pyarrow first. A worker has it already: it found the columns."""
-    return "pyarrow" not in sys.modules and any(isinstance(read.form, Columnar) for read in graph.inputs)
+def _needs_pyarrow(splits: dict[tuple[int, int], Splits]) -> bool:
+    """Whether this process would have to load pyarrow first. A worker may have it already: it found the columns."""
+    return "pyarrow" not in sys.modules and any(found.needs_pyarrow for found in splits.values())
 
 
 def _is_small(splits: dict[tuple[int, int], Splits]) -> bool:
@@ -346,14 +359,19 @@ def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, pa
 
 
 def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
-    """Returns the bytes that the libraries take which read or write the files of a stage."""
+    """Returns the bytes that it takes at least to read and write the files of a stage."""
     lines = graph.stages[index].lines
     most = ARROW_MEMORY if lines is not None and lines.table else 0
     for number, source in enumerate(graph.stages[index].sources):
-        if isinstance(source.read, Files) and isinstance(source.read.form, Columnar):
+        if not isinstance(source.read, Files):
+            continue
+        splits = sizing.splits[index, number]
+        if splits.needs_pyarrow:
             most = max(most, ARROW_MEMORY)
-        elif isinstance(source.read, Files):
-            held = max(map(unpacking.held, sizing.splits[index, number].packings), default=0)
+        elif splits.scan is not None:
+            most = max(most, min(splits.scan.bytes, SCAN_LEAST))
+        else:
+            held = max(map(unpacking.held, splits.packings), default=0)
             if source.read.form is not None and held > 32 * config.MIB:
                 from mrcore.engine.scan.row_reader import ROW_SHARE
 

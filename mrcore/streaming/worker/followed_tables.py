@@ -11,7 +11,7 @@ import os
 
 import msgspec
 
-from mrcore.engine.scan.parquet_rows import BadValue
+from mrcore.engine.scan.bad_values import BadValue
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.errors import InputError, shown
 from mrcore.formats.row_form import file_format
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.base import Growing
     from mrcore.connectors.files.identity import Position
-    from mrcore.engine.scan.parquet_rows import ParquetReader
+    from mrcore.engine.scan.table_rows import TableReader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.arrow_arrays import Batch
     from mrcore.formats.parquet import TableFile
@@ -41,7 +41,7 @@ class FollowedTables(FollowedFile["Columns"]):
     """
 
     def __init__(
-        self, lineage: Growing, source: RowSource, reader: ParquetReader, position: Position | None, records: int = 0
+        self, lineage: Growing, source: RowSource, reader: TableReader, position: Position | None, records: int = 0
     ) -> None:  # fmt: skip
         super().__init__(lineage, position, records)
         self._source, self._format, self._reader = source, file_format(source.form), reader

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Protocol
 
 from mrcore.engine.scan.folder_reader import FolderColumns, without_folders
-from mrcore.engine.scan.parquet_rows import ParquetReader
+from mrcore.engine.scan.table_rows import TableReader
 from mrcore.formats.row_form import Columnar
 from mrcore.streaming.program import CountProgram
 from mrcore.streaming.worker.followed_rows import FollowedRows, RowFormat
@@ -38,7 +38,7 @@ class _Rows:
 
 class _Tables:
     def __init__(self, source: RowSource) -> None:
-        self._source, self._reader = source, ParquetReader(source)
+        self._source, self._reader = source, TableReader(source)
 
     def open(self, lineage: Growing, position: Position | None, records: int) -> FollowedTables:
         return FollowedTables(lineage, self._source, self._reader, position, records)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import datetime
-import io
 import math
+import tempfile
 from decimal import Decimal
 from typing import Any
 
@@ -19,7 +19,10 @@ from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import Call, Col, Expression, Lit, function_of
 from mrcore.engine.expr.pruning import conditions_of, may_be_true
 from mrcore.engine.row_spec import Select, Where
-from mrcore.formats.column_ranges import Range, range_of
+from mrcore.formats.column_ranges import Range
+from mrcore.formats.parquet_footer import Footer
+from mrcore.formats.row_form import Column
+from mrcore.storage.byte_ranges import FileRanges
 
 TYPES = {"i": "int", "f": "float", "s": "string", "b": "bool", "d": "date", "t": "timestamp", "m": "decimal(2)"}
 SCHEMA = pa.schema([
@@ -60,10 +63,11 @@ CONDITIONS: st.SearchStrategy[Expression] = st.recursive(
 
 def ranges(rows: list[dict[str, Any]]) -> dict[str, Range]:
     """What a Parquet file with these rows says of them."""
-    file = io.BytesIO()
-    pq.write_table(pa.Table.from_pylist(rows, SCHEMA), file)
-    group = pq.ParquetFile(file).metadata.row_group(0)
-    return {name: range_of(group.column(index), TYPES[name]) for index, name in enumerate(TYPES)}
+    with tempfile.TemporaryFile() as file:
+        pq.write_table(pa.Table.from_pylist(rows, SCHEMA), file)
+        file.flush()
+        footer = Footer(FileRanges(file.fileno()), b"rows")
+    return footer.ranges(footer.row_groups[0], [Column(name, kind) for name, kind in TYPES.items()])
 
 
 def is_true_of_one(condition: Expression, rows: list[dict[str, Any]]) -> bool:

@@ -1,0 +1,20 @@
+"""The notes about columns of Parquet and Arrow files, which the native scan and the reader with pyarrow share."""
+
+from __future__ import annotations
+
+from mrcore.errors import shown
+from mrcore.findings import Kind, report
+
+
+def report_missing(name: str, path: bytes) -> None:
+    """Reports that a file lacks an optional column."""
+    report(Kind("columns_missing", f"column {name!r} is null in files that lack it"), 0, shown(path))
+
+
+def report_truncated(name: str, path: bytes, *, is_int96: bool = False) -> None:
+    """Reports that timestamps have lost their nanoseconds."""
+    if is_int96:
+        report(Kind("times_cut", f"nanoseconds of INT96 column {name!r} are truncated"), 0, shown(path))
+    else:
+        advice = "only Parquet and Arrow output keeps them, unless rows pass through a function or are grouped"
+        report(Kind("times_cut", f"nanoseconds of column {name!r} are truncated", advice), 0, shown(path))

@@ -1,0 +1,54 @@
+"""Reads tables of FlatBuffers, the encoding of Arrow's metadata. An offset outside the bytes raises ``struct.error``.
+
+::
+
+    table  := i32 field*                  the i32 is the distance back to its vtable
+    vtable := size:u16 u16 offset:u16*    the offset of each field in the table; 0: it has its default
+    vector := count:u32 element*          a string is a vector of bytes
+    A field or element that is a table, vector or string is the u32 distance to it; so is the root, at offset 0.
+"""
+
+from __future__ import annotations
+
+import struct
+
+
+def field_at(buffer: bytes, table: int, index: int) -> int:
+    """Returns the offset of a field of a table; 0: it has its default."""
+    vtable = table - struct.unpack_from("<i", buffer, table)[0]
+    if vtable < 0:
+        raise struct.error("a vtable before the buffer")
+    (size,) = struct.unpack_from("<H", buffer, vtable)
+    offset = struct.unpack_from("<H", buffer, vtable + 4 + 2 * index)[0] if 4 + 2 * index < size else 0
+    return table + offset if offset else 0
+
+
+def target_of(buffer: bytes, at: int = 0) -> int:
+    """Returns the offset to which the distance at an offset points; by default, that of the root table."""
+    return at + int(struct.unpack_from("<I", buffer, at)[0])
+
+
+def scalar(buffer: bytes, table: int, index: int, code: str, default: int = 0) -> int:
+    """Returns an integer field, whose type is a format character of :mod:`struct`."""
+    at = field_at(buffer, table, index)
+    return int(struct.unpack_from(f"<{code}", buffer, at)[0]) if at else default
+
+
+def child(buffer: bytes, table: int, index: int) -> int:
+    """Returns the offset of a field that is a table, vector or string; 0: it is absent."""
+    at = field_at(buffer, table, index)
+    return at and target_of(buffer, at)
+
+
+def string(buffer: bytes, table: int, index: int) -> bytes:
+    """Returns a string field; empty if it is absent."""
+    at = child(buffer, table, index)
+    size = at and struct.unpack_from("<I", buffer, at)[0]
+    return bytes(struct.unpack_from(f"{size}s", buffer, at + 4)[0]) if size else b""
+
+
+def tables(buffer: bytes, table: int, index: int) -> list[int]:
+    """Returns the offsets of the tables in a vector field."""
+    at = child(buffer, table, index)
+    count = at and struct.unpack_from("<I", buffer, at)[0]
+    return [target_of(buffer, at + 4 + 4 * number) for number in range(count)]

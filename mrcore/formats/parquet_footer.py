@@ -1,0 +1,244 @@
+"""Reads the footer of a Parquet file: its schema, its row groups, and the place and statistics of each column chunk.
+
+::
+
+    file := "PAR1" chunk* footer size:u32 "PAR1"
+
+The footer is a ``FileMetaData`` of ``parquet.thrift``, in Thrift's compact protocol. It is kept as bytes, and a column
+chunk is decoded when somebody asks for it, so a wide table costs little more than the columns that are read.
+"""
+
+from __future__ import annotations
+
+import functools
+from typing import Any, NamedTuple
+
+from mrcore.errors import InputError, shown
+from mrcore.formats.arrow_library import NeedsArrow
+from mrcore.formats.parquet_schema import parse_schema
+from mrcore.formats.parquet_statistics import Statistics, counts_of, range_of, writer_version
+from mrcore.formats.row_form import PLAIN_TYPES
+from mrcore.kernels.thrift import BINARY, INT, INT_SET, STRUCTS, read_struct
+from mrcore.storage.byte_ranges import FileRanges
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Iterator, Sequence
+
+    from mrcore.formats.arrow_types import FieldType
+    from mrcore.formats.column_ranges import Range
+    from mrcore.formats.parquet_schema import Leaf
+    from mrcore.formats.row_form import Column
+    from mrcore.storage.byte_ranges import ByteRanges
+
+MAGIC, ENCRYPTED = b"PAR1", b"PARE"
+TAIL_BYTES = 64 << 10  # the first read, which contains most footers
+_OLD_HEADER_BYTES = 100  # parquet-mr before 1.2.9 left the dictionary's page header out of a chunk's size (PARQUET-816)
+
+# The fields of structs, from id 1 on; None: not needed.
+_FILE = (None, STRUCTS, None, STRUCTS, STRUCTS, BINARY, STRUCTS, ())
+_PAIR = (BINARY, BINARY)
+_ORDER = ((),)
+_ROW_GROUP = (STRUCTS, INT, INT)
+_PLACE = (INT, INT_SET, None, INT, INT, INT, INT, None, INT, None, INT)
+_CHUNK = (BINARY, None, _PLACE)
+_STATISTICS = (None, None, (*[None] * 4, INT, *[None] * 6, (BINARY, BINARY, INT, None, BINARY, BINARY)))
+
+
+class RowGroup(NamedTuple):
+    """A part of a file, whose rows can be read alone: of Parquet a row group, of Arrow a record batch.
+
+    Attributes:
+        number: its index in the file.
+        start: offset of its first byte.
+        first_row: number of rows before it.
+        rows, size: its rows and uncompressed bytes; only Parquet states them.
+    """
+
+    number: int
+    start: int
+    first_row: int
+    rows: int = 0
+    size: int = 0
+
+
+class Chunk(NamedTuple):
+    """The pages of one leaf in one row group. They lie inside the file.
+
+    Attributes:
+        codec: a ``CompressionCodec`` of the format.
+        encodings: a bit for each ``Encoding`` of its pages.
+        is_external: the pages are in another file.
+    """
+
+    start: int
+    size: int
+    uncompressed_size: int
+    values: int
+    codec: int
+    encodings: int
+    has_dictionary: bool
+    is_external: bool
+
+
+class Footer:
+    """The metadata of a file. Every method raises an ``InputError`` that names the file if it finds damage.
+
+    Attributes:
+        writer: what the file says of the program that wrote it.
+        is_encrypted: some columns are.
+    """
+
+    def __init__(self, source: ByteRanges, path: bytes) -> None:
+        self.path, self._size = path, source.size
+        self._bytes = self._read_from(source)
+        self._end = source.size - 8 - len(self._bytes)
+        elements, _, self._groups, pairs, writer, self._orders, encryption = self._struct(0, _FILE)[1:]
+        if elements is None or self._groups is None:
+            raise self.damaged("the footer lacks the schema or the row groups")
+        self.writer = None if writer is None else writer.decode(errors="replace")
+        self.is_encrypted = encryption is not None
+        stored = dict([self._struct(at, _PAIR) for at in (pairs or ())[:-1]]).get(b"ARROW:schema")
+        try:
+            self.schema = parse_schema(self._bytes[elements[0] : elements[-1]], len(elements) - 1, stored)
+        except ValueError as error:
+            raise self.damaged(str(error)) from None
+        self._chunks: list[Sequence[int]] = []  # for each row group, the offsets of its chunks in the footer
+        self._padding = _OLD_HEADER_BYTES if self.writer and writer_version(self.writer, "mr") < (1, 2, 9) else 0
+
+    def _read_from(self, source: ByteRanges) -> bytes:
+        tail = source.read(max(0, source.size - TAIL_BYTES), min(source.size, TAIL_BYTES))
+        if tail.endswith(ENCRYPTED):
+            raise InputError(f"encrypted Parquet is not supported: {shown(self.path)}: decrypt the file first")
+        if len(tail) < 12 or not tail.endswith(MAGIC):
+            raise self.damaged("it does not end with the magic bytes PAR1")
+        size = int.from_bytes(tail[-8:-4], "little")
+        if size > source.size - 12:
+            raise self.damaged(f"a footer of {size:,} bytes in a file of {source.size:,}")
+        found = tail[-8 - size : -8] if size + 8 <= len(tail) else source.read(source.size - 8 - size, size)
+        if len(found) != size:
+            raise self.damaged("it was truncated")
+        return found
+
+    def _struct(self, at: int, shape: tuple[Any, ...]) -> list[Any]:
+        try:
+            return read_struct(self._bytes, at, shape)[0]
+        except ValueError as error:
+            raise self.damaged(f"{error} in the footer") from None
+
+    def damaged(self, reason: str) -> InputError:
+        """Returns the error for damage."""
+        return InputError(f"not Parquet, or damaged: {shown(self.path)}: {reason}: rewrite the file")
+
+    @functools.cached_property
+    def row_groups(self) -> list[RowGroup]:
+        """The row groups, in their order; none if the file has no columns."""
+        found, offsets, first_row, leaves = list[RowGroup](), list[Any](), 0, self.schema.leaves
+        for number, at in enumerate(self._groups[:-1] if leaves else ()):
+            chunks, size, rows = self._struct(at, _ROW_GROUP)
+            if chunks is None or len(chunks) != len(leaves) + 1 or size is None or rows is None or rows < 0:
+                raise self.damaged(f"row group {number} does not match the schema")
+            offsets.append(chunks)
+            *_, values, _, _, _, first_page, _, dictionary = self._struct(chunks[0], _CHUNK)[2] or [None] * len(_PLACE)
+            start = dictionary or first_page or 0
+            if rows and not 0 < start < self._end:
+                raise self.damaged(f"row group {number} is outside the file")
+            if values is None or values < rows or (leaves[0].is_flat and values != rows):
+                raise self.damaged(f"row group {number} has {rows:,} rows, but its first column has {values} values")
+            found.append(RowGroup(number, start, first_row, rows, size))
+            first_row += rows
+        self._chunks = offsets
+        return found
+
+    def chunk(self, group: RowGroup, leaf: Leaf) -> Chunk:
+        """Returns a column chunk."""
+        other_file, _, place = self._struct(self._chunks[group.number][leaf.number], _CHUNK)
+        physical, encodings, _, codec, values, uncompressed, size, _, start, _, dictionary = place or [None] * 11
+        if None in (encodings, codec, values, uncompressed, size, start) or physical != leaf.physical:
+            raise self._bad_chunk(group, leaf, "does not match the schema")
+        if leaf.is_flat and values != group.rows:
+            raise self._bad_chunk(group, leaf, f"has {values:,} values for {group.rows:,} rows")
+        if dictionary and (0 < dictionary < start or not start):
+            start = dictionary
+        if size < 0 or uncompressed < 0 or (values and not other_file and not 0 < start <= self._end - size):
+            raise self._bad_chunk(group, leaf, "is outside the file")
+        size += max(0, min(self._padding, self._end - start - size))
+        return Chunk(start, size, uncompressed, values, codec, encodings, bool(dictionary), bool(other_file))
+
+    def _bad_chunk(self, group: RowGroup, leaf: Leaf, what: str) -> InputError:
+        return self.damaged(f"column {'.'.join(leaf.path)!r} of row group {group.number} {what}")
+
+    def statistics(self, group: RowGroup, leaf: Leaf) -> Statistics:
+        """Returns the statistics of a column chunk."""
+        place = self._struct(self._chunks[group.number][leaf.number], _STATISTICS)[2]
+        if place is None or place[4] is None or place[-1] is None:
+            return Statistics()
+        signed_most, signed_least, nulls, _, most, least = place[-1]
+        if least is None or most is None:
+            return Statistics(place[4], nulls, signed_least, signed_most, is_signed_order=True)
+        orders = self._orders or ()
+        if leaf.number + 1 < len(orders) and self._struct(orders[leaf.number], _ORDER)[0] is None:
+            return Statistics(place[4], nulls)  # in another order than that of the type
+        return Statistics(place[4], nulls, least, most)
+
+    def ranges(self, group: RowGroup, columns: Sequence[Column]) -> dict[str, Range]:
+        """Returns what the statistics of a row group say of the values of flat columns, by name."""
+        found = {}
+        for column in columns:
+            leaf = self.schema.columns.get(column.name)
+            if leaf is not None and column.type in PLAIN_TYPES and column.path in ((), leaf.path):
+                found[column.name] = range_of(self.statistics(group, leaf), leaf, column.type, self.writer)
+        return found
+
+    def magnitude(self, group: RowGroup, path: tuple[str, ...]) -> tuple[int, int] | None:
+        """Returns the largest absolute int or unscaled decimal of a chunk, and its number of values; None: unknown."""
+        found = [leaf for leaf in self.schema.leaves if leaf.path == path]
+        if len(found) != 1:
+            return None
+        statistics = self.statistics(group, found[0])
+        if statistics.nulls == statistics.values or not group.rows:
+            return 0, statistics.values
+        ends = counts_of(statistics, found[0], self.writer)
+        return ends and (max(map(abs, ends)), statistics.values)
+
+    # ---- what mrcore.formats.table_columns asks of a file; each may raise NeedsArrow ----------------
+
+    @property
+    def fields(self) -> dict[tuple[str, ...], FieldType]:
+        """The types of the columns."""
+        found = {leaf.path: leaf.type for leaf in self.schema.leaves if leaf.type and leaf.type.arrow}
+        if self.schema.has_duplicates or self.is_encrypted or len(found) < len(self.schema.columns):
+            raise NeedsArrow
+        return found
+
+    def is_null(self, path: tuple[str, ...]) -> bool:
+        """Whether a column has no value, which only its pages tell reliably."""
+        raise NeedsArrow
+
+    def magnitudes(self, path: tuple[str, ...]) -> Iterator[tuple[int, int]]:
+        """Yields the :meth:`magnitude` of each row group."""
+        for group in self.row_groups:
+            if (found := self.magnitude(group, path)) is None:
+                raise NeedsArrow
+            yield found
+
+
+_last: tuple[Hashable, Footer] | None = None
+
+
+def read_footer(source: ByteRanges, path: bytes) -> Footer:
+    """Returns the footer of a file. The last one is cached, because consecutive tasks mostly read the same file.
+
+    Raises:
+        InputError: the file is not Parquet, or is damaged.
+    """
+    global _last
+    last = _last  # another thread may replace it
+    if last is None or last[0] != (source.version, path):
+        last = _last = (source.version, path), Footer(source, path)
+    return last[1]
+
+
+def open_footer(fd: int, path: bytes) -> Footer:
+    """Returns the footer of a local file."""
+    return read_footer(FileRanges(fd), path)

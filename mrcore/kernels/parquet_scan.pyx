@@ -1,0 +1,111 @@
+"""Fills batches of columns from the cursors over the column chunks of a Parquet row group."""
+from libc.string cimport memset
+
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport mr_column, uint16_t, uint64_t
+from mrcore.kernels.columns cimport Columns
+from mrcore.kernels.parquet_pages cimport ColumnCursor
+
+cdef enum:
+    BATCH = 1024
+assert BATCH == _c.MR_BATCH
+
+
+cdef void fill_nulls(mr_column *column, size_t rows) noexcept nogil:
+    cdef size_t row
+    column.nulls, column.dictionary = <unsigned>rows, NULL
+    memset(column.null, 1, rows)
+    if not _c.mr_type_is_text(column.type):
+        memset(column.numbers, 0, rows * sizeof(uint64_t))
+        return
+    for row in range(rows):
+        column.strings[row].at, column.strings[row].size = column.null, 0
+
+
+cdef class Scan:
+    """Reads a range of a row group: :meth:`begin`, then :meth:`read` until it returns 0.
+
+    Attributes:
+        columns: takes the values.
+        first_row: the number in the file of the first row that was examined for the last batch.
+    """
+
+    cdef readonly Columns columns
+    cdef readonly uint64_t first_row
+    cdef list cursors
+    cdef object draw
+    cdef uint64_t next, stop  # numbers of rows in the file
+    cdef bint is_selective  # rows may be left out, so `numbers` has those of the batch
+    cdef uint16_t selection[BATCH]
+    cdef uint64_t numbers[BATCH]
+
+    def __init__(self, Columns columns not None):
+        self.columns, self.cursors = columns, []
+
+    def begin(self, cursors, uint64_t first_row, uint64_t start, uint64_t stop, draw=None):
+        """Begins the rows ``[start, stop)`` of a row group, whose first row has a number in its file.
+
+        Args:
+            cursors: for each column one that has just been opened; None: all its values are null.
+            draw: takes a range of row numbers, and returns the ascending indices of those that are wanted.
+        """
+        cdef ColumnCursor cursor
+        self.cursors = list(cursors)
+        if len(self.cursors) != self.columns.count or start > stop:
+            raise ValueError(f"{len(self.cursors)} cursors for {self.columns.count} columns, rows {start} to {stop}")
+        self.columns.rows, self.columns.owner = 0, self.cursors
+        self.next, self.stop, self.draw, self.is_selective = first_row + start, first_row + stop, draw, draw is not None
+        for cursor in self.cursors:
+            if cursor is not None and start:
+                cursor.skip(start)
+
+    def read(self):
+        """Sets the columns to the next rows, and returns how many. Its errors are those of the cursors."""
+        cdef ColumnCursor cursor
+        cdef mr_column *into = self.columns.column
+        cdef const uint16_t *selection = self.selection if self.is_selective else NULL
+        cdef size_t filled = 0, window, count, index
+        self.first_row, self.columns.rows = self.next, 0
+        while window := self.advance(filled):
+            count = self.select(window, filled) if self.is_selective else window
+            self.next += window
+            for index in range(self.columns.count):
+                cursor = self.cursors[index]
+                if cursor is not None:
+                    cursor.append(&into[index], filled, selection, count)
+            filled += count
+        for index in range(self.columns.count):
+            if self.cursors[index] is None:
+                fill_nulls(&into[index], filled)
+        self.columns.rows = filled
+        return filled
+
+    cdef Py_ssize_t advance(self, size_t filled) except -1:
+        """Moves all cursors to the next window of rows. Returns its size; 0: the batch is complete."""
+        cdef ColumnCursor cursor
+        cdef size_t window = min(<uint64_t>(BATCH - filled), self.stop - self.next)
+        for cursor in self.cursors:
+            if cursor is not None and window:
+                window = min(window, <size_t>cursor.available(filled))
+        if not window and not filled and self.next < self.stop:
+            raise ValueError(f"a cursor ends at row {self.next}, before row {self.stop}")
+        for cursor in self.cursors:
+            if cursor is not None and window:
+                cursor.advance(window)
+        return window
+
+    cdef Py_ssize_t select(self, size_t window, size_t filled) except -1:
+        """Puts the wanted rows of the window into the selection, and returns how many they are."""
+        cdef size_t count = 0, row
+        for row in self.draw(range(self.next, self.next + window)):
+            if row >= window or (count and row <= self.selection[count - 1]):
+                raise ValueError(f"row {row} of {window} is out of order")
+            self.selection[count], self.numbers[filled + count] = <uint16_t>row, self.next + row
+            count += 1
+        return count
+
+    def places(self):
+        """Returns the number of each row of the last batch in its file."""
+        if self.is_selective:
+            return [self.numbers[row] for row in range(self.columns.rows)]
+        return list(range(self.first_row, self.first_row + self.columns.rows))

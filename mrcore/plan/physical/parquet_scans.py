@@ -1,0 +1,85 @@
+"""Finds out from the footers of a source's Parquet files whether they are scanned natively, and with how much memory.
+
+Tasks decide again for each row group, so a wrong forecast costs only time or memory.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from typing import NamedTuple
+
+from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
+from mrcore.errors import InputError
+from mrcore.formats.parquet_footer import open_footer
+from mrcore.formats.parquet_schema import BYTE_ARRAY
+from mrcore.plan.physical.stages import Rows, Text
+from mrcore.storage.files import reading
+from mrcore.storage.mapped import open_input
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.formats.inputs import Input
+    from mrcore.formats.parquet_footer import Footer
+    from mrcore.formats.row_form import Column
+    from mrcore.plan.physical.stages import Source
+
+COLUMN_BYTES = 64 << 10  # that a cursor and its part of a batch take besides pages
+DICTIONARY_BYTES = 16  # for each entry of a decoded dictionary
+
+
+class ParquetScan(NamedTuple):
+    """How the Parquet files of a source are read.
+
+    Attributes:
+        by_pyarrow: number of files that pyarrow reads.
+        reason: why it reads the first of these.
+        bytes: the most that the native scan would hold, if each column chunk were a single page.
+    """
+
+    by_pyarrow: int
+    reason: str
+    bytes: int
+
+
+def plan_scan(source: Source, inputs: Sequence[Input]) -> ParquetScan:
+    """Looks at the footer of each input. Cost: about 0.1 ms for a file with few row groups."""
+    read = source.read
+    assert isinstance(read, Text | Rows)
+    if isinstance(read, Text):
+        columns: Sequence[Column] = () if read.column is None else (read.column,)
+    elif source.chain.calls:
+        from mrcore.plan.physical.native_rows import batches_of, columns_read  # which loads what Python functions need
+
+        columns, is_whole = columns_read(source)
+        if is_whole and batches_of(source):
+            return ParquetScan(len(inputs), AS_BATCHES, 0)
+    else:
+        columns = read.columns
+    columns, reasons, most = [column for column in columns if not column.in_path], [], 0
+    for one in inputs:
+        with contextlib.suppress(InputError), open_input(one.path) as fd, reading(one.path):  # a task reports errors
+            found = _bytes_of(open_footer(fd, one.path), columns)
+            if isinstance(found, str):
+                reasons.append(found)
+            else:
+                most = max(most, found)
+    return ParquetScan(len(reasons), reasons[0] if reasons else "", most + COLUMN_BYTES * (len(columns) + 1))
+
+
+def _bytes_of(footer: Footer, columns: Sequence[Column]) -> int | str:
+    """Returns the memory for the largest row group of a file, or why pyarrow must read it."""
+    leaves = leaves_of(footer, columns)
+    if isinstance(leaves, str):
+        return leaves
+    if not footer.row_groups:
+        return 0
+    group, total = max(footer.row_groups, key=lambda one: (one.size, one.rows)), 0
+    for leaf in filter(None, leaves):
+        chunk = footer.chunk(group, leaf)
+        if reason := why_unreadable(leaf, chunk):
+            return reason
+        entries = min(chunk.values, chunk.uncompressed_size // 4) if chunk.has_dictionary else 0
+        total += chunk.size + chunk.uncompressed_size * (1 + (leaf.physical == BYTE_ARRAY)) + DICTIONARY_BYTES * entries
+    return total
