@@ -9,7 +9,7 @@ import xxhash
 
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.lookup import Lookup, LookupTable
+from mrcore.kernels.lookup import Lookup, build_table
 
 HELD = 100_000
 KEYS = {"int": str, "string": "id{:010}".format}
@@ -30,15 +30,13 @@ def batches(kind: str, keys: list[int]) -> list[Columns]:
 @pytest.mark.parametrize("kind", KEYS)
 def test_lookup(benchmark, report, kind: str) -> None:
     benchmark.group = "rows looked up"
-    draw, table = random.Random(1019), LookupTable((kind, "float"), (0,), 1 << 30)
-    for columns in batches(kind, list(range(HELD))):
-        table.add(columns)
-    table.close()
+    draw, held = random.Random(1019), batches(kind, list(range(HELD)))
+    table = build_table(lambda with_values: held, (kind, "float"), (0,), (1,), "inner", 1 << 30)
     rows = batches(kind, [draw.randrange(2 * HELD) for _ in range(64 * BATCH)])
-    lookup = Lookup(table, (kind, "float"), (0,), "inner", (1,))
+    lookup = Lookup(table, (kind, "float"), (0,), "inner")
 
     def join() -> int:
-        return sum(made.rows for columns in rows for made in lookup.run(columns))
+        return sum(lookup.run(columns).rows for columns in rows)
 
     found = benchmark.pedantic(join, rounds=9, warmup_rounds=1)
     report(xxhash.xxh3_64_hexdigest(str(found).encode()), 64 * BATCH)

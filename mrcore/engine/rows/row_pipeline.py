@@ -201,11 +201,7 @@ def _stage(
             closed=closed,
         )  # fmt: skip
     assert isinstance(step, Lookup)
-    held = {column.name: index for index, column in enumerate(step.columns)}
-    return lookup.Lookup(
-        tables[step.side], types, [names.index(name) for name, _ in step.on], step.how,
-        [held[old] for _, old in step.taken],
-    )  # fmt: skip
+    return lookup.Lookup(tables[step.side], types, [names.index(name) for name, _ in step.on], step.how)
 
 
 def _days_of(step: Windows) -> DayTable:
@@ -253,14 +249,15 @@ def _reader_of(source: RowSource) -> PairReader | Reader:
 
 
 def _read(source: RowSource, step: Lookup, memory: int, env: TaskEnv) -> LookupTable:
-    names = [column.name for column in source.columns]
-    table = LookupTable([column.type for column in source.columns], [names.index(name) for _, name in step.on], memory)
-    reader = _reader_of(source)
-    try:
+    names, types = [column.name for column in source.columns], [column.type for column in source.columns]
+
+    def read(with_values: bool) -> Iterator[Columns]:
+        reader = _reader_of(source)
         for span in source.spans:
-            for columns in reader.batches(msgspec.structs.replace(span, path=env.file(span.path))):
-                table.add(columns)
-    except MemoryError as error:
-        raise BudgetError(f"{error}: raise --memory, or lower -j") from error
-    table.close()
+            yield from reader.batches(msgspec.structs.replace(span, path=env.file(span.path)))
+
+    by, taken = [[names.index(name) for _, name in pairs] for pairs in (step.on, step.taken)]
+    table = lookup.build_table(read, types, by, taken, step.how, memory)
+    if table is None:
+        raise BudgetError(f"the build side of a join needs more than {memory:,} bytes: raise --memory, or lower -j")
     return table

@@ -65,5 +65,5 @@ def test_only_what_is_read_is_looked_up(source):
 def test_rows_that_do_not_fit_are_an_error(source, tmp_path):
     env = TaskEnv()
     env.folder = str(tmp_path).encode()
-    with pytest.raises(BudgetError, match="3 rows or more on the build side, and only 500 bytes: raise --memory"):
+    with pytest.raises(BudgetError, match="build side of a join needs more than 500 bytes: raise --memory"):
         tables_of(source.steps, source.sides, 1000, env)

@@ -1,0 +1,16 @@
+from mrcore.kernels cimport _c
+from mrcore.kernels._c cimport mr_column, uint8_t
+
+
+cdef class LookupTable:
+    cdef _c.mr_lookup_table table
+    cdef const uint8_t[::1] data
+    cdef object owner
+    cdef readonly tuple key_types, value_types
+    cdef public size_t memory_bytes
+
+
+cdef class KeyFilter:
+    cdef LookupTable table
+    cdef readonly object least, most
+    cdef size_t test(self, const mr_column *keys, size_t rows, uint8_t *passes) noexcept nogil
