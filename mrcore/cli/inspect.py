@@ -157,7 +157,7 @@ def check_segment(reader: RunReader, segment: Segment) -> None:
     from mrcore.kernels.merge import Merge
     from mrcore.storage.runfile import UNSORTED
 
-    if reader.kind in UNSORTED:
+    if reader.kind in (*UNSORTED, "buckets"):
         if (records := sum(1 for _ in read_records(reader, segment))) != segment.records:
             raise reader.corrupt(segment.offset, f"{records} records, and the footer says {segment.records}")
         return
@@ -181,6 +181,7 @@ def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, o
     Raises:
         CorruptionError: names the file and the byte of the block.
     """
+    from mrcore.kernels.buckets import BucketReader
     from mrcore.kernels.codec import decode_values
     from mrcore.kernels.merge import decode
     from mrcore.kernels.postings import decode as decode_postings
@@ -195,6 +196,9 @@ def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, o
                 yield from (pair for chunk in _chunks(bytes(block)) for pair in decode(chunk))
             elif reader.kind == "unsorted lines":
                 yield from (pair for chunk in _chunks(bytes(block)) for pair in _bytes_records(chunk))
+            elif reader.kind == "buckets":
+                sorted_blocks = BucketReader([[block]], len(block), len(block), len(block))
+                yield from (pair for some in sorted_blocks for pair in _bytes_records(bytes(some)))
             elif reader.kind == "posting":
                 yield from ((key, decode_postings(value)) for key, value in _bytes_records(bytes(block)))
             elif reader.kind == "states":

@@ -1172,10 +1172,11 @@ cdef extern from "mr_distribute.h" nogil:
 cdef extern from "mr_bucket_sort.h" nogil:
     const int MR_BUCKET_SLACK
     ctypedef struct mr_bucket_entry:
-        pass
+        uint64_t word
+        uint32_t at, len
     ctypedef struct mr_bucket_sorter:
         uint8_t *data
-        size_t used, room, count, capacity
+        size_t used, room, count, capacity, next
         mr_bucket_entry *entries
         mr_bucket_entry *scratch
         const mr_line_format *format
@@ -1186,6 +1187,43 @@ cdef extern from "mr_bucket_sort.h" nogil:
     void mr_bucket_sort(mr_bucket_sorter *sorter)
     mr_status mr_bucket_write(mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t *out, size_t room,
                               size_t *written, size_t *want)
+
+cdef extern from "mr_buckets.h" nogil:
+    const int MR_BUCKETS_ENTRY, MR_BUCKETS_WEIGHT, MR_BUCKETS_WEIGHT_MAX, MR_BUCKETS_RECORD_ROOM
+    ctypedef struct mr_buckets_total:
+        uint32_t end
+    ctypedef struct mr_buckets_buffer:
+        uint8_t *data
+        size_t room, used, count
+        uint32_t partitions
+        mr_splitter *keys
+        mr_splitters splitters
+        mr_buckets_total *totals
+    size_t mr_buckets_ranges(size_t weight, uint32_t partitions)
+    size_t mr_buckets_room(size_t key_size, size_t value_size)
+    bint mr_buckets_add(mr_buckets_buffer *buffer, uint32_t partition, const uint8_t *key, size_t key_size,
+                        const uint8_t *value, size_t value_size)
+    void mr_buckets_distribute(mr_buckets_buffer *buffer)
+    size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *out, size_t room, size_t *want)
+    ctypedef struct mr_buckets_bound:
+        const uint8_t *key
+        size_t len
+    ctypedef struct mr_buckets_run:
+        pass
+    ctypedef struct mr_buckets_reader:
+        mr_bucket_sorter sorter
+        size_t load_weight, carry_room
+        uint8_t *carry
+        mr_buckets_run *runs
+        uint32_t *heap
+        uint32_t run_count, heap_count, run
+        mr_buckets_bound start, stop
+    mr_status mr_buckets_feed(mr_buckets_reader *reader, uint32_t run, const uint8_t *block, size_t size)
+    mr_status mr_buckets_begin(mr_buckets_reader *reader)
+    mr_status mr_buckets_load(mr_buckets_reader *reader)
+    size_t mr_buckets_put_chunks(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
+    size_t mr_buckets_put_records(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
+    const uint8_t *mr_buckets_value(const uint8_t *key_end, size_t *size)
 
 cdef extern from "mr_chunk.h" nogil:
     ctypedef struct mr_chunk:

@@ -8,10 +8,10 @@ Grammar, all integers little-endian::
 
     file     := head (block+ index?)* footer trailer
     head     := "mrcrun" version:u16 kind:u64
-    version  := 3 | 4 (adds kinds 4 and 5; each segment of another kind ends with an index)
+    version  := 3 | 4 (adds kinds 4 to 6; each segment of another kind than 4 and 5 ends with an index)
                 version 2 has no kind 3, and is read, too
     kind     := 0 (values are sums) | 1 (values are postings) | 2 (values are byte strings)
-              | 3 (values are states of aggregates) | 4 (unsorted sums) | 5 (unsorted lines)
+              | 3 (values are states of aggregates) | 4 (unsorted sums) | 5 (unsorted lines) | 6 (buckets)
     block    := raw_size:u64 stored_size:u64 check:u64 stored
                 stored is LZ4-compressed when stored_size < raw_size, else as it is;
                 check is XXH3-64 of the two sizes and of stored
@@ -26,6 +26,7 @@ Grammar, all integers little-endian::
                 check is XXH3-64 of the head and of the three numbers
 
 The blocks of kinds 4 and 5 hold chunks of records, which ascend only by key range (``csrc/mr_distribute.h``).
+Those of kind 6 hold chunks that ascend by a lower bound of their keys (``csrc/mr_buckets.h``).
 
 Invariants: the records of a sorted segment ascend by the bytes of their keys. No key occurs twice, except in kind 2,
 where the records of a key are in the order of its values. A block holds whole records, at least one. There are only
@@ -62,8 +63,8 @@ if TYPE_CHECKING:
 
 BLOCK_SIZE = 64 << 10  # intended raw bytes of a block; LZ4's window is as large
 VERSION, VERSION_INDEXED, READABLE = 3, 4, (2, 3, 4)
-KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines")  # by their number in the file
-UNSORTED = KINDS[4:]
+KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines", "buckets")  # by their number in the file
+UNSORTED = KINDS[4:6]
 LZ4_ACCELERATION = 8  # on sorted words 970 MB/s and 80 % of the size, against 460 MB/s and 62 % at 1
 LZ4_RAW_MAX = 4 << 20  # a larger block is one giant record, whose compressed copy would need as much memory
 LZ4_WORTH = 0.75  # compress to this share or less: packing costs more than a third more bytes in the page cache
@@ -104,6 +105,7 @@ class RunWriter:
         samples: int = 0, seed: int = 0, compress: bool = True,
     ) -> None:  # fmt: skip
         self._indexer: RunIndexer | None = None
+        samples = max(samples, kind == "buckets")  # this kind always has indexes
         if samples:
             from mrcore.storage import run_index
 

@@ -3,7 +3,7 @@
 A merge holds one block of each of its runs. The memory, the number of descriptors and FAN_IN_MAX limit how many runs
 it can take. If there are more, earlier passes merge them into fewer. They merge only neighbours, so that the order of
 the runs is preserved. The first pass merges only as many runs as necessary for the last one to take the rest (Knuth,
-TAOCP volume 3, section 5.4.9: the short merges come first).
+TAOCP volume 3, section 5.4.9: the short merges come first). Runs of unsorted buckets are read within the same limits.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from mrcore.engine.spec import KeyRange
+    from mrcore.kernels.buckets import BucketReader
     from mrcore.kernels.grouping import States
     from mrcore.storage.budget import DiskBudget
     from mrcore.storage.runfile import Extent
@@ -90,6 +91,9 @@ def _blocks_of(reader: RunReader, run: RunSegment) -> Iterator[bytes | memoryvie
         yield from reader.blocks(run.segment)
         return
     (start, last, stop), keys = run.extent, run.keys
+    if reader.kind == "buckets":  # whose reader drops these records itself
+        yield from reader.blocks(run.segment, (start, stop))
+        return
     has_begun, is_sum = False, reader.kind == "sum"
     for between, bound in ((start, last), None), ((last, stop), keys.stop):
         for block in reader.blocks(run.segment, between):
@@ -106,15 +110,25 @@ def merge_memory(runs: list[RunSegment], limits: Limits, kind: str = "sum") -> i
     The merge holds one block of each run. While it reads a block, it also holds the block's compressed form. The output
     buffer may hold one record as large as the largest block. A record of postings may be as large as all blocks
     together, and is held three times while its buffer doubles. States of aggregates are folded before they take more
-    than twice as much as those of one run.
+    than twice as much as those of one run. Of buckets, it holds those that it sorts, and the last key before them.
     """
     blocks = [run.segment.block_max for run in runs]
     return _merge_memory(sum(blocks) + RUN_BYTES * len(runs), max(blocks, default=0), len(runs), limits, kind)
 
 
 def _merge_memory(held: int, largest: int, count: int, limits: Limits, kind: str) -> int:
+    if kind == "buckets":
+        from mrcore.kernels import buckets
+
+        return held + count * buckets.RUN_BYTES + 3 * largest + _load_bytes(count, limits) + limits.out_bytes
     record = {"posting": largest if count == 1 else 3 * held, "states": 3 * largest}.get(kind, largest)
     return held + largest + record + limits.out_bytes
+
+
+def _load_bytes(runs: int, limits: Limits) -> int:
+    from mrcore.kernels.buckets import load_bytes
+
+    return load_bytes(runs, limits.memory // 8)
 
 
 def fan_in(runs: list[RunSegment], limits: Limits, kind: str = "sum") -> int:
@@ -184,11 +198,19 @@ class Merging:
 
     def final(self, emit: str, value_min: int | None, out_bytes: int | None = None) -> Merge:
         """Runs as many passes as are needed, and returns the last merge."""
+        self._merge_to_fit()
+        return self._merge(self.runs, emit, value_min, out_bytes or self.limits.out_bytes)
+
+    def sorted_buckets(self) -> BucketReader:
+        """Does :meth:`final` for runs of the kind ``buckets``."""
+        self._merge_to_fit()
+        return self._sort(self.runs, min(self.limits.out_bytes, BLOCK_SIZE))
+
+    def _merge_to_fit(self) -> None:
         while self._over(self.runs):
             self.close_files()
             self._pass()
             self.passes += 1
-        return self._merge(self.runs, emit, value_min, out_bytes or self.limits.out_bytes)
 
     def _over(self, runs: list[RunSegment]) -> int:
         """Returns by how many runs these are too many for one merge."""
@@ -223,7 +245,8 @@ class Merging:
         if len(group) == 1:
             return group
         path = self.next_path()
-        merge = self._merge(group, "records", None, min(self.limits.out_bytes, BLOCK_SIZE))  # a chunk is a block
+        size, is_sorted = min(self.limits.out_bytes, BLOCK_SIZE), self.kind != "buckets"  # a chunk is a block
+        merge = self._merge(group, "records", None, size) if is_sorted else self._sort(group, size, as_chunks=True)
         partition = group[0].segment.partition
         with RunWriter(path, partition + 1, kind=self.kind, sync=False, disk=self.disk) as file:
             file.segment(partition, merge, lambda: merge.records_out)
@@ -240,6 +263,17 @@ class Merging:
         return Merge(
             self.blocks_of(runs), emit, value_min, [run.name for run in runs], out_bytes, kind=self.kind,
             states=self._states, keeps_first=self._keeps_first,
+        )  # fmt: skip
+
+    def _sort(self, runs: list[RunSegment], out_bytes: int, *, as_chunks: bool = False) -> BucketReader:
+        from mrcore.kernels.buckets import BucketReader
+
+        self.memory_peak = max(self.memory_peak, merge_memory(runs, self.limits, self.kind))
+        largest = max([run.segment.block_max for run in runs], default=0)
+        start, stop = next(((run.keys.start, run.keys.stop) for run in runs if run.keys is not None), (b"", None))
+        return BucketReader(
+            self.blocks_of(runs), largest, _load_bytes(len(runs), self.limits), out_bytes, as_chunks=as_chunks,
+            start=start, stop=stop, names=[run.name for run in runs],
         )  # fmt: skip
 
     def blocks_of(self, runs: list[RunSegment]) -> list[Iterator[bytes | memoryview]]:
