@@ -7,7 +7,6 @@ of three numbers in that order. An empty one stands for the common spellings alo
 from __future__ import annotations
 
 import re
-import shlex
 
 from mrcore.errors import UsageError
 from mrcore.kernels.value import read_time
@@ -85,6 +84,8 @@ def joined_type(kind: str, form: str) -> str:
 
 def type_option(name: str, kind: str, form: str) -> str:
     """Returns how the command and Python state the type of a column."""
+    import shlex
+
     stated = joined_type(kind, form)
     return f"--type {shlex.quote(f'{name}={stated}')} (types={{{name!r}: {stated!r}}})"
 

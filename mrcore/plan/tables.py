@@ -9,12 +9,10 @@ import msgspec
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.content import check_rows_are_text
-from mrcore.formats.csv_dialect import CsvOptions, stated_form
-from mrcore.formats.csv_schema import find_columns, find_dialect
+from mrcore.formats.csv_dialect import CsvOptions
 from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import EXPANSION, find_inputs
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, file_format
-from mrcore.formats.schema import read_schema
 from mrcore.formats.time_formats import TIMES, split_types
 from mrcore.notes import note
 from mrcore.plan.folder_columns import beside_folders, find_folder_columns, may_have_folder_columns
@@ -49,6 +47,9 @@ def csv_table(
     Raises:
         UsageError, InputError: see :func:`mrcore.read_csv`.
     """
+    from mrcore.formats.csv_dialect import stated_form
+    from mrcore.formats.csv_schema import find_columns, find_dialect
+
     types, formats = split_types(types)
     stated = _without_paths(given := _stated(schema, types))
     if stated and options.header is False:
@@ -107,6 +108,8 @@ def _stated(
     schema: Given | None, types: Mapping[str, str], *, is_json: bool = False, is_wide: bool = False
 ) -> tuple[Column, ...]:
     """Returns the columns of a schema; none if there is no schema."""
+    from mrcore.formats.schema import read_schema
+
     if schema is None:
         return ()
     if types:

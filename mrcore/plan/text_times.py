@@ -13,7 +13,6 @@ import msgspec
 
 from mrcore.engine.expr.expressions import TIME_PARTS, Call, Col, Lit, columns_in, compact, fold, literal_of
 from mrcore.errors import InputError, UsageError
-from mrcore.formats.column_sample import texts_of
 from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.row_form import Csv, JsonLines
@@ -277,6 +276,8 @@ def _sample(origins: Sequence[tuple[Table, Column]]) -> _Sample:
 
 def _files(origins: Sequence[tuple[Table, Column]], sample: _Sample) -> Iterator[Iterator[list[list[str]]]]:
     """Yields the values at the beginning of each file, and then more of each while the order is open."""
+    from mrcore.formats.column_sample import texts_of
+
     files = [(*file, [column]) for table, column in origins if not column.in_path for file in _files_of(table)]
     for file in files[:FILES_MAX]:
         yield texts_of(*file, SAMPLE_BYTES)
@@ -299,6 +300,8 @@ def _files_of(table: Table) -> list[tuple[Input, Csv | JsonLines]]:
 @cached_in_nodes(lambda node: ())
 def _first_texts(table: Node) -> dict[str, str]:
     """Returns a first value of each text column, a time if it can. One look rules out most columns, however many."""
+    from mrcore.formats.column_sample import texts_of
+
     assert isinstance(table, Table)
     columns = [column for column in (*table.columns, *table.inner) if column.type == "string" and not column.in_path]
     with contextlib.suppress(InputError):

@@ -15,8 +15,6 @@ import sys
 import types
 from typing import Any
 
-from mrcore.engine.udf.job_file import apply, changes, job_file_of, job_modules, load_job_file
-from mrcore.engine.udf.module_files import checks_of_modules, expect
 from mrcore.errors import SerializationError, UsageError, shown
 from mrcore.formats.typed_text import find_named
 
@@ -35,6 +33,9 @@ def surroundings() -> tuple[Any, Any]:
     Raises:
         SerializationError: a global of a job's file cannot be pickled; the error names it.
     """
+    from mrcore.engine.udf.job_file import job_file_of, job_modules
+    from mrcore.engine.udf.module_files import checks_of_modules
+
     return [(job_file_of(module), _changes(module)) for module in job_modules()], checks_of_modules()
 
 
@@ -63,6 +64,8 @@ def dump_own_program(program: object) -> bytes:
 
 
 def _changes(module: types.ModuleType) -> bytes:
+    from mrcore.engine.udf.job_file import changes
+
     found = changes(module)
     for holder, name, value in found:
         if not _can(value):
@@ -76,6 +79,9 @@ def load_program(data: bytes) -> Any:
     Raises:
         SerializationError: a module of the user's is missing here, has changed, or fails when it is imported.
     """
+    from mrcore.engine.udf.job_file import apply, load_job_file
+    from mrcore.engine.udf.module_files import expect
+
     try:
         jobs, checks, program = pickle.loads(data)
         expect(checks)

@@ -22,7 +22,6 @@ from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
-from mrcore.runtime.stages.csv_splits import confirmed, count_verified
 from mrcore.runtime.stages.left_parts import left_part, side_sources, span_of
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 
@@ -74,6 +73,8 @@ class GroupStages:
         return len(parts)
 
     def _shuffle_and_merge(self, index: int, take: Take | None) -> Reduced:
+        from mrcore.runtime.stages.csv_splits import confirmed, count_verified
+
         steps, read = self._steps, self._graph.stages[index].sources[0].read
         partitions, splitters = self._partitions(index)
         specs = self._map_specs(index, ShuffleWrite(partitions, splitters))
