@@ -88,7 +88,10 @@ def _decompress_lz4(stored: memoryview, page: memoryview) -> bool:
 
 def _decompress_zstd(zstd: Any, stored: memoryview, page: memoryview) -> bool:
     def step(frame: Any, rest: memoryview) -> tuple[bytes, int]:
-        piece = rest[: _PIECE_BYTES if frame.needs_input else 0]
+        made = b"" if frame.needs_input else frame.decompress(b"", _PIECE_BYTES)  # it may find out that it needs some
+        if made or frame.eof:
+            return made, -len(frame.unused_data)
+        piece = rest[:_PIECE_BYTES]
         return frame.decompress(piece, _PIECE_BYTES), len(piece) - len(frame.unused_data)
 
     try:
