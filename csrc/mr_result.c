@@ -47,33 +47,89 @@ static mr_string unescaped(mr_string text, uint8_t **spare)
     return made;
 }
 
-/* Reads the columns of a key from one on into those results that show them. */
-static int read_key(mr_result_table *table, uint32_t first, const uint8_t *at, const uint8_t *end, size_t row,
-                    uint8_t **spare)
+/* The keys of some rows, which are read column by column. */
+typedef struct {
+    const uint8_t **at, **end; /* the unread bytes of each */
+    const uint8_t *limit;      /* all bytes from a key up to here may be loaded */
+    size_t row, count;
+} key_rows;
+
+/* Each of these reads a common value from at[0, 16), and returns the byte after it; NULL: the value is another one. */
+static inline const uint8_t *get_int(const uint8_t *at, uint64_t *number)
+{
+    const unsigned size = (unsigned)*at - MR_ORDERED_INT;
+    if (size > 7)
+        return 0;
+    *number = mr_load64_be(at) << 8 >> 8 >> (56 - 8 * size);
+    return at + 1 + size;
+}
+
+static inline const uint8_t *get_string(const uint8_t *at, mr_type type, mr_string *text)
+{
+    const uint64_t ones = 0x0101010101010101u, low = mr_double_get(at), high = mr_double_get(at + 8);
+    const uint64_t first = (low - ones) & ~low & ones << 7, second = (high - ones) & ~high & ones << 7;
+    const size_t zero = first ? (size_t)__builtin_ctzll(first) / 8 : 8 + (size_t)__builtin_ctzll(second | 1ull << 63) / 8;
+    if (*at != mr_ordered_first(type) || zero == 15 || at[zero + 1] == 0xFF)
+        return 0;
+    *text = (mr_string){at + 1, zero - 1};
+    return at + zero + 1;
+}
+
+/* Reads column k of the keys into a column, if there is one. With `advances`, the keys move on behind it. */
+static int read_key_column(const mr_result_table *table, uint32_t k, mr_column *column, const key_rows keys, int advances,
+                           uint8_t **spare)
+{
+    const mr_type type = table->key[k];
+    const int last = k + 1 == table->key_count && !table->apart, is_text = mr_type_is_text(type);
+    uint64_t *numbers = column && !is_text ? column->numbers + keys.row : 0;
+    mr_string *strings = column && is_text ? column->strings + keys.row : 0;
+    const int has_ints = numbers && type != MR_TYPE_FLOAT, has_terminators = strings && !last;
+    for (size_t i = 0; i < keys.count; i++) {
+        const uint8_t *at = keys.at[i], *next = 0;
+        if (keys.limit - at >= 16)
+            next = has_ints ? get_int(at, &numbers[i]) : has_terminators ? get_string(at, type, &strings[i]) : 0;
+        if (!next || next > keys.end[i]) {
+            uint64_t number;
+            mr_string text;
+            size_t escapes;
+            int null;
+            if (!(next = mr_ordered_get(at, keys.end[i], type, last, &null, &number, &text, &escapes)))
+                return 0;
+            if (column && null)
+                put_null(column, keys.row + i);
+            else if (strings)
+                strings[i] = escapes ? unescaped(text, spare) : text;
+            else if (numbers)
+                numbers[i] = number;
+        }
+        keys.at[i] = advances ? next : at;
+    }
+    return 1;
+}
+
+/* Reads the columns of keys from one on into those results that show them. */
+static int read_keys(mr_result_table *table, uint32_t first, const key_rows keys, uint8_t **spare)
 {
     for (uint32_t k = first; k < table->key_count; k++) {
-        int null, last = k + 1 == table->key_count && !table->apart;
-        uint64_t number;
-        mr_string text;
-        size_t escapes;
-        at = mr_ordered_get(at, end, table->key[k], last, &null, &number, &text, &escapes);
-        if (!at)
-            return 0;
-        if (escapes)
-            text = unescaped(text, spare);
+        mr_column *column = 0;
         for (uint32_t r = 0; r < table->results; r++) {
             if (table->result[r].kind != MR_RESULT_KEY || table->result[r].index != k)
                 continue;
-            mr_column *column = &table->column[r];
-            if (null)
-                put_null(column, row);
-            else if (mr_type_is_text(column->type))
-                column->strings[row] = text;
-            else
-                column->numbers[row] = number;
+            uint8_t *same = *spare; /* a second result of the column shares the unescaped strings */
+            if (column && !read_key_column(table, k, column, keys, 0, &same))
+                return 0;
+            column = &table->column[r];
         }
+        if (!read_key_column(table, k, column, keys, 1, spare))
+            return 0;
     }
-    return at == end;
+    return !memcmp(keys.at, keys.end, keys.count * sizeof *keys.at);
+}
+
+static int read_key(mr_result_table *table, uint32_t first, const uint8_t *at, const uint8_t *end, size_t row,
+                    uint8_t **spare)
+{
+    return read_keys(table, first, (key_rows){&at, &end, end, row, 1}, spare);
 }
 
 /* Returns the bits of a sum divided by `count`, which is counted in `unit`ths. */
@@ -178,16 +234,21 @@ mr_status mr_result_put(mr_result_table *table, uint32_t r, const mr_states *sta
     return MR_OK;
 }
 
-mr_status mr_result_read_group(mr_result_table *table, const uint8_t *key, size_t key_size, const uint8_t *value,
-                               size_t value_size, size_t row, uint8_t **spare)
+static inline mr_status read_states(mr_result_table *table, const uint8_t *value, size_t value_size, size_t row)
 {
-    if (!mr_states_load(table->folder, value, value_size) || !read_key(table, 0, key, key + key_size, row, spare))
+    if (!mr_states_load(table->folder, value, value_size))
         return MR_CORRUPT;
     for (uint32_t r = 0; r < table->results; r++)
         if (table->result[r].kind != MR_RESULT_KEY &&
             mr_result_put(table, r, table->folder->states, table->folder->row, row) != MR_OK)
             return MR_OVERFLOW;
     return MR_OK;
+}
+
+mr_status mr_result_read_group(mr_result_table *table, const uint8_t *key, size_t key_size, const uint8_t *value,
+                               size_t value_size, size_t row, uint8_t **spare)
+{
+    return read_key(table, 0, key, key + key_size, row, spare) ? read_states(table, value, value_size, row) : MR_CORRUPT;
 }
 
 void mr_result_begin(mr_result_table *table)
@@ -200,18 +261,20 @@ void mr_result_begin(mr_result_table *table)
 
 mr_status mr_result_read(mr_result_table *table, const uint8_t *block, size_t size, size_t *at, size_t *rows)
 {
-    const uint8_t *next = block + *at, *end = block + size, *key, *value;
-    size_t key_size, value_size;
+    const uint8_t *next = block + *at, *end = block + size, *keys[MR_BATCH], *key_ends[MR_BATCH], *value;
+    size_t row = 0, key_size, value_size;
     uint8_t *spare = table->spare;
     mr_result_begin(table);
-    for (*rows = 0; *rows < MR_BATCH && next < end; ++*rows) {
-        next = mr_record_decode_bytes(next, end, &key, &key_size, &value, &value_size);
-        mr_status status = MR_CORRUPT;
-        if (next)
-            status = mr_result_read_group(table, key, key_size, value, value_size, *rows, &spare);
+    for (*rows = 0; row < MR_BATCH && next < end; row++) {
+        next = mr_record_decode_bytes(next, end, &keys[row], &key_size, &value, &value_size);
+        mr_status status = next ? read_states(table, value, value_size, row) : MR_CORRUPT;
         if (status != MR_OK)
             return status;
+        key_ends[row] = keys[row] + key_size;
     }
+    if (!read_keys(table, 0, (key_rows){keys, key_ends, end, 0, row}, &spare))
+        return MR_CORRUPT;
+    *rows = row;
     *at = (size_t)(next - block);
     return MR_OK;
 }

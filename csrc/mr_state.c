@@ -8,8 +8,6 @@
 #include "mr_record.h"
 #include "mr_top.h"
 
-#define EXPANSION_MAX 41 /* doubles that stand for any sum: each takes 53 of its bits, or more */
-
 /* Returns the number of nulls of a state. */
 static uint64_t nulls_of(const mr_states *states, const mr_state *state, const uint64_t *row)
 {
@@ -204,7 +202,7 @@ size_t mr_states_size(const mr_states *states, const uint64_t *row)
     for (uint32_t i = 0; i < states->count; i++) {
         const mr_state *state = &states->state[i];
         if (mr_state_is_float_sum(state))
-            size += 2 + 8 * EXPANSION_MAX;
+            size += 2 + 8 * MR_SUM_TERMS;
         else if (mr_state_is_products(state))
             size += MR_PRODUCTS_BYTES;
         else if (state->kind == MR_STATE_TOP)
@@ -217,17 +215,10 @@ size_t mr_states_size(const mr_states *states, const uint64_t *row)
 
 static uint8_t *put_float_sum(const uint64_t *words, uint8_t *out)
 {
-    uint64_t limbs[MR_SUM_LIMBS], found[EXPANSION_MAX];
-    unsigned count = 0;
-    mr_sum sum;
-    memcpy(&sum, words, sizeof sum);
-    if (sum.anchor == MR_SUM_WIDE) { /* mr_sum_take() changes the limbs */
-        memcpy(limbs, (const void *)(uintptr_t)sum.low, sizeof limbs);
-        sum.low = (uint64_t)(uintptr_t)limbs;
-    }
-    while (count < EXPANSION_MAX && mr_sum_take(&sum, &found[count]))
-        count++;
-    out = mr_varint_put(out, (uint64_t)count << 3 | sum.flags);
+    const mr_sum *sum = (const mr_sum *)(const void *)words;
+    uint64_t found[MR_SUM_TERMS];
+    unsigned count = mr_sum_expand(sum, found);
+    out = mr_varint_put(out, (uint64_t)count << 3 | sum->flags);
     for (unsigned i = 0; i < count; i++)
         out = mr_double_put(out, found[i]);
     return out;
@@ -280,7 +271,7 @@ static const uint8_t *merge_float_sum(const uint8_t *at, const uint8_t *end, uin
 {
     uint64_t head;
     at = mr_varint_get(at, end, &head);
-    if (!at || head >> 3 > EXPANSION_MAX || (size_t)(end - at) < 8 * (head >> 3))
+    if (!at || head >> 3 > MR_SUM_TERMS || (size_t)(end - at) < 8 * (head >> 3))
         return 0;
     for (; words && head >> 3; head -= 8, at += 8)
         add_to_sum(words, mr_double_get(at), arena);

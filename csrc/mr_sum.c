@@ -107,6 +107,20 @@ mr_status mr_sum_add_any(mr_sum *sum, uint64_t bits)
     }
     if (exponent) /* not subnormal */
         fraction |= (uint64_t)1 << MR_SUM_FRACTION_BITS;
+    /* Two cases that are common where stored sums are merged: the first value, and a small term of an expansion. */
+    const unsigned below = 127 - HEADROOM - (MR_SUM_FRACTION_BITS + 1), anchor = exponent - 1 - below;
+    if (!(sum->low | sum->high) && anchor <= MR_SUM_ANCHOR_MAX) {
+        set_window(sum, (uint128)fraction << below, negative);
+        sum->anchor = anchor;
+        return MR_OK;
+    }
+    const uint64_t dropped = (uint64_t)sum->anchor - (exponent - 1);
+    __int128 window = (__int128)((uint128)sum->high << 64 | sum->low);
+    if (exponent && dropped <= (unsigned)__builtin_ctzll(fraction) &&
+        !__builtin_add_overflow(window, (int64_t)(fraction >> dropped) * (1 - 2 * negative), &window)) {
+        set_window(sum, (uint128)window, 0);
+        return MR_OK;
+    }
     return add_scaled(sum, fraction, exponent ? exponent - 1 : 0, negative);
 }
 
@@ -204,6 +218,34 @@ int mr_sum_take(mr_sum *sum, uint64_t *bits)
         set_window(sum, window - ((uint128)(fraction | (uint64_t)1 << MR_SUM_FRACTION_BITS) << shift), negative);
     }
     return 1;
+}
+
+unsigned mr_sum_expand(const mr_sum *sum, uint64_t terms[MR_SUM_TERMS])
+{
+    unsigned count = 0;
+    if (sum->anchor >= MR_SUM_ANCHOR_MAX) { /* wide, or a term may round to infinity */
+        uint64_t limbs[MR_SUM_LIMBS];
+        mr_sum rest = *sum;
+        if (rest.anchor == MR_SUM_WIDE)
+            rest.low = (uint64_t)(uintptr_t)memcpy(limbs, limbs_of(sum), sizeof limbs);
+        while (count < MR_SUM_TERMS && mr_sum_take(&rest, &terms[count]))
+            count++;
+        return count;
+    }
+    uint64_t sign = sum->high & MR_SUM_SIGN;
+    for (uint128 size = window_size(sum); size;) {
+        const int cut = (int)length_of(size) - (MR_SUM_FRACTION_BITS + 1);
+        if (cut <= 0) {
+            terms[count++] = nearest(size, (int)sum->anchor, 0) | sign;
+            break;
+        }
+        const uint128 unit = (uint128)1 << cut, rest = size & (unit - 1);
+        const uint64_t kept = (uint64_t)(size >> cut), up = rest + (kept & 1) > unit / 2;
+        terms[count++] = (((uint64_t)(sum->anchor + (unsigned)cut) << MR_SUM_FRACTION_BITS) + kept + up) | sign;
+        size = ((rest ^ -(uint128)up) + up) & (unit - 1); /* unit - rest after rounding up, with the opposite sign */
+        sign ^= up << 63;
+    }
+    return count;
 }
 
 /* Divides a number of `words` words, and returns whether there is a rest. */

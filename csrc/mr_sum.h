@@ -22,6 +22,7 @@
 #include "mr_status.h"
 
 #define MR_SUM_LIMBS 34
+#define MR_SUM_TERMS 41 /* most doubles of an expansion: each takes 53 of the sum's bits, or more */
 
 #define MR_SUM_SIGN ((uint64_t)1 << 63)
 #define MR_SUM_FRACTION_BITS 52
@@ -74,6 +75,9 @@ void mr_sum_widen(mr_sum *sum, uint64_t *limbs);
 /* Subtracts the nearest double from the sum and writes its bits; the largest double if the sum is larger. Returns 0
  * if nothing was left. The flags stay. */
 int mr_sum_take(mr_sum *sum, uint64_t *bits);
+
+/* Writes the bits of all that mr_sum_take() would take, and returns how many doubles they are. */
+unsigned mr_sum_expand(const mr_sum *sum, uint64_t terms[MR_SUM_TERMS]);
 
 /* Writes the bits of the double nearest to the sum divided by `count`, ties to even. MR_OVERFLOW: that is an
  * infinity. Ignores the flags. */
