@@ -8,6 +8,7 @@
 #include "mr_record.h"
 #include "mr_series.h"
 #include "mr_value.h"
+#include "mr_value_log.h"
 
 #define TEXT_MAX ((size_t)1 << 20) /* a batch with more text is complete */
 #define REGISTERS ((uint64_t)1 << MR_SERIES_PRECISION)
@@ -170,6 +171,13 @@ static uint64_t between(mr_type type, uint64_t a, uint64_t b, uint64_t part, uin
         memcpy(&a, &left, sizeof a);
         return left != left ? MR_SUM_NAN : a;
     }
+    if (type == MR_TYPE_FLOAT && !part)
+        return a;
+    if (type == MR_TYPE_FLOAT && part == whole - part && fabs(left + right) > 0x1p-1000 && fabs(left + right) < INFINITY) {
+        left = (left + right) / 2; /* rounded once, because halving is exact here */
+        memcpy(&a, &left, sizeof a);
+        return a;
+    }
     set_big(&one, type, a);
     set_big(&other, type, b);
     mr_big_set_word(&weight, whole - part, 0);
@@ -219,6 +227,43 @@ static mr_status take(mr_gather *gather, uint32_t r, const uint8_t *place, const
     return MR_OK;
 }
 
+/* Gives the selection a pack, or a value that follows packs. Only quantiles of numbers have them. */
+static mr_status collect(mr_gather *gather, const uint8_t *place, const uint8_t *place_end, uint64_t times,
+                         const uint8_t *pack, const uint8_t *pack_end)
+{
+    const mr_result_table *table = gather->table;
+    mr_value found;
+    for (uint32_t r = 0; !gather->quantile && r < table->results; r++) {
+        const mr_result *result = &table->result[r];
+        if (result->kind >= MR_RESULT_AT && result->index == gather->series && !mr_type_is_text(result->type) &&
+            gather->selection && !gather->seen) {
+            gather->quantile = result;
+            mr_selection_begin(gather->selection, gather->gathered[r].values);
+        }
+    }
+    if (!gather->quantile || (times && !get_value(gather->quantile, place, place_end, &found)))
+        return MR_CORRUPT;
+    int is_added = times ? mr_selection_add(gather->selection, mr_value_word(found.type, found.number), times)
+                         : mr_selection_add_pack(gather->selection, pack, pack_end);
+    gather->seen = gather->selection->seen;
+    return is_added ? MR_OK : MR_CORRUPT;
+}
+
+static mr_status select_quantile(mr_gather *gather, uint32_t r)
+{
+    const mr_result *result = &gather->table->result[r];
+    const mr_gathered *gathered = &gather->gathered[r];
+    const int has_two = result->kind == MR_RESULT_BETWEEN && gathered->part;
+    uint64_t words[2];
+    if (result->kind < MR_RESULT_AT || !gathered->values ||
+        !mr_selection_find(gather->selection, gathered->first, has_two, words))
+        return MR_CORRUPT;
+    uint64_t a = mr_value_of_word(result->type, words[0]), b = mr_value_of_word(result->type, words[has_two]);
+    gather->table->column[r].numbers[gather->rows] =
+        result->kind == MR_RESULT_AT ? a : between(result->type, a, b, gathered->part, result->whole);
+    return MR_OK;
+}
+
 /* Completes the results of the series that is at its end. */
 static mr_status end_series(mr_gather *gather)
 {
@@ -227,7 +272,7 @@ static mr_status end_series(mr_gather *gather)
         mr_gathered *gathered = &gather->gathered[r];
         if (!is_of_series(result) || result->index != gather->series)
             continue;
-        if (gathered->values != gather->seen)
+        if (gathered->values != gather->seen || (gather->quantile && select_quantile(gather, r) != MR_OK))
             return MR_CORRUPT;
         gathered->complete = 1;
         if (result->kind == MR_RESULT_ABOUT) {
@@ -244,6 +289,7 @@ static mr_status end_series(mr_gather *gather)
         }
     }
     gather->in_series = 0;
+    gather->quantile = 0;
     return MR_OK;
 }
 
@@ -251,11 +297,12 @@ static mr_status read_series(mr_gather *gather, const uint8_t *at, const uint8_t
                              const uint8_t *value_end)
 {
     int null = 1;
-    uint64_t number, times;
+    uint64_t number, times = 0;
     mr_string text;
     size_t escapes;
     at = gather->open ? mr_ordered_get(at, end, MR_TYPE_INT, 0, &null, &number, &text, &escapes) : 0;
-    if (!at || null || mr_varint_get(value + 1, value_end, &times) != value_end)
+    value = mr_varint_get(value + 1, value_end, &times);
+    if (!at || null || !value || (times && value != value_end))
         return MR_CORRUPT;
     if (!gather->in_series || number != gather->series) {
         mr_status status = end_series(gather);
@@ -265,6 +312,8 @@ static mr_status read_series(mr_gather *gather, const uint8_t *at, const uint8_t
         gather->series = number;
         gather->seen = 0;
     }
+    if (!times || gather->quantile)
+        return collect(gather, at, end, times, value, value_end);
     for (; gather->next < gather->table->results; gather->next++) {
         const mr_result *result = &gather->table->result[gather->next];
         mr_status status = MR_OK;

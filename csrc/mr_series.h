@@ -9,7 +9,9 @@
  *   place           := value in the same code, the last one                     MR_SERIES_SORTED
  *                    | number of the task, number of the row, value             MR_SERIES_INPUT
  *                    | register (2 bytes, big-endian), rank (1 byte)            MR_SERIES_SKETCH
+ *                    | nothing                                                  a pack
  *   value of a record in a series := 00, LEB128 of how often this key occurs
+ *                                  | 00 00, pack of values in no order (mr_value_log.h), for quantiles in batch jobs
  *
  * In MR_SERIES_INPUT, numbers are ints of mr_ordered.h, and a float is its eight bytes, because -0.0 stays what it is.
  * Nulls are in no series. All records of a group are in one partition, which follows from the group's key.
