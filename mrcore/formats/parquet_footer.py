@@ -41,7 +41,8 @@ _PAIR = (BINARY, BINARY)
 _ORDER = ((),)
 _ROW_GROUP = (STRUCTS, INT, INT)
 _PLACE = (INT, INT_SET, None, INT, INT, INT, INT, None, INT, None, INT)
-_CHUNK = (BINARY, None, _PLACE)
+_CHUNK = (BINARY, None, (*_PLACE, *[None] * 4, (INT,)))
+_NO_PLACE: list[Any] = [None] * 16
 _STATISTICS = (None, None, (*[None] * 4, INT, *[None] * 6, (BINARY, BINARY, INT, None, BINARY, BINARY)))
 
 
@@ -66,6 +67,7 @@ class Chunk(NamedTuple):
     """The pages of one leaf in one row group. They lie inside the file.
 
     Attributes:
+        decoded_size: also counts each use of a string in the dictionary, if the writer has recorded that.
         codec: a ``CompressionCodec`` of the format.
         encodings: a bit for each ``Encoding`` of its pages.
         is_external: the pages are in another file.
@@ -74,6 +76,7 @@ class Chunk(NamedTuple):
     start: int
     size: int
     uncompressed_size: int
+    decoded_size: int
     values: int
     codec: int
     encodings: int
@@ -139,7 +142,7 @@ class Footer:
             if chunks is None or len(chunks) != len(leaves) + 1 or size is None or rows is None or rows < 0:
                 raise self.damaged(f"row group {number} does not match the schema")
             offsets.append(chunks)
-            *_, values, _, _, _, first_page, _, dictionary = self._struct(chunks[0], _CHUNK)[2] or [None] * len(_PLACE)
+            values, _, _, _, first_page, _, dictionary = (self._struct(chunks[0], _CHUNK)[2] or _NO_PLACE)[4:11]
             start = dictionary or first_page or 0
             if rows and not 0 < start < self._end:
                 raise self.damaged(f"row group {number} is outside the file")
@@ -153,7 +156,8 @@ class Footer:
     def chunk(self, group: RowGroup, leaf: Leaf) -> Chunk:
         """Returns a column chunk."""
         other_file, _, place = self._struct(self._chunks[group.number][leaf.number], _CHUNK)
-        physical, encodings, _, codec, values, uncompressed, size, _, start, _, dictionary = place or [None] * 11
+        place = place or _NO_PLACE
+        physical, encodings, _, codec, values, uncompressed, size, _, start, _, dictionary = place[:11]
         if None in (encodings, codec, values, uncompressed, size, start) or physical != leaf.physical:
             raise self._bad_chunk(group, leaf, "does not match the schema")
         if leaf.is_flat and values != group.rows:
@@ -163,7 +167,8 @@ class Footer:
         if size < 0 or uncompressed < 0 or (values and not other_file and not 0 < start <= self._end - size):
             raise self._bad_chunk(group, leaf, "is outside the file")
         size += max(0, min(self._padding, self._end - start - size))
-        return Chunk(start, size, uncompressed, values, codec, encodings, bool(dictionary), bool(other_file))
+        decoded = max(uncompressed, (place[15] and place[15][0]) or 0)
+        return Chunk(start, size, uncompressed, decoded, values, codec, encodings, bool(dictionary), bool(other_file))
 
     def _bad_chunk(self, group: RowGroup, leaf: Leaf, what: str) -> InputError:
         return self.damaged(f"column {'.'.join(leaf.path)!r} of row group {group.number} {what}")

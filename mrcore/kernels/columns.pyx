@@ -2,7 +2,9 @@
 
 :class:`LineWriter` writes batches as text (``csrc/mr_lines.h``).
 """
+from cpython.buffer cimport PyBUF_READ
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.memoryview cimport PyMemoryView_FromMemory
 from libc.string cimport memcpy
 
 from mrcore.kernels cimport _c
@@ -34,6 +36,12 @@ cdef object value_at(mr_column *column, size_t row, object decode):
         return object_of(column.type, <int64_t>column.numbers[row])
     memcpy(&real, &column.numbers[row], sizeof(real))
     return real
+
+
+cdef mr_column *strings_at(Columns columns, uint32_t column) except NULL:
+    if column >= columns.count or not _c.mr_type_is_text(columns.column[column].type):
+        raise ValueError(f"column {column} is not one of strings")
+    return &columns.column[column]
 
 
 cdef class Columns:
@@ -88,11 +96,8 @@ cdef class Columns:
         """Returns the values of a column of strings as lines of one text. Nulls are left out."""
         cdef size_t row, size = 0
         cdef mr_string *strings
-        cdef mr_column *found
+        cdef mr_column *found = strings_at(self, column)
         cdef uint8_t *at
-        if column >= self.count or not _c.mr_type_is_text(self.column[column].type):
-            raise ValueError(f"column {column} is not one of strings")
-        found = &self.column[column]
         strings = found.strings
         for row in range(self.rows):
             size += strings[row].size + 1
@@ -107,6 +112,30 @@ cdef class Columns:
             at[0] = c"\n"
             at += 1
         return made if size == <size_t>len(made) else made[:size]
+
+    def copy_text(self, uint32_t column, size_t start, bytearray buffer not None):
+        """Copies the lines of :meth:`text` from a row on, as many as fit. Returns the next row, and their bytes."""
+        cdef const mr_column *found = strings_at(self, column)
+        cdef uint8_t *into = buffer
+        cdef size_t row = start, size = 0, room = len(buffer)
+        while row < self.rows:
+            if not (found.nulls and found.null[row]):
+                if found.strings[row].size >= room - size:
+                    break
+                memcpy(into + size, found.strings[row].at, found.strings[row].size)
+                size += found.strings[row].size + 1
+                into[size - 1] = c"\n"
+            row += 1
+        return row, size
+
+    def view(self, uint32_t column, size_t row):
+        """Returns the bytes of a string without a copy. The view must be released before the next batch is read."""
+        cdef const mr_column *found = strings_at(self, column)
+        if row >= self.rows:
+            raise IndexError(f"row {row} of {self.rows}")
+        if not found.strings[row].size:
+            return memoryview(b"")
+        return PyMemoryView_FromMemory(<char *>found.strings[row].at, found.strings[row].size, PyBUF_READ)
 
     def keep(self, list rows not None):
         """Keeps some of the rows, whose indices ascend. The reader must have written the values into these columns."""

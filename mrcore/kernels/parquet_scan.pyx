@@ -35,6 +35,7 @@ cdef class Scan:
     cdef list cursors
     cdef object draw
     cdef uint64_t next, stop  # numbers of rows in the file
+    cdef size_t batch_rows
     cdef bint is_selective  # rows may be left out, so `numbers` has those of the batch
     cdef uint16_t selection[BATCH]
     cdef uint64_t numbers[BATCH]
@@ -42,17 +43,19 @@ cdef class Scan:
     def __init__(self, Columns columns not None):
         self.columns, self.cursors = columns, []
 
-    def begin(self, cursors, uint64_t first_row, uint64_t start, uint64_t stop, draw=None):
+    def begin(self, cursors, uint64_t first_row, uint64_t start, uint64_t stop, draw=None, size_t batch_rows=BATCH):
         """Begins the rows ``[start, stop)`` of a row group, whose first row has a number in its file.
 
         Args:
             cursors: for each column one that has just been opened; None: all its values are null.
             draw: takes a range of row numbers, and returns the ascending indices of those that are wanted.
+            batch_rows: most rows of a batch.
         """
         cdef ColumnCursor cursor
         self.cursors = list(cursors)
         if len(self.cursors) != self.columns.count or start > stop:
             raise ValueError(f"{len(self.cursors)} cursors for {self.columns.count} columns, rows {start} to {stop}")
+        self.batch_rows = max(<size_t>1, min(batch_rows, <size_t>BATCH))
         self.columns.rows, self.columns.owner = 0, self.cursors
         self.next, self.stop, self.draw, self.is_selective = first_row + start, first_row + stop, draw, draw is not None
         for cursor in self.cursors:
@@ -83,7 +86,7 @@ cdef class Scan:
     cdef Py_ssize_t advance(self, size_t filled) except -1:
         """Moves all cursors to the next window of rows. Returns its size; 0: the batch is complete."""
         cdef ColumnCursor cursor
-        cdef size_t window = min(<uint64_t>(BATCH - filled), self.stop - self.next)
+        cdef size_t window = min(<uint64_t>(self.batch_rows - filled), self.stop - self.next)
         for cursor in self.cursors:
             if cursor is not None and window:
                 window = min(window, <size_t>cursor.available(filled))

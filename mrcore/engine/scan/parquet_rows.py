@@ -38,13 +38,14 @@ if TYPE_CHECKING:
     from mrcore.errors import InputError
     from mrcore.formats.arrow_arrays import Batch
     from mrcore.formats.parquet import TableFile
-    from mrcore.formats.parquet_footer import Footer
+    from mrcore.formats.parquet_footer import Chunk, Footer, RowGroup
     from mrcore.formats.parquet_schema import Leaf
     from mrcore.formats.row_form import Column
     from mrcore.storage.byte_ranges import ByteRanges
     from mrcore.storage.mapped_out import FileBuffers
 
-SAMPLE_ROWS = 2 * BATCH  # at each place of a file that is sampled
+BATCH_BYTES = 2 << 20  # of rows that are so long that fewer of them make a batch: later steps copy batches
+SAMPLE_BATCHES = 2  # at each place of a file that is sampled
 _DAY_US = 86_400_000_000
 
 
@@ -133,20 +134,14 @@ class ParquetReader:
                 source = FileRanges(fd)
                 footer = read_footer(source, path)
                 if not isinstance(leaves := self._leaves_of(footer), str):
-                    yield from self._read_parquet(fd, source, footer, leaves, self._sampled(footer, places))
+                    for piece in _sampled(footer, places):
+                        batches = self._read_parquet(fd, source, footer, leaves, (piece,))
+                        yield from itertools.islice(batches, SAMPLE_BATCHES)
                     return
             file = file_format(self._source.form).open(fd, path)
             groups = file.row_groups
             for group in groups[:: -(-len(groups) // places) or 1]:
-                yield from itertools.islice(self._read_table(file, Piece(group, 0, -1), path), 2)
-
-    def _sampled(self, footer: Footer, places: int) -> list[Piece]:
-        groups, found = [group for group in footer.row_groups if group.rows], list[Piece]()
-        rows = SAMPLE_ROWS if self._source.sample is None else 32 * SAMPLE_ROWS
-        for group in groups[:: -(-len(groups) // places) or 1]:
-            step = max(rows, -(-group.rows // max(1, places // len(groups))))
-            found += [Piece(group, start, min(group.rows, start + rows)) for start in range(0, group.rows, step)]
-        return found
+                yield from itertools.islice(self._read_table(file, Piece(group, 0, -1), path), SAMPLE_BATCHES)
 
     def _leaves_of(self, footer: Footer) -> list[Leaf | None] | str:
         return AS_BATCHES if self._source.whole and self._source.as_batches else leaves_of(footer, self._wanted)
@@ -171,7 +166,7 @@ class ParquetReader:
             for cursor, chunk in zip(self._cursors, chunks, strict=True):
                 if cursor is not None and chunk is not None and (codec := codec_of(chunk.codec)) is not None:
                     cursor.open(source.read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
-            yield from self._read_native(piece, footer.path)
+            yield from self._read_native(piece, footer.path, _batch_rows(piece.group, chunks))
 
     def _begin_file(self, footer: Footer, leaves: list[Leaf | None]) -> None:
         """Makes a cursor for each leaf, unless the last file had the same ones."""
@@ -185,7 +180,7 @@ class ParquetReader:
             if name not in footer.schema.columns:
                 report_missing(name, footer.path)
 
-    def _read_native(self, piece: Piece, path: bytes) -> Iterator[Columns]:
+    def _read_native(self, piece: Piece, path: bytes, batch_rows: int) -> Iterator[Columns]:
         scan, columns, sample, draw = self._scan, self._scan.columns, self._source.sample, None
         if sample is not None:
             salt, fraction = sample.salt(path), sample.fraction
@@ -195,7 +190,7 @@ class ParquetReader:
 
         self._is_native = True
         try:
-            scan.begin(self._cursors, piece.group.first_row, piece.start, piece.stop, draw)
+            scan.begin(self._cursors, piece.group.first_row, piece.start, piece.stop, draw, batch_rows)
             while rows := scan.read():
                 self.rows += rows
                 yield columns
@@ -229,6 +224,19 @@ class ParquetReader:
         for columns in table.read(file, piece.group, path, piece.start, piece.stop):
             self.rows, table.rows = self.rows + table.rows, 0
             yield columns
+
+
+def _batch_rows(group: RowGroup, chunks: Sequence[Chunk | None]) -> int:
+    size = sum([chunk.decoded_size for chunk in chunks if chunk is not None])
+    return min(BATCH, BATCH_BYTES * group.rows // max(1, size))
+
+
+def _sampled(footer: Footer, places: int) -> Iterator[Piece]:
+    """Yields at most so many disjoint pieces, which begin evenly over a file."""
+    groups = [group for group in footer.row_groups if group.rows]
+    for group in groups[:: -(-len(groups) // places) or 1]:
+        step = max(SAMPLE_BATCHES * BATCH, -(-group.rows // max(1, places // len(groups))))
+        yield from [Piece(group, start, min(group.rows, start + step)) for start in range(0, group.rows, step)]
 
 
 def _overflow_in(folder: bytes) -> Callable[[int], memoryview]:

@@ -36,12 +36,14 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.engine.text.keys import KeyFeed
     from mrcore.formats.decompression import Reading
+    from mrcore.kernels.columns import Columns
 
 PREFIX = b"text-"
 TEXT = b".text"  # behind the name of the file that says where a piece is
 ASKED = b".asked"  # behind the same name: an empty file says that a task waits for the piece
 LOCK = PREFIX + b"lock"  # locked by the driver as long as it writes pieces
 _BUFFERS = 2 << 20  # bytes of memory beside those of the library that decompresses
+COLUMN_BYTES = 256 << 10  # of a column's text, fed at a time: it stays in the L2 cache
 _SKIP_BYTES = 64 << 20  # text before a piece that is made again, written at a time
 _PAUSES_S = (0.001, 0.05)  # the first and the longest pause between two looks for a piece
 
@@ -135,23 +137,41 @@ def _feed_column(feed: KeyFeed, span: Span, source: RowSource, env: TaskEnv, *, 
 
     source = msgspec.structs.replace(source, spans=(span,))
     reader = reader_of(source, feed.sink.memory, env.progress, env.left_out, env.folder)
-    is_located = hasattr(feed.sink, "locate")
+    buffer = bytearray(COLUMN_BYTES)
     for columns in reader.batches(span):
         if crosses:  # n-grams go on over the ends of lines, but not of values
-            for value in filter(None, columns.values(0)):
-                text = str(value).encode()
-                feed.feed(text, 0, len(text), True)
+            for row in range(columns.rows):
+                with columns.view(0, row) as value:
+                    _feed_all(feed, value, len(value))
             continue
-        if is_located:
-            feed.locate(reader.begin)
-        text, at = columns.text(0), 0
+        feed.locate(reader.begin)
         try:
-            while at < len(text):
-                at = feed.feed(text, at, len(text), True)
+            _feed_lines(feed, columns, buffer)
         except TokenTooLong as error:
             raise too_long(span.path, TokenTooLong(reader.begin, error.size), feed) from error
     feed.skipped += reader.skipped
     return span.stop - span.start
+
+
+def _feed_lines(feed: KeyFeed, columns: Columns, buffer: bytearray) -> None:
+    """Feeds each value of a column as a line. Short values are gathered in a buffer; a long one is read in place."""
+    row = 0
+    while row < columns.rows:
+        start = row
+        row, size = columns.copy_text(0, start, buffer)
+        _feed_all(feed, buffer, size)
+        if row == start:
+            with columns.view(0, row) as value:
+                _feed_all(feed, value, len(value))
+                if value[-1:] == b"\n":  # the line's own end follows
+                    _feed_all(feed, b"\n", 1)
+            row += 1
+
+
+def _feed_all(feed: KeyFeed, text: bytes | bytearray | memoryview, size: int) -> None:
+    at = 0
+    while at < size:
+        at = feed.feed(text, at, size, True)
 
 
 def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.columns import Columns
 
 MEMORY = 32 << 20
+TEXT_BYTES = 32 << 10  # most text that is sampled from a batch
 ROW_GROUPS = 8  # least to look into, if files have so many; each costs some milliseconds
 _PASSED = (Doubt, InputError, BudgetError)  # of rows that are no sample; a task may have room for a longer one
 
@@ -104,9 +105,12 @@ def _group_keys(wanted: RowKeys, grouping: Grouping, batches: Iterator[Columns])
 def _text_keys(keys: KeyExtraction, batches: Iterator[Columns]) -> Iterable[bytes]:
     sink = KeyCollector(keys)
     feed = KeyFeed(keys, sink)
+    buffer = bytearray(TEXT_BYTES)
     for columns in batches:
-        text = columns.text(0)
-        feed.feed(text, 0, len(text), True)
+        row, size = columns.copy_text(0, 0, buffer)
+        feed.feed(buffer, 0, size, True)
+        if not size and row < columns.rows:
+            feed.feed(bytes(columns.view(0, row)[:TEXT_BYTES]), 0, TEXT_BYTES, True)
     return sink.seen
 
 
