@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "mr_grouping.h"
 #include "mr_moments.h"
 #include "mr_ordered.h"
 #include "mr_record.h"
@@ -276,6 +277,21 @@ mr_status mr_result_read(mr_result_table *table, const uint8_t *block, size_t si
         return MR_CORRUPT;
     *rows = row;
     *at = (size_t)(next - block);
+    return MR_OK;
+}
+
+mr_status mr_result_groups(mr_result_table *table, const mr_grouping_table *groups, uint64_t first, size_t count)
+{
+    mr_result_begin(table);
+    for (uint32_t r = 0; r < table->results; r++)
+        if (table->result[r].kind == MR_RESULT_KEY)
+            mr_grouping_column(groups, table->result[r].index, first, count, &table->column[r]);
+    for (size_t row = 0; row < count; row++) {
+        const uint64_t *states = mr_grouping_states(groups, first + row);
+        for (uint32_t r = 0; r < table->results; r++)
+            if (table->result[r].kind != MR_RESULT_KEY && mr_result_put(table, r, groups->states, states, row) != MR_OK)
+                return MR_OVERFLOW;
+    }
     return MR_OK;
 }
 

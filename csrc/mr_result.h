@@ -65,6 +65,10 @@ mr_status mr_result_put(mr_result_table *table, uint32_t r, const mr_states *sta
 mr_status mr_result_entries(mr_result_table *table, const mr_states *states, const int64_t bounds[2],
                             const mr_entry *entries, size_t count, size_t *next, size_t room, size_t *rows);
 
+/* Makes rows of `count` groups of a table from `first` on, at most MR_BATCH. MR_OVERFLOW as of mr_result_read(). */
+struct mr_grouping_table;
+mr_status mr_result_groups(mr_result_table *table, const struct mr_grouping_table *groups, uint64_t first, size_t count);
+
 /* Reads the key and the states of a group into a row, but only sets the nulls of results that need mr_gather.h. Strings
  * point into these bytes or to *spare, which is advanced. Errors are those of mr_result_read(). */
 mr_status mr_result_read_group(mr_result_table *table, const uint8_t *key, size_t key_size, const uint8_t *value,

@@ -828,25 +828,26 @@ cdef extern from "mr_grouping.h" nogil:
         uint32_t inner
         const mr_series *series
         const mr_states *states
-        uint64_t *slots
-        unsigned bits
-        uint64_t used
-        uint64_t *groups
-        mr_state_arena arena
+        int has_partials
         uint8_t *keys
         size_t keys_room
         int64_t window, every
-        int begun
+        uint32_t *numbers
+        uint64_t used
         size_t want_keys
-        int want_slots
+    int mr_grouping_open(mr_grouping_table *table, uint64_t *memory, size_t words)
+    void mr_grouping_clear(mr_grouping_table *table)
+    size_t mr_grouping_bytes(const mr_grouping_table *table)
     mr_status mr_grouping_add(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next)
     mr_status mr_grouping_pass(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next,
                                mr_radix *radix, uint32_t *want)
-    void mr_grouping_entries(const mr_grouping_table *table, mr_entry *entries)
-    void mr_grouping_rehash(mr_grouping_table *table, uint64_t *slots, unsigned bits)
+    const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, size_t *size)
+    const uint64_t *mr_grouping_states(const mr_grouping_table *table, uint64_t group)
+    void mr_grouping_column(const mr_grouping_table *table, uint32_t k, uint64_t first, size_t count, mr_column *column)
     size_t mr_grouping_sample(const mr_grouping_table *table, uint64_t *words, size_t n)
-    const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t *slot, uint8_t *scratch, size_t *size)
-    mr_status mr_grouping_take(mr_grouping_table *table, mr_radix *radix, uint64_t *slot, uint8_t *out,
+    size_t mr_grouping_keys_size(const mr_grouping_table *table)
+    void mr_grouping_entries(const mr_grouping_table *table, mr_entry *entries, uint8_t *keys)
+    mr_status mr_grouping_take(mr_grouping_table *table, mr_radix *radix, uint64_t *group, uint64_t stop, uint8_t *out,
                                size_t room, uint32_t *want, size_t *want_bytes)
 
 cdef extern from "mr_result.h" nogil:
@@ -872,6 +873,7 @@ cdef extern from "mr_result.h" nogil:
         uint32_t overflowed
     mr_type mr_result_type(const mr_result *result, const mr_type *key, const mr_states *states)
     mr_status mr_result_read(mr_result_table *table, const uint8_t *block, size_t size, size_t *at, size_t *rows)
+    mr_status mr_result_groups(mr_result_table *table, const mr_grouping_table *groups, uint64_t first, size_t count)
     mr_status mr_result_entries(mr_result_table *table, const mr_states *states, const int64_t *bounds,
                                 const mr_entry *entries, size_t count, size_t *next, size_t room, size_t *rows)
 

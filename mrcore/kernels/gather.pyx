@@ -178,12 +178,12 @@ cdef class GroupReader:
         cdef int64_t[2] bounds = [start, end]
         cdef size_t next = 0, rows = 0, count = table.table.used
         cdef mr_entry *entries
-        self.entries.reserve((2 * count + 1) * sizeof(mr_entry))
+        self.entries.reserve(2 * count * sizeof(mr_entry) + _c.mr_grouping_keys_size(&table.table))
         entries = <mr_entry *>self.entries.address
-        if self.states is not table.states or self.table.key_count != table.table.by_count + 2:
+        if self.states is not table.states or self.table.key_count != table.table.by_count + 2 or table.table.has_partials:
             raise ValueError("these results are not made of such groups")
         with nogil:
-            _c.mr_grouping_entries(&table.table, entries)
+            _c.mr_grouping_entries(&table.table, entries, <uint8_t *>(entries + 2 * count))
             _c.mr_sort_entries(entries, count, entries + count)
         self.spare.reserve(SPARE)
         while next < count:
@@ -195,6 +195,24 @@ cdef class GroupReader:
                 yield self.columns
             else:
                 self.spare.reserve(2 * self.spare.size)
+
+    def read_table(self, GroupTable table not None):
+        """Yields :attr:`columns` for the groups of a table, in the order in which they appeared. Strings point into the
+        table. Errors are as above.
+
+        None of the results may be gathered.
+        """
+        cdef uint64_t first = 0
+        cdef size_t rows
+        if self.gather.table != NULL or self.states is not table.states or self.table.key_count != table.table.by_count:
+            raise ValueError("these results are not made of such groups")
+        self.columns.owner = table
+        while first < table.table.used:
+            rows = min(table.table.used - first, <uint64_t>_c.MR_BATCH)
+            self.check(_c.mr_result_groups(&self.table, &table.table, first, rows))
+            first += rows
+            self.columns.rows = rows
+            yield self.columns
 
     @property
     def is_gathered(self):

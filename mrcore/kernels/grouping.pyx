@@ -5,8 +5,6 @@
 :class:`SeriesTable` makes such series (``csrc/mr_series.h``). :mod:`mrcore.kernels.gather` makes rows of merged
 groups.
 """
-from libc.string cimport memset
-
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport int64_t, mr_state, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.columns cimport Columns
@@ -22,12 +20,11 @@ SERIES = ("sorted", "input", "sketch")  # kinds of series, by their number in mr
 TOP_MAX = _c.MR_TOP_MAX
 
 cdef enum:
-    BITS_MIN = 12          # of the slots at first
     VALUE_BYTES = 4 << 10  # room for the encoded states of a group at first
     SAMPLE = 8192
     SAMPLED = 256          # one of so many keys is in a sample
-    SAMPLED_BITS = 15      # of the slots from which it is taken
-    COPIED_BITS = 13       # of the slots whose groups are copied at a time, which takes less than a millisecond
+    COPIED = 4096          # groups that are copied at a time, which takes less than a millisecond
+    KEY_BYTES = 16 << 10   # room for encoded keys at first
 
 cdef uint64_t ROWS_MAX = 0xFFFFFFFF - _c.MR_BATCH  # because numbers of nulls have 32 bits
 
@@ -87,14 +84,16 @@ cdef class GroupTable:
         windows: size of windows, and how often one begins, if the first two columns of the key are the ends of the first
             and the last window of a row: :meth:`move` gives each window its groups.
         inner: number of the last columns of the key that do not decide the partition of a group.
+        partials: rows go to partial aggregates first (``csrc/mr_partials.h``), which is faster;
+            :meth:`mrcore.kernels.gather.GroupReader.results` cannot read such a table.
 
     Attributes:
         full: the last :meth:`add` found no room: empty the table with :meth:`move`, then add the rest.
     """
 
     def __init__(self, by, States states not None, size_t bytes_max, *, bint apart=False, windows=(0, 0),
-                 uint32_t inner=0):
-        self.states, self.table.inner = states, inner
+                 uint32_t inner=0, bint partials=False):
+        self.states, self.table.inner, self.table.has_partials = states, inner, partials
         self.table.window, self.table.every = windows
         self.open(by, &states.packed, bytes_max, apart)
 
@@ -107,13 +106,10 @@ cdef class GroupTable:
             index[place] = column
         self.table.by, self.table.by_count, self.table.states = index, len(by), states
         self.value = bytearray(VALUE_BYTES)
-        self.slots, self.key_room = Pages(8 << BITS_MIN), Pages(_c.MR_BATCH * 16)
-        self.table.slots, self.table.bits = <uint64_t *>self.slots.address, BITS_MIN
+        self.key_room, self.groups = Pages(KEY_BYTES), Pages(bytes_max)
         self.table.keys, self.table.keys_room = <uint8_t *>self.key_room.address, self.key_room.size
-        # A third of the memory is for slots, of which there are two while they grow.
-        self.groups = Pages(bytes_max - bytes_max // 3)
-        self.table.groups = <uint64_t *>self.groups.address
-        self.clear()
+        if not _c.mr_grouping_open(&self.table, <uint64_t *>self.groups.address, bytes_max // sizeof(uint64_t)):
+            raise MemoryError(f"a row is too large for a table of {bytes_max:,} bytes")
         return 0
 
     @property
@@ -124,7 +120,7 @@ cdef class GroupTable:
     @property
     def memory_bytes(self):
         """Bytes of memory in use."""
-        return self.slots.size + self.key_room.size + <size_t>(<uint8_t *>self.table.arena.at - <uint8_t *>self.table.groups)
+        return self.key_room.size + _c.mr_grouping_bytes(&self.table)
 
     def add(self, Columns columns not None, size_t first=0):
         """Adds the rows of a batch from ``first`` on; returns the first row that was not added.
@@ -144,7 +140,7 @@ cdef class GroupTable:
                 break
             if self.table.want_keys:
                 self.make_key_room()
-            elif not self.table.want_slots or not self.grow():
+            else:
                 if not self.table.used:
                     raise MemoryError(f"a row is too large for a table of {self.bytes_max:,} bytes")
                 self.full = True
@@ -157,30 +153,16 @@ cdef class GroupTable:
         self.table.keys, self.table.keys_room = <uint8_t *>self.key_room.address, self.key_room.size
         return 0
 
-    cdef bint grow(self) except -1:
-        """Doubles the slots if the memory allows it."""
-        cdef size_t size = 2 * self.slots.size
-        cdef Pages larger
-        if size + self.slots.size > self.bytes_max // 3 or self.table.bits == 32:
-            return False
-        larger = Pages(size)
-        with nogil:
-            _c.mr_grouping_rehash(&self.table, <uint64_t *>larger.address, self.table.bits + 1)
-        self.slots = larger
-        return True
-
     def keys(self):
-        """Returns the keys of all groups, in no order."""
-        cdef uint64_t slot = 0
+        """Returns the keys of all groups, in the order in which they appeared."""
+        cdef uint64_t group
         cdef size_t size = 0
-        cdef uint8_t scratch[8]
         cdef const uint8_t *key
         found = []
-        while True:
-            key = _c.mr_grouping_key(&self.table, &slot, scratch, &size)
-            if key == NULL:
-                return found
+        for group in range(self.table.used):
+            key = _c.mr_grouping_key(&self.table, group, &size)
             found.append((<const char *>key)[:size])
+        return found
 
     def bounds(self):
         """Returns the number of groups, and their least and greatest key, if the key is one column of whole numbers. Nulls,
@@ -201,11 +183,8 @@ cdef class GroupTable:
 
     def choose_ranges(self, SortBuffer buffer not None, uint64_t records):
         """Chooses the key ranges of an empty sort buffer by the keys of this table, for about ``records`` groups."""
-        cdef _c.mr_grouping_table part = self.table  # its first slots, which have keys of all kinds, as hashes do
-        part.bits = min(self.table.bits, <unsigned>SAMPLED_BITS)
-        part.used = self.table.used >> (self.table.bits - part.bits)
         wanted = min(<uint64_t>SAMPLE, records // SAMPLED + 64)  # some 30 for each range
-        buffer.set_ranges(_c.mr_grouping_sample(&part, buffer.sampled(), wanted), records)
+        buffer.set_ranges(_c.mr_grouping_sample(&self.table, buffer.sampled(), wanted), records)
 
     def move(self, SortBuffer buffer not None):
         """Moves the groups to a sort buffer of values. If that becomes full, returns False: clear it and repeat the call.
@@ -213,17 +192,37 @@ cdef class GroupTable:
         Raises:
             MemoryError: a group is larger than the whole buffer.
         """
+        if not self.take(buffer, &self.moved, self.table.used):
+            return False
+        self.clear()
+        return True
+
+    def copy(self, SortBuffer buffer not None, uint64_t group=0):
+        """Copies some groups of the table to a sort buffer of values.
+
+        Args:
+            group: the number of the first one.
+
+        Returns:
+            With which group to continue, 0 if there are no more; and whether the buffer must be cleared before that.
+
+        Raises:
+            MemoryError: a group is larger than the whole buffer.
+        """
+        cdef bint is_full = not self.take(buffer, &group, min(group + COPIED, self.table.used))
+        return group if group < self.table.used else 0, is_full
+
+    cdef bint take(self, SortBuffer buffer, uint64_t *group, uint64_t stop) except -1:
+        """Adds the groups before ``stop`` to a sort buffer. Returns False if that becomes full."""
         cdef uint32_t want = 0
-        cdef size_t want_bytes = 0
+        cdef size_t want_bytes = 0, room
         cdef _c.mr_status status
         cdef uint8_t *value
-        cdef size_t room
         while True:
             value, room = <uint8_t *>self.value, len(self.value)
             with nogil:
-                status = _c.mr_grouping_take(&self.table, &buffer.radix, &self.moved, value, room, &want, &want_bytes)
+                status = _c.mr_grouping_take(&self.table, &buffer.radix, group, stop, value, room, &want, &want_bytes)
             if status == _c.MR_OK:
-                self.clear()
                 return True
             if not want_bytes:
                 break
@@ -233,42 +232,10 @@ cdef class GroupTable:
                               f"{buffer.pool_bytes}")
         return False
 
-    def copy(self, SortBuffer buffer not None, uint64_t slot=0):
-        """Copies the groups in some slots of the table to a sort buffer of values.
-
-        Args:
-            slot: the first one.
-
-        Returns:
-            With which slot to go on, 0 if there are no more; and whether the buffer must be cleared before that.
-
-        Raises:
-            MemoryError: a group is larger than the whole buffer.
-        """
-        cdef _c.mr_grouping_table part = self.table  # these slots are a table, too
-        cdef uint32_t want = 0
-        cdef size_t want_bytes = 0
-        cdef uint64_t first, at
-        part.bits = min(self.table.bits, <unsigned>COPIED_BITS)
-        first = slot >> part.bits << part.bits
-        at = slot - first
-        part.slots = self.table.slots + first
-        while _c.mr_grouping_take(&part, &buffer.radix, &at, <uint8_t *>self.value, len(self.value), &want, &want_bytes):
-            if not want_bytes:
-                if want > buffer.radix.chunks:
-                    raise MemoryError(f"a group needs {<uint64_t>want * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
-                                      f"{buffer.pool_bytes}")
-                return first + at, True
-            self.value = bytearray(2 * want_bytes)
-        return (first + at) & ((<uint64_t>1 << self.table.bits) - 1), False
-
     def clear(self):
         """Empties the table, and keeps its memory."""
-        memset(self.slots.address, 0, self.slots.size)
-        self.table.used = self.moved = self.rows = self.table.begun = 0
-        self.table.arena.at = self.table.groups
-        # Behind the last group, a key may be read beyond its end.
-        self.table.arena.end = self.table.groups + (self.groups.size - _c.MR_RADIX_ADD_SLACK) // sizeof(uint64_t)
+        _c.mr_grouping_clear(&self.table)
+        self.moved = self.rows = 0
 
 
 cdef class SeriesTable(GroupTable):

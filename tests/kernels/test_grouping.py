@@ -41,7 +41,7 @@ class Groups:
 
     def __init__(self, by: list[int], table_bytes: int = 1 << 20, buffer_bytes: int = 1 << 22, partitions: int = 1):
         self.states, self.by = States(STATES), by
-        self.table = GroupTable(by, self.states, table_bytes)
+        self.table = GroupTable(by, self.states, table_bytes, partials=True)
         self.buffer = SortBuffer(buffer_bytes, partitions, kind="values")
         self.runs: list[list[list[bytes]]] = []
         self.emptied = 0
@@ -113,6 +113,29 @@ def test_rows_are_made_of_a_table_itself(rows, by):
     assert found == [(-5, 17, *row) for row in grouping(rows, TYPES, by)]
 
 
+@given(ROWS, st.sampled_from([[0], [1], [2], [2, 0], [0, 2, 1]]), st.booleans())
+def test_a_table_gives_its_rows_in_the_order_of_their_first_appearance(rows, by, partials):
+    states = States(STATES)
+    table = GroupTable(by, states, 1 << 20, partials=partials)
+    assert sum(table.add(columns) for columns in batches(rows)) == len(rows)
+    found = []
+    for columns in GroupReader([TYPES[column] for column in by], states, results_of(STATES, len(by))).read_table(table):
+        found += zip(*(columns.values(index) for index in range(columns.count)), strict=True)
+    wanted = {group[: len(by)]: group for group in grouping(rows, TYPES, by)}
+    assert found == [wanted[key] for key in dict.fromkeys(tuple(row[column] for column in by) for row in rows)]
+
+
+@pytest.mark.parametrize("keys", [1, 2])
+def test_partial_sums_of_the_largest_addends_do_not_overflow(keys):
+    rows: list[Row] = [(-(1 << 48), 63.0 if at > 600 else 0.75, "ab"[at % keys]) for at in range(70_000)]
+    states = States([("rows", "int", 0), ("nulls", "int", 0), ("sum", "int", 0), ("sum", "float", 1)])
+    table = GroupTable([2], states, 1 << 20, partials=True)
+    assert sum(table.add(columns) for columns in batches(rows)) == len(rows)
+    (columns,) = GroupReader(["string"], states, [("mean", 2, 1), ("state", 3, 1)]).read_table(table)
+    assert columns.values(0) == [-(1 << 48)] * keys
+    assert columns.values(1) == [math.fsum(row[1] for row in rows[at::keys]) for at in range(keys)]
+
+
 def test_rows_of_a_table_with_long_keys():
     states, rows = States(STATES), [(number, 0.5, "\0" * number) for number in (1, 7, 100_000, 3000)]
     table = GroupTable([2, 0], states, 1 << 24)
@@ -158,14 +181,10 @@ def test_dense_int_keys_mixed_with_others_give_the_same_groups(least):
 
     groups, dense = Groups([0], 1 << 26), shifted(17_500, 600)
     parts = [dense, [(None, 1.0, "a"), *shifted(500, 600)], shifted(500, 600), shifted(27_000, 2000)]
-    groups.add(dense[:8000])
-    hashed_bytes = groups.table.memory_bytes
-    groups.add(dense[8000:])
-    assert (groups.table.memory_bytes > 1.4 * hashed_bytes) == (least < 1 << 47)  # the array was reserved
-    for part in parts[1:]:
+    for part in parts:
         groups.add(part)
     groups.empty()
-    groups.add(dense[:100])  # the empty table has no array
+    groups.add(dense[:100])
     groups.empty()
     groups.write()
     assert groups.rows() == grouping([row for part in (*parts, dense[:100]) for row in part], TYPES, [0])

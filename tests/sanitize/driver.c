@@ -25,6 +25,7 @@ int main(void)
         {"hyperloglog", check_hyperloglog},
         {"number", check_number},
         {"moments", check_moments},
+        {"grouping", check_grouping},
         {"readers", check_readers},
         {"compute", check_compute},
         {"convert", check_convert},

@@ -106,6 +106,7 @@ void check_ngrams(void);
 void check_hyperloglog(void);
 void check_number(void);
 void check_moments(void);
+void check_grouping(void);
 void check_readers(void);
 void check_compute(void);
 void check_convert(void);

@@ -98,7 +98,7 @@ class Grouper:
         inner = len(PIECE_KEY) if grouping.is_of_pieces else 0
         self._groups = GroupTable(
             by, States(layout.states), memory - series_bytes, apart=bool(layout.series), windows=scheme.windows,
-            inner=inner,
+            inner=inner, partials=True,
         )
         numbers = next((at for at, column in enumerate(grouping.columns) if column.name == NUMBER), -1)
         self._series = None
