@@ -1,7 +1,10 @@
 """The jobs that run.py knows by name."""
 
+from dataclasses import replace
+from typing import Any
+
 from alone import GIB, MIB, Stream, play_batches, play_ceiling, play_memory, play_scaling, play_startup, play_zcat
-from bench import Job
+from bench import Bench, Corpus, Job
 from race import Race
 from subjects import (
     BIGRAMS,
@@ -10,6 +13,7 @@ from subjects import (
     FIELD_TOP,
     INDEX,
     JSON_GROUPS,
+    PARQUET_WORD_COUNT,
     PYTHON_GROUPS,
     PYTHON_INDEX,
     PYTHON_WORD_COUNT,
@@ -23,7 +27,7 @@ from subjects import (
     to_sorted_file,
     to_stdout,
 )
-from suites import SUITES
+from suites import SUITES, as_parquet
 
 COUNT = Race(WORD_COUNT, (to_directory(WORD_COUNT), to_stdout(WORD_COUNT))).play
 COUNT_ONE_WORKER = Race(WORD_COUNT, (to_directory(WORD_COUNT, 1), to_stdout(WORD_COUNT, 1)), workers=1).play
@@ -43,10 +47,18 @@ PYTHON_COUNT = Race(PYTHON_WORD_COUNT, (to_directory(PYTHON_WORD_COUNT),)).play
 PYTHON_BUILD_INDEX = Race(PYTHON_INDEX, (to_directory(PYTHON_INDEX),)).play
 PYTHON_GROUP = Race(PYTHON_GROUPS, (to_directory(PYTHON_GROUPS),)).play
 
+
+def count_parquet(bench: Bench, corpus: Corpus) -> dict[str, Any]:
+    race = Race(PARQUET_WORD_COUNT, (to_directory(PARQUET_WORD_COUNT),))
+    return race.play(bench, replace(corpus, path=as_parquet(bench, corpus)))
+
+
 JOBS = {
     "zipf-128m": Job("word count of 128 MiB of Zipf text, a rehearsal", ("zipf-128m",), COUNT),
     "zipf-1g": Job("word count of 1 GiB of Zipf text, 300,000 words", ("zipf-1g",), COUNT),
     "zipf-4g": Job("word count of 4 GiB of Zipf text, 300,000 words", ("zipf-4g",), COUNT),
+    "zipf-parquet-16m": Job("the one below with 16 MiB, a rehearsal", ("zipf-16m",), count_parquet),
+    "zipf-parquet": Job("word count of a Parquet column with the lines of zipf-1g", ("zipf-1g",), count_parquet),
     "gz-small-files": Job("word count of 25,600 gzip files (A), and via zcat (B)", ("gz-small-files",), play_zcat),
     "linux-1g": Job("word count of 1 GiB of kernel source", ("linux-1g",), COUNT),
     "distinct-64m": Job("word count of 64 MiB of random tokens, a rehearsal", ("distinct-64m",), COUNT),

@@ -83,6 +83,10 @@ FORMULATIONS = {
         "inferred": GROUP.format("read_json('{input}')"),
         "typed": GROUP_DIVIDED.format(f"read_json('{{input}}', format = 'newline_delimited', columns = {TYPES})"),
     },
+    "wordcount-parquet": {
+        "split": COUNT.replace(LINES, "read_parquet('{input}')"),
+        "filter-late": COUNT_LATE.replace(LINES, "read_parquet('{input}')"),
+    },
     "top-field": {
         "inferred": TOP_OF_FIELD.format("read_json('{input}')"),
         "typed": TOP_OF_FIELD.format(

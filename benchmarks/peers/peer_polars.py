@@ -20,14 +20,18 @@ WORDS = pl.col("line").str.split(" ")
 # Word count, and what is made of it.
 
 
+def lines_of(source: str) -> pl.LazyFrame:
+    return pl.scan_parquet(source) if source.endswith(".parquet") else pl.scan_lines(source, name="line")
+
+
 def explode(source: str) -> pl.LazyFrame:
-    words = pl.scan_lines(source, name="line").select(WORDS.alias("w")).explode("w")
+    words = lines_of(source).select(WORDS.alias("w")).explode("w")
     return words.filter(pl.col("w") != "").group_by("w").agg(pl.len())
 
 
 def filter_late(source: str) -> pl.LazyFrame:
     """Empty strings are filtered after the grouping, where there is only one left."""
-    words = pl.scan_lines(source, name="line").select(WORDS.list.explode().alias("w"))
+    words = lines_of(source).select(WORDS.list.explode().alias("w"))
     return words.group_by("w").agg(pl.len()).filter(pl.col("w") != "")
 
 
@@ -167,6 +171,7 @@ def field_typed(source: str) -> pl.LazyFrame:
 
 FORMULATIONS: dict[str, dict[str, Callable[[str], pl.LazyFrame]]] = {
     "wordcount": {"explode": explode, "filter-late": filter_late, "spaces-end-rows": spaces_end_rows},
+    "wordcount-parquet": {"explode": explode, "filter-late": filter_late},
     "distinct": {"groups": distinct_groups, "n-unique": distinct_n_unique},
     "top": {"sorted": top_sorted, "top-k": top_k},
     "bigrams": {"two-lists": two_lists, "two-lists-joined": two_lists_joined},

@@ -33,6 +33,7 @@ class Task:
 
 
 WORD_COUNT = Task("wordcount", ("wordcount",), answers.read_counts)
+PARQUET_WORD_COUNT = Task("wordcount-parquet", ("wordcount", "--field", "line"), answers.read_counts)
 DISTINCT = Task("distinct", ("distinct",), answers.read_number)
 TOP = Task("top", ("top", "100"), answers.read_top)
 BIGRAMS = Task("bigrams", ("ngrams", "-n", "2"), answers.read_bigrams)
@@ -111,6 +112,7 @@ PEERS = (
         "peer_duckdb.py",
         {
             WORD_COUNT: ("split", "filter-late", "regex"),
+            PARQUET_WORD_COUNT: ("split", "filter-late"),
             DISTINCT: ("groups", "count-distinct"),
             TOP: ("split", "filter-late"),
             BIGRAMS: ("two-lists", "two-lists-joined", "zip", "lead"),
@@ -128,6 +130,7 @@ PEERS = (
         "peer_polars.py",
         {
             WORD_COUNT: ("explode", "filter-late", "spaces-end-rows"),
+            PARQUET_WORD_COUNT: ("explode", "filter-late"),
             DISTINCT: ("groups", "n-unique"),
             TOP: ("sorted", "top-k"),
             BIGRAMS: ("two-lists", "two-lists-joined"),

@@ -76,10 +76,11 @@ def csv_tables(*names: str) -> Find:
 def parquet_tables(*names: str) -> Find:
     """Converts them first, unless that was done."""
 
-    return lambda bench, corpus: {name: _converted(bench, corpus) / f"{name}.parquet" for name in names}
+    return lambda bench, corpus: {name: as_parquet(bench, corpus) / f"{name}.parquet" for name in names}
 
 
-def _converted(bench: Bench, corpus: Corpus) -> Path:
+def as_parquet(bench: Bench, corpus: Corpus) -> Path:
+    """Returns the file or folder of Parquet with the rows or lines of a corpus."""
     done = subprocess.run([bench.options.peer_python, TO_PARQUET, corpus.path], capture_output=True, text=True)
     if done.returncode:
         raise SubjectError(f"no Parquet was written; --install brings PyArrow: {done.stderr.strip()[-200:]}")
@@ -88,7 +89,7 @@ def _converted(bench: Bench, corpus: Corpus) -> Path:
 
 def rows_of_parquet(bench: Bench, corpus: Corpus) -> Tables:
     """Does the same for a corpus that is a file."""
-    return {"rows": _converted(bench, corpus)}
+    return {"rows": as_parquet(bench, corpus)}
 
 
 def tpch_tables(scale: str) -> Find:
