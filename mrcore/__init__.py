@@ -171,7 +171,8 @@ def __getattr__(name: str) -> object:
     if name not in _HOMES:
         this = importlib.import_module(__name__)  # from which Python suggests similar names
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}", name=name, obj=this)
-    home = importlib.import_module(_HOMES[name])
+    with importlib.import_module("mrcore.gc_pause").PausedGC():
+        home = importlib.import_module(_HOMES[name])
     value = home if name == "testing" else getattr(home, name)
     globals()[name] = value
     return value

@@ -1467,8 +1467,8 @@ class Dataset(Generic[T_co]):
         if run:
             _check_bounded(end)
             options = options_of(executor, parse_split(split))
-            start_for_plan(end, options)
             with PausedGC():
+                start_for_plan(end, options)
                 from mrcore.dataflow.starting import run_now
                 from mrcore.plan.physical.lower import graph_of
 

@@ -79,6 +79,11 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
         return self.copy or self.path
 
     @property
+    def needs_unpacker(self) -> bool:
+        """Whether the text is a piece of a file that only one process can decompress."""
+        return self.piece is not None and self.entry is None
+
+    @property
     def is_stream(self) -> bool:
         """Whether the input is a stream, which can be read only once."""
         return self.size < 0

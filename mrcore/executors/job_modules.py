@@ -28,6 +28,8 @@ BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
 )  # fmt: skip
+ROW_STAGES = (*FUNCTIONS, "plan.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge")
+PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files")
 
 
 def load_protocol() -> None:
@@ -97,7 +99,8 @@ def modules_of(
     if any(stage.line_order is not None for stage in graph.stages):
         names += ["engine.text.sort_map"]
     if not all(stage.is_native for stage in graph.stages):
-        names += FUNCTIONS
+        names += ROW_STAGES if ROWS[0] in names else FUNCTIONS
+        names += PROGRAMS
     if has_user_code:  # which needs pyarrow with NumPy, whose threads prevent cloning
         names = [name for name in names if name != PYARROW]
     return tuple(dict.fromkeys(names))

@@ -74,8 +74,6 @@ def fork_worker(release: Callable[[], None]) -> WorkerProcess:
 
 
 def _fork(control: int, page: int, variables: Mapping[str, str], release: Callable[[], None]) -> int:
-    from mrcore.executors import worker
-
     parent, was_enabled = os.getpid(), gc.isenabled()
     gc.disable()
     try:
@@ -87,6 +85,8 @@ def _fork(control: int, page: int, variables: Mapping[str, str], release: Callab
                 release()
                 _kept = _reset_signals(), _reset_descriptors((control, page))
                 _reset_interpreter(variables)
+                from mrcore.executors import worker
+
                 worker.run(control, page, parent, has_stream=False)
 
             _run_and_exit(work)

@@ -95,7 +95,7 @@ class Worker:
             self._load(name)
         lines = list(zip(question.clones, passed[::2], passed[1::2], strict=True))
         if not self._modules.is_prepared:  # else users' functions have run here
-            if lines:
+            if lines or question.modules:
                 warm_up()
             gc.freeze()
             for mark, control, page in lines:

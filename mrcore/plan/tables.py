@@ -9,7 +9,6 @@ import msgspec
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.content import check_rows_are_text
-from mrcore.formats.csv_dialect import CsvOptions
 from mrcore.formats.growing import without_incomplete_lines
 from mrcore.formats.inputs import EXPANSION, find_inputs
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, file_format
@@ -25,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from typing import TypeAlias
 
+    from mrcore.formats.csv_dialect import CsvOptions
     from mrcore.formats.inputs import Input
     from mrcore.formats.schema import Given
 
@@ -108,10 +108,10 @@ def _stated(
     schema: Given | None, types: Mapping[str, str], *, is_json: bool = False, is_wide: bool = False
 ) -> tuple[Column, ...]:
     """Returns the columns of a schema; none if there is no schema."""
-    from mrcore.formats.schema import read_schema
-
     if schema is None:
         return ()
+    from mrcore.formats.schema import read_schema
+
     if types:
         raise UsageError(f"types cannot be combined with a schema: state them in the schema: {', '.join(types)}")
     return read_schema(schema, is_json=is_json, is_wide=is_wide)

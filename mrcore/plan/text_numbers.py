@@ -16,7 +16,6 @@ from mrcore.engine.expr.expression_types import converted, scale_of, type_of_lea
 from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, Call, Col, Lit, columns_in, compact, fold, literals_of
 from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError
-from mrcore.formats.csv_schema import number_option
 from mrcore.formats.row_form import NUMBERS
 from mrcore.kernels.csv import is_missing
 from mrcore.kernels.value import DECIMALS
@@ -67,6 +66,8 @@ def _may_be_numbers(column: Column) -> bool:
 
 def why_text(column: Column) -> str:
     """Returns the value that makes text of a column that looks like numbers, and what to do; else an empty text."""
+    from mrcore.formats.csv_schema import number_option
+
     if column.type != "string" or column.numbers or not column.markers:
         return ""
     value = column.markers[0]

@@ -19,6 +19,7 @@ from mrcore.errors import BadRecordError, CorruptionError, InputError, JobCancel
 from mrcore.executors.job_events import Planned
 from mrcore.formats.growing import IncompleteLineError, Snapshots
 from mrcore.formats.inputs import Found
+from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.physical.describe import describe, describe_folders
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
@@ -32,7 +33,6 @@ from mrcore.runtime.sinks.separation import check_apart
 from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
 from mrcore.runtime.sinks.skipped_file import SkippedFile
 from mrcore.runtime.skipped import read_skipped, skipped_of
-from mrcore.runtime.stages.native_stages import NativeStages
 from mrcore.runtime.stages.stage_steps import StageSteps
 
 TYPE_CHECKING = False
@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.stages.group_stages import GroupStages
+    from mrcore.runtime.stages.native_stages import NativeStages
     from mrcore.runtime.stages.python_stages import PythonStages
 
 PATHS_TOLD = 5  # input paths that the history names
@@ -118,7 +119,8 @@ def _run_ends(
         Rerun: only with ``may_rerun``. Nothing of this run is left.
     """
     clock = Clock()
-    sizing = size_graph(graph, options, snapshots, slots)
+    with PausedGC():
+        sizing = size_graph(graph, options, snapshots, slots)
     check_apart([path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, more])
     group = SinkGroup(graph.ends, sinks, options.cluster)
 
@@ -302,8 +304,12 @@ class _Driver:
             from mrcore.runtime.stages.python_stages import PythonStages
 
             python = PythonStages(self.steps)
-        native, groups = NativeStages(self.steps), None
-        if any(stage.grouping is not None for stage in stages):  # before workers are forked, which need its modules too
+        native = groups = None
+        if any(stage.is_native and stage.grouping is None for stage in stages):
+            from mrcore.runtime.stages.native_stages import NativeStages
+
+            native = NativeStages(self.steps)
+        if any(stage.grouping is not None for stage in stages):
             from mrcore.runtime.stages.group_stages import GroupStages
 
             groups = GroupStages(self.steps)
@@ -336,11 +342,11 @@ class _Driver:
 
     @staticmethod
     def _runner(
-        stage: Stage, native: NativeStages, groups: GroupStages | None, python: PythonStages | None
+        stage: Stage, native: NativeStages | None, groups: GroupStages | None, python: PythonStages | None
     ) -> NativeStages | GroupStages | PythonStages:
-        if stage.grouping is not None and groups is not None:
-            return groups
-        return native if stage.is_native or python is None else python
+        runner = groups if stage.grouping is not None else native if stage.is_native else python
+        assert runner is not None
+        return runner
 
     def _read_later(self) -> set[int]:
         """Returns the stages whose output this run needs: the ends, and what unfinished stages read."""

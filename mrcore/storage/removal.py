@@ -74,14 +74,9 @@ def empty_trash(folder: bytes) -> None:
 
 
 def _remove_all(path: bytes, *, ignore_errors: bool = False) -> None:
-    """Does ``shutil.rmtree``. A folder of plain files does not need that module, which loads three compressors."""
+    """Does ``shutil.rmtree``. A small tree does not need that module, which loads three compressors."""
     with contextlib.suppress(OSError):
-        fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
-        try:
-            for name in os.listdir(fd):
-                os.unlink(name, dir_fd=fd)
-        finally:
-            os.close(fd)
+        _empty(path, None, levels=1)
         os.rmdir(path)
         return
     try:
@@ -91,6 +86,22 @@ def _remove_all(path: bytes, *, ignore_errors: bool = False) -> None:
             return
         raise
     shutil.rmtree(path, ignore_errors=ignore_errors)
+
+
+def _empty(path: str | bytes, parent: int | None, levels: int) -> None:
+    """Empties a folder that has at most so many levels of folders in it. It follows no link."""
+    fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
+    try:
+        for name in os.listdir(fd):
+            try:
+                os.unlink(name, dir_fd=fd)
+            except IsADirectoryError:
+                if not levels:
+                    raise
+                _empty(name, fd, levels - 1)
+                os.rmdir(name, dir_fd=fd)
+    finally:
+        os.close(fd)
 
 
 def _trash_in(folder: bytes) -> bytes:

@@ -84,6 +84,32 @@ def test_a_clone_imports_nothing(tmp_path, job):
     assert program.workers == [["socket.connect"]] * 2
 
 
+STAGES = """
+from mrcore.executors.local import early
+early.SMALL_INPUT, resources.cores = 0, lambda: 2
+rows = mr.read_parquet("rows.parquet")
+sums = rows.where(mr.col("v") > 1).group_by("k").agg(total=mr.sum("v"))
+best = rows.join(sums, on="k").sort_by("total", "v").limit(3)
+sys.addaudithook(lambda event, _: event == "os.fork" and print("mrcore.runtime.driver" in sys.modules))
+best.write_csv("out/", executor=mr.Local(2))
+assert open("out/part-00000").read().split() == ["k,v,total", "2,2,7", "2,5,7", "0,0,9"]
+print(*sys.modules)
+"""
+
+
+def test_a_job_with_several_stages_on_rows_loads_few_modules_and_forks_before_it_is_planned(tmp_path):
+    parquet, arrow = pytest.importorskip("pyarrow.parquet"), pytest.importorskip("pyarrow")
+    parquet.write_table(arrow.table({"k": [v % 3 for v in range(8)], "v": range(8)}), tmp_path / "rows.parquet")
+    program = Program(tmp_path, STAGES)
+    was_planning, *modules = program.out.split()
+    assert (program.starts, was_planning) == (["os.fork"], "False")
+    assert [event for events in program.workers for event in events if event != "socket.connect"] == []
+    assert not {"pyarrow", "numpy", "cloudpickle"} & set((tmp_path / "events").read_text().split())
+    of_tasks = {"mrcore.engine.task", "mrcore.engine.scan.row_reader", "mrcore.engine.shuffle.collector"}
+    assert not {*of_tasks, "mrcore.formats.csv_schema", "mrcore.kernels.compute"} & set(modules)
+    assert sum(name.startswith("mrcore.") for name in modules) <= 345
+
+
 @pytest.mark.slow
 def test_the_threads_that_read_an_arrow_schema_do_not_prevent_clones(tmp_path):
     arrow = pytest.importorskip("pyarrow")

@@ -6,8 +6,9 @@ import random
 
 import pytest
 
+from mrcore.engine.least_memory import MERGE_LEAST
 from mrcore.engine.shuffle import merging
-from mrcore.engine.shuffle.merging import LEAST_BYTES, Limits, Merging
+from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.spec import KeyRange
 from mrcore.errors import CorruptionError
 from mrcore.kernels.merge import encode_bytes_record, first_columns, key_at
@@ -28,7 +29,7 @@ def write(path, keys, per_block=7, samples=32, seed=0):
 
 
 def read(paths, keys, **limits):
-    with Merging([], Limits(LEAST_BYTES, **limits), paths[0], kind="values") as merge:
+    with Merging([], Limits(MERGE_LEAST, **limits), paths[0], kind="values") as merge:
         merge.add(paths, 1, keys)
         return b"".join(map(bytes, merge.final("records", None))), merge.bytes_in
 

@@ -58,7 +58,7 @@ def test_help_loads_no_dependency_and_no_engine(tmp_path: Path) -> None:
     modules -= {"mrcore.streaming", planner, f"{planner}.stream_options", "mrcore.skip_limit"}  # for flags
     modules -= {"mrcore.formats", "mrcore.formats.registry"}  # for the choices of --format and --to
     packages = {module.split(".")[1] for module in modules if module.startswith("mrcore.")}
-    assert packages <= {"cli", "errors", "config", "notes", "terminal", "urls", "version"}
+    assert packages <= {"cli", "errors", "config", "notes", "terminal", "tuples", "urls", "version"}
 
 
 JOBS = ["wordcount", "distinct", "ngrams", "distinct --approx", "top 3", "index"]

@@ -10,13 +10,12 @@ import os
 import msgspec
 
 from mrcore.engine.expr.expressions import Col
+from mrcore.engine.least_memory import GROUPS_SHARE
 from mrcore.engine.python.python_reduce import write_rows
 from mrcore.engine.row_spec import Select, columns_after
-from mrcore.engine.rows import grouper
 from mrcore.engine.rows.group_tasks import run_group_map
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_steps import RowProgram
-from mrcore.engine.shuffle import merging
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
 from mrcore.engine.udf.program import read_program
@@ -30,13 +29,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
     from mrcore.engine.udf.program import RowMerging, RowWriting
 
-GROUPS_SHARE = 2  # the groups may take half of the memory
 _ROWS = b".merge-999999999"  # the name of the file with rows, behind that of the attempt
-
-
-def least_memory(partitions: int) -> int:
-    """Returns the bytes of memory that a task needs at least."""
-    return GROUPS_SHARE * max(grouper.least_memory(partitions), merging.LEAST_BYTES)
 
 
 def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:

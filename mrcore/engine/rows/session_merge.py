@@ -6,9 +6,9 @@ groups of sessions go to run files, which the reduce tasks of the next stage mer
 
 from __future__ import annotations
 
+from mrcore.engine.least_memory import SESSION_SHARES
 from mrcore.engine.row_spec import PIECE_KEY
 from mrcore.engine.rows.group_layout import layout_of
-from mrcore.engine.shuffle import merging
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import FindSessions, GroupRows, NumberOnly, ShuffleWrite, TaskResult
 from mrcore.engine.text.combiner import BUFFER_BYTES
@@ -25,13 +25,7 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskSpec
 
-SHARES = 3  # of the memory: for the merge, for the sort buffer, and for rows of a key whose session is not decided
 RECORD_BYTES = 32  # approximate size of a session in the buffer
-
-
-def least_memory(partitions: int) -> int:
-    """Returns the bytes of memory that a task needs at least."""
-    return SHARES * max(bytes_min(partitions), merging.LEAST_BYTES)
 
 
 def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -41,7 +35,7 @@ def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     assert isinstance(groups, GroupRows) and isinstance(find, FindSessions)
     if isinstance(spec.target, NumberOnly):  # the map tasks run again, because they were wrong about quotes
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
-    layout, share = layout_of(groups.grouping), spec.memory // SHARES
+    layout, share = layout_of(groups.grouping), spec.memory // SESSION_SHARES
     states = States(layout.states)
     by_count = len(groups.grouping.by) - len(PIECE_KEY)
     writer = SessionWriter(by_count, states, find.gap, share, apart=bool(layout.series))

@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 FAN_IN_MAX = 512  # nine comparisons per record
 RUN_BYTES = 4 << 10  # held for each run in addition to its block
 OUT_BYTES = 1 << 20  # size of the output buffer, if it fits into an eighth of the memory
-LEAST_BYTES = 2 << 20
 
 
 class RunSegment(NamedTuple):

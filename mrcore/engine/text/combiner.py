@@ -80,16 +80,11 @@ def partition_of(key: bytes, partitions: int, splitters: tuple[bytes, ...] | Non
     return bisect.bisect_right(splitters, key)
 
 
-def least_memory(partitions: int) -> int:
-    """Returns the bytes of memory that a combiner needs at least."""
-    return max(LEAST_BYTES, 2 * bytes_min(partitions))
-
-
 class Combiner:
     """Counts tokens, and writes the counts into a run file.
 
     Args:
-        scheme: the parameters; ``memory`` is at least :func:`least_memory`.
+        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.least_memory.combiner_least`.
     """
 
     key_share = GIANT_SHARE + 1  # one share more, because the text of a stream is held too

@@ -32,7 +32,7 @@ class Indexer:
     """Collects postings, and writes them into a run file.
 
     Args:
-        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.text.combiner.least_memory`.
+        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.least_memory.combiner_least`.
     """
 
     window = WINDOW

@@ -9,6 +9,7 @@ import contextlib
 
 import msgspec
 
+from mrcore.engine.least_memory import EXPANDED_BYTES
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
 from mrcore.engine.spec import IndexKeys, ShuffleWrite, SketchWrite, TaskResult, TextSource
 from mrcore.engine.text.combiner import Combiner, Scheme
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
     from mrcore.engine.text.indexer import Indexer
 
-EXPANDED_BYTES = 1 << 20  # for the buffers into which expanders write keys before they are counted
 
 
 def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:

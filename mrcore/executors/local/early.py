@@ -1,11 +1,12 @@
-"""Spawns worker processes before a job needs them, while the program loads what plans the job.
+"""Starts worker processes before a job needs them, while the program loads what plans the job.
 
-That is for workers that cannot be forked from the program: to spawn one and load the engine there takes as long as a
-small job.
+To load the engine takes as long as a small job, so the program and the first worker each load their part at the same
+time. Workers that cannot be forked from the program are spawned.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import stat
 import sys
@@ -14,7 +15,7 @@ from types import FunctionType
 from mrcore import resources
 from mrcore.config import EQUAL_SPLIT_MIN, SMALL_INPUT
 from mrcore.errors import MrcoreError
-from mrcore.executors.job_modules import EVERY_JOB, FUNCTIONS, ROWS
+from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, FUNCTIONS, PROGRAMS, ROW_STAGES, ROWS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,8 +37,9 @@ def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -
 
 
 def start_for_plan(plan: Node, options: Options) -> None:
-    """Spawns workers for a program's first job, if it runs user functions on files that are not small."""
-    from mrcore.plan.nodes import Apply, Batches, RowBatches, Scan, Table, walk
+    """Starts processes for a program's first job, if it reads files that are not small."""
+    from mrcore.formats.row_form import Columnar
+    from mrcore.plan.nodes import Apply, Batches, Group, RowBatches, Scan, Table, walk
 
     if "mrcore.executors.local.pool" in sys.modules or options.cluster is not None or options.attachments is not None:
         return
@@ -47,6 +49,23 @@ def start_for_plan(plan: Node, options: Options) -> None:
         paths = [path for node in nodes if isinstance(node, Scan | Table) for path in node.paths]
         if _size_of(paths) > SMALL_INPUT:
             start_for_functions(paths, options.workers)
+    elif not codes and not any(isinstance(node, Scan | Group) for node in nodes) and options.workers != 0:
+        tables = [node for node in nodes if isinstance(node, Table)]
+        if _size_of([path for table in tables for path in table.paths]) > SMALL_INPUT and resources.cores() > 1:
+            readers = COLUMNAR if any(isinstance(table.form, Columnar) for table in tables) else ROWS
+            _fork_template((*EVERY_JOB, *readers, *ROW_STAGES, *PROGRAMS))
+
+
+def _fork_template(modules: tuple[str, ...]) -> None:
+    """Forks the template of the workers, which loads the code of tasks on another core while the job is planned."""
+    from mrcore.executors.program_fork import can_fork
+
+    if can_fork():
+        from mrcore.executors.local.pool import forking_pool
+
+        with contextlib.suppress(MrcoreError):  # the job reports the error
+            pool = forking_pool()
+            pool.loop.soon(lambda: pool.preload(modules))
 
 
 def start_for_functions(paths: Sequence[str | bytes], workers: int | None) -> None:
@@ -56,7 +75,7 @@ def start_for_functions(paths: Sequence[str | bytes], workers: int | None) -> No
         workers: most that the job will use; None: one for each core.
     """
     if workers != 0 and (size := _size_of(paths)):
-        _start(size, workers, (*EVERY_JOB, *FUNCTIONS))
+        _start(size, workers, (*EVERY_JOB, *FUNCTIONS, *PROGRAMS))
 
 
 def _size_of(paths: Sequence[str | bytes]) -> int:

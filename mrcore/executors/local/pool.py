@@ -114,6 +114,7 @@ class WorkerPool:
             modules: which they load; see :mod:`mrcore.executors.job_modules`.
         """
         wanted = ProcessEnvironment(environment(), places)
+        self._await_template(wanted)
         missing = processes - sum(one.fits(wanted) for one in self._idle)
         for maker, asked in self._asked.items():
             if _fits(maker, asked.environment, wanted):
@@ -131,6 +132,18 @@ class WorkerPool:
         from mrcore.executors.questions import Question  # while the process starts
 
         self._ask(process, wanted._replace(places=None), missing, Question(modules=modules))
+
+    def preload(self, modules: tuple[str, ...]) -> None:
+        """Has the template, if there is one, load modules before it is known how many clones a job needs."""
+        from mrcore.executors.questions import Question
+
+        wanted = ProcessEnvironment(environment(), None)
+        if (template := self._free_template(wanted)) is not None:
+            self._ask(template, wanted, 0, Question(modules=modules))
+
+    def _await_template(self, wanted: ProcessEnvironment) -> None:
+        if any(self._is_template(process) and not asked.lines for process, asked in self._asked.items()):
+            self._await_clones(wanted)
 
     def ask(self, question: Question, answered: Callable[[bytes], None], *, may_start: bool) -> None:
         """Has a process answer a question.

@@ -14,7 +14,6 @@ from typing import Any
 
 from mrcore.engine.aggregates import Several
 from mrcore.engine.spec import KeyExtraction
-from mrcore.engine.text.keys import KeyFeed, is_plain
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -102,6 +101,8 @@ class TokensOf:
 
 
 def _splitter(keys: KeyExtraction) -> Callable[[bytes], list[bytes]]:
+    from mrcore.engine.text.keys import is_plain
+
     if not is_plain(keys):
         return _Expanded(keys).split
     plain: dict[str, Callable[[bytes], list[bytes]]] = {
@@ -122,6 +123,8 @@ class _Expanded:
     window, memory, key_share = 1 << 20, 1 << 40, 1
 
     def __init__(self, keys: KeyExtraction) -> None:
+        from mrcore.engine.text.keys import KeyFeed
+
         self._lines: list[bytes] = []
         self._feed = KeyFeed(keys, self)
 

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from mrcore import config
 from mrcore.engine.scan.splits import FILE_COST, plan_equal_splits, plan_splits
-from mrcore.engine.scan.unpacking import needs_unpacker
 from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE
@@ -219,7 +218,7 @@ def split_inputs(
             inputs, count, min(size, equal), tapered=tapered, whole=whole, entries_of=entries_of, uncut=uncut
         )
         size = equal
-    serial = {spans[0].document for spans in tasks if needs_unpacker(spans[0]) and not spans[0].is_growing}
+    serial = {spans[0].document for spans in tasks if spans[0].needs_unpacker and not spans[0].is_growing}
     large = [inputs[at] for at in sorted(serial) if (inputs[at].size or 0) >= SLOW_BYTES]
     slow = [source.path for source in large if not source.is_stream and has_entries(source)]
     return found._replace(tasks=tasks, split_bytes=size, slow=tuple(slow), is_equal=not is_fixed)

@@ -14,14 +14,16 @@ from __future__ import annotations
 import sys
 
 from mrcore import config, resources
-from mrcore.engine.scan import unpacking
-from mrcore.engine.shuffle import merging
-from mrcore.engine.text import combiner
-from mrcore.engine.text.keys import is_plain
-from mrcore.engine.text.map_task import EXPANDED_BYTES
+from mrcore.engine.least_memory import (
+    EXPANDED_BYTES,
+    MERGE_LEAST,
+    combiner_least,
+    grouped_merge_least,
+    grouper_least,
+    session_merge_least,
+)
 from mrcore.errors import BudgetError, UsageError, shown
 from mrcore.formats.compressed import large_window
-from mrcore.formats.decompression import window_error
 from mrcore.formats.inputs import Input
 from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
 from mrcore.plan.key_checks import check_keys
@@ -39,7 +41,6 @@ from mrcore.plan.physical.partitions import is_index, is_stream, native_partitio
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import Exchange, Files, Lines, Rows, Runs, Text, Top
 from mrcore.storage.budget import STEP
-from mrcore.storage.runfile import BLOCK_SIZE
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -306,6 +307,8 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
             hint += f", or -j 1 and {config.show_size(held + least)}"
         packings = {packing: path for splits in sizing.splits.values() for packing, path in splits.packings.items()}
         if large_window(largest := max(packings, key=large_window, default="")):
+            from mrcore.formats.decompression import window_error
+
             hint = hint.replace("give it", "give the job --memory")
             raise window_error(packings[largest], largest, f"{config.show_size(memory)} is too little: {hint}")
         raise BudgetError(f"not enough memory for this job: {config.show_size(memory)}: {hint}")
@@ -338,23 +341,17 @@ def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits, pa
     if stage.is_native:
         least = _native_least(stage, sizing.splits.get((graph.maps_of(index), 0), all_splits), sizing.partitions[index])
         if stage.lines is not None and stage.lines.grouped is not None:
-            from mrcore.engine.rows import session_merge
-
             (reader,) = graph.readers[index]
-            least = max(least, session_merge.least_memory(sizing.partitions[reader]))
+            least = max(least, session_merge_least(sizing.partitions[reader]))
         return read + least
     files = graph.files_of(index)
     most = parts_of(files) or parts
     if stage.exchange is not None and stage.exchange.partitions is not None:
         most = max(most, stage.exchange.partitions)
-    from mrcore.engine.shuffle.collector import SAMPLE_PAIRS
-
-    least = max(PYTHON_LEAST, combiner.least_memory(most), merging.LEAST_BYTES, SAMPLE_PAIRS)
+    least = max(PYTHON_LEAST, combiner_least(most), MERGE_LEAST)
     if stage.lines is not None and stage.lines.grouped is not None:
-        from mrcore.engine.rows import grouped_merge
-
         (reader,) = graph.readers[index]
-        least = max(least, grouped_merge.least_memory(sizing.partitions[reader]))
+        least = max(least, grouped_merge_least(sizing.partitions[reader]))
     return read + least
 
 
@@ -370,8 +367,10 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
             most = max(most, ARROW_MEMORY)
         elif splits.scan is not None:
             most = max(most, min(splits.scan.bytes, SCAN_LEAST))
-        else:
-            held = max(map(unpacking.held, splits.packings), default=0)
+        elif any(splits.packings):
+            from mrcore.engine.scan import unpacking
+
+            held = max(map(unpacking.held, splits.packings))
             if source.read.form is not None and held > 32 * config.MIB:
                 from mrcore.engine.scan.row_reader import ROW_SHARE
 
@@ -383,16 +382,16 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
 def _native_least(stage: Stage, splits: Splits, partitions: int) -> int:
     by_range = stage.exchange is not None and stage.exchange.by == "range"
     if stage.grouping is not None:
-        from mrcore.engine.rows import grouper
+        return max(grouper_least(1 if by_range else partitions), MERGE_LEAST)
+    from mrcore.engine.text.keys import is_plain
 
-        return max(grouper.least_memory(1 if by_range else partitions), merging.LEAST_BYTES)
-    least = combiner.least_memory(1 if by_range else partitions) + (0 if is_plain(stage.text.keys) else EXPANDED_BYTES)
+    least = combiner_least(1 if by_range else partitions) + (0 if is_plain(stage.text.keys) else EXPANDED_BYTES)
     if is_index(stage):
         # Every reduce task holds the names of all files.
         least += NAME_COPIES * sum(len(source.path) + NAME_BYTES for source in splits.inputs)
     words = splits.size // 2 + 1 if splits.is_known else COUNT_MAX
     most_lines = 2 * min(stage.emit.limit if isinstance(stage.emit, Top) else 0, words)
-    return max(least, merging.LEAST_BYTES + TOP_LINE_BYTES * most_lines)
+    return max(least, MERGE_LEAST + TOP_LINE_BYTES * most_lines)
 
 
 def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
@@ -414,6 +413,9 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing) -> int:
     else:
         tokens = sum(range(stage.text.keys.n_min, stage.text.keys.n_max + 1))
         records = splits.size * tokens * 5 // 4
+    from mrcore.engine.shuffle import merging
+    from mrcore.storage.runfile import BLOCK_SIZE
+
     runs = len(splits.tasks) + records // max(1, sizing.share // 8)
     estimate = fixed + (records + SEGMENT_BYTES * runs * partitions if maps == index else 0)
     if runs * (BLOCK_SIZE + merging.RUN_BYTES) > sizing.share // 2 or runs > merging.FAN_IN_MAX:

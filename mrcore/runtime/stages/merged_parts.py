@@ -12,14 +12,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore import config
-from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
 from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
 from mrcore.engine.udf.pickling import loads
 from mrcore.executors.base import Step
 from mrcore.kernels.output import elements_of, first_elements, lines_of
 from mrcore.runtime.stages.left_parts import LeftPart
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
-from mrcore.storage.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,6 +25,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
+    from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskResult
     from mrcore.formats.row_form import Column
     from mrcore.runtime.stages.stage_steps import StageSteps
@@ -95,6 +94,8 @@ class PartMerger:
 
     def merging(self, parts: Sequence[TaskResult]) -> Merging:
         """Returns a merge of keyed lines or elements, which is a context manager."""
+        from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
+
         runs = find_runs(tuple(part.output for part in parts), 0)
         limits = Limits(self._memory, OPEN_RUNS)
         return Merging(runs, limits, self._work.file("final"), kind="values", disk=self._disk)
@@ -139,6 +140,8 @@ class PartMerger:
 
     def _write(self, path: bytes, slices: int, blocks: Iterable[tuple[Buffer, int, int]]) -> LeftPart:
         """Writes blocks, each with the numbers of records, and bytes of elements, that there are up to its end."""
+        from mrcore.storage.runfile import RunWriter
+
         number = size = told = records = written = 0
         with RunWriter(path, slices, kind="values", sync=False, disk=self._disk) as file:
             file.begin()
@@ -155,6 +158,8 @@ class PartMerger:
 
 
 def _blocks_of(part: TaskResult) -> Iterator[Buffer]:
+    from mrcore.storage.runfile import RunReader
+
     with RunReader(part.output) as reader:
         for segment in reader.segments(0):
             yield from reader.blocks(segment)

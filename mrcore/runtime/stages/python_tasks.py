@@ -28,7 +28,6 @@ from mrcore.engine.udf.program import write_program
 from mrcore.errors import UserCodeError
 from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.kernels.codec import encode_values, show_kinds
-from mrcore.kernels.merge import encode_bytes_record
 from mrcore.plan.digests import digest_of
 from mrcore.plan.joins import RIGHT, SPARED
 from mrcore.plan.physical.map_joins import map_join_of
@@ -40,7 +39,6 @@ from mrcore.plan.physical.stages import LeftRows, Lines, Objects, Output, Rows, 
 from mrcore.runtime.stages.left_parts import side_sources, span_of
 from mrcore.runtime.stages.left_splits import split_left
 from mrcore.runtime.stages.native_tasks import text_sources
-from mrcore.storage.runfile import BLOCK_SIZE, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -309,6 +307,9 @@ class PythonTasks:
         return [TextSource((span,) if span.size else ()) for span in spans]
 
     def _write_items(self, at: tuple[int, int], items: tuple[Any, ...], sent: dict[str, Any]) -> None:
+        from mrcore.kernels.merge import encode_bytes_record
+        from mrcore.storage.runfile import RunWriter
+
         path = self._fresh(f"items-{len(self._items)}")
         chunk = max(1, -(-len(items) // ITEM_TASKS))
         starts = range(0, len(items), chunk)
@@ -338,6 +339,8 @@ def _folders(stage: Stage) -> tuple[str, ...]:
 
 def _encoded(items: tuple[Any, ...], sent: dict[str, Any]) -> Iterator[bytes]:
     """Yields the encoded items, in pieces of about a block; ``sent`` is that of :func:`dump_item`."""
+    from mrcore.storage.runfile import BLOCK_SIZE
+
     pending, size = list[bytes](), 0
     for item in items:
         data = encode_values([item], lambda value: dump_item(value, sent))

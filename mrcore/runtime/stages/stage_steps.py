@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 
-from mrcore.engine.scan.unpacking import needs_unpacker
 from mrcore.engine.spec import CopyText
 from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
@@ -226,7 +225,7 @@ class StageSteps:
 
     def _unpacker(self, step: Step) -> AbstractContextManager[Unpacker | None]:
         """Returns what unpacks large compressed input while the step runs, if there is any."""
-        if not any(spec.spans and needs_unpacker(spec.spans[0]) for spec in step.tasks):
+        if not any(spec.spans and spec.spans[0].needs_unpacker for spec in step.tasks):
             return contextlib.nullcontext()
         from mrcore.runtime.stages.unpacker import Unpacker
 

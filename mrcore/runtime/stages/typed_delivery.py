@@ -13,7 +13,6 @@ from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.output import lines_of, put_typed
 from mrcore.plan.physical.stages import Elements, Number
 from mrcore.runtime.stages.left_parts import remove_file
-from mrcore.storage.runfile import RunReader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -83,6 +82,8 @@ class TypedDelivery:
 
     def _typed_run(self, part: TaskResult, types: Types) -> TaskResult:
         """Returns a copy of a run in which the columns of the lines have these types."""
+        from mrcore.storage.runfile import RunReader
+
         path = self._work.file(f"typed-{part.task}")
         parse = functools.partial(parse_line, types=part.types)
         with PythonOutput(

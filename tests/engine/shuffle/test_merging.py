@@ -9,7 +9,8 @@ import pytest
 import reference
 from descriptors import none_left_open
 
-from mrcore.engine.shuffle.merging import LEAST_BYTES, Limits, Merging, RunSegment, fan_in, find_runs
+from mrcore.engine.least_memory import MERGE_LEAST
+from mrcore.engine.shuffle.merging import Limits, Merging, RunSegment, fan_in, find_runs
 from mrcore.errors import BudgetError, CorruptionError, InputError
 from mrcore.kernels.merge import decode
 from mrcore.kernels.postings import decode as decode_postings
@@ -85,7 +86,7 @@ PLANS = [
 @pytest.mark.parametrize(("count", "k", "passes", "merges"), PLANS)
 def test_passes_and_what_they_write(tmp_path, name, count, k, passes, merges):
     runs = single_records(tmp_path, count)
-    merging, lines = merge(runs, Limits(LEAST_BYTES, runs=k), name)
+    merging, lines = merge(runs, Limits(MERGE_LEAST, runs=k), name)
     assert lines == b"".join(key + b"\t7\n" for key in KEYS[:count])
     assert merging.passes == passes
     assert merging.merged_bytes == sum(FILE_BYTES + RECORD_BYTES * records for records in merges)
@@ -107,8 +108,8 @@ def expected(runs):
 
 
 @pytest.mark.parametrize("limits", [
-    Limits(LEAST_BYTES, runs=2), Limits(LEAST_BYTES, runs=3), Limits(LEAST_BYTES, runs=7), Limits(LEAST_BYTES, files=2),
-    Limits(LEAST_BYTES, files=3), Limits(64 * MIB), Limits(1024 * MIB),
+    Limits(MERGE_LEAST, runs=2), Limits(MERGE_LEAST, runs=3), Limits(MERGE_LEAST, runs=7), Limits(MERGE_LEAST, files=2),
+    Limits(MERGE_LEAST, files=3), Limits(64 * MIB), Limits(1024 * MIB),
 ], ids=str)  # fmt: skip
 @pytest.mark.parametrize("files", [[50], [1] * 50, [7, 1, 13, 1, 28]], ids=str)
 def test_the_same_lines_whatever_the_limits_and_wherever_the_runs_stand(tmp_path, name, files, limits):
@@ -133,7 +134,7 @@ def test_find_runs_finds_nothing_in_other_partitions_and_files_without_runs(tmp_
 @pytest.mark.parametrize("emit", ["lines", "records", "nothing"])
 def test_what_is_emitted(tmp_path, name, emit):
     runs = random_runs(9)
-    with Merging(find_runs(write(tmp_path, [runs]), 1), Limits(LEAST_BYTES, runs=3), name) as merging:
+    with Merging(find_runs(write(tmp_path, [runs]), 1), Limits(MERGE_LEAST, runs=3), name) as merging:
         final = merging.final(emit, 20)
         out = b"".join(map(bytes, final))
     kept = [pair for pair in reference.merge([decode(b"".join(run)) for run in runs]) if pair[1] >= 20]
@@ -155,7 +156,7 @@ def test_the_order_of_the_runs_is_kept_through_all_passes(tmp_path, name, count,
         for key in keys:
             lists.setdefault(key, []).append(document)
     paths = write(tmp_path, [runs[: count // 2], runs[count // 2 :]], kind="posting")
-    with Merging(find_runs(paths, 1), Limits(LEAST_BYTES, runs=k), name, kind="posting") as merging:
+    with Merging(find_runs(paths, 1), Limits(MERGE_LEAST, runs=k), name, kind="posting") as merging:
         block = b"".join(map(bytes, merging.final("records", None)))
     found = {}
     while block:
@@ -180,7 +181,7 @@ def run_of(block_max, path=b"a"):
 
 def test_fan_in_follows_from_memory_files_and_runs():
     blocks = [run_of(64 << 10)] * 1000
-    assert fan_in([], Limits(LEAST_BYTES)) == 0
+    assert fan_in([], Limits(MERGE_LEAST)) == 0
     assert fan_in(blocks, Limits(64 * MIB)) == 512
     assert fan_in(blocks, Limits(64 * MIB, runs=7)) == 7
     # A run holds its block and 4 KiB; beside them are the output, 256 KiB, and two blocks more.
@@ -204,7 +205,7 @@ def test_a_merge_holds_no_more_than_its_memory(tmp_path, name, sizes):
     wanted = expected(runs)
     tracemalloc.start()
     try:
-        with Merging(found, Limits(LEAST_BYTES), name) as merging:
+        with Merging(found, Limits(MERGE_LEAST), name) as merging:
             before = tracemalloc.get_traced_memory()[0]
             at = 0
             for chunk in merging.final("lines", None):
@@ -214,7 +215,7 @@ def test_a_merge_holds_no_more_than_its_memory(tmp_path, name, sizes):
     finally:
         tracemalloc.stop()
     assert at == len(wanted)
-    assert peak <= 1.01 * LEAST_BYTES  # the rest is the readers' own objects
+    assert peak <= 1.01 * MERGE_LEAST  # the rest is the readers' own objects
 
 
 @pytest.mark.parametrize("memory", [3, 4, 16])
@@ -259,7 +260,7 @@ def test_records_too_large_for_the_memory_are_said(tmp_path, name, sizes, named)
     counter = DiskBudget.create(os.fsencode(tmp_path / "counter"), None)
     size = found[named].segment.block_max
     with pytest.raises(BudgetError) as error:
-        merge(found, Limits(LEAST_BYTES), name, disk=counter)
+        merge(found, Limits(MERGE_LEAST), name, disk=counter)
     assert str(error.value).startswith("not enough memory to merge: ")
     assert str(error.value).endswith(
         f"run-{named} and others have records of {size:,} bytes, and the task has 2,097,152: "
@@ -274,7 +275,7 @@ def test_records_too_large_for_the_memory_are_said(tmp_path, name, sizes, named)
 @pytest.mark.parametrize("k", [2, 3, 8])
 def test_intermediate_files_are_removed_as_soon_as_they_are_merged(tmp_path, name, k):
     counter = DiskBudget.create(os.fsencode(tmp_path / "counter"), None)
-    with Merging(single_records(tmp_path, 65), Limits(LEAST_BYTES, runs=k), name, disk=counter) as merging:
+    with Merging(single_records(tmp_path, 65), Limits(MERGE_LEAST, runs=k), name, disk=counter) as merging:
         final = merging.final("lines", None)
         there = left(tmp_path)
         assert 0 < len(there) <= k
@@ -300,7 +301,7 @@ def test_a_damaged_run_is_named_whichever_pass_meets_it_and_nothing_is_left(tmp_
     found = single_records(tmp_path, 10)
     damage(found[bad].path, found[bad].segment.offset + 24)
     with pytest.raises(CorruptionError, match=f"run-{bad}, byte {found[bad].segment.offset}: a block fails"):
-        merge(found, Limits(LEAST_BYTES, runs=k), name, disk=counter)
+        merge(found, Limits(MERGE_LEAST, runs=k), name, disk=counter)
     assert (left(tmp_path), counter.held) == ([], 0)
 
 
@@ -308,7 +309,7 @@ def test_a_damaged_intermediate_run_is_named_and_nothing_is_left(tmp_path, name)
     counter = DiskBudget.create(os.fsencode(tmp_path / "counter"), None)
     with (
         pytest.raises(CorruptionError, match=r"part\.merge-0, byte 16: a block fails its checksum"),
-        Merging(single_records(tmp_path, 4), Limits(LEAST_BYTES, runs=3), name, disk=counter) as merging,
+        Merging(single_records(tmp_path, 4), Limits(MERGE_LEAST, runs=3), name, disk=counter) as merging,
     ):
         final = merging.final("lines", None)
         damage(tmp_path / "part.merge-0", 40)
@@ -322,7 +323,7 @@ def test_a_run_that_vanishes_between_the_passes_is_named_and_nothing_is_left(tmp
     found = single_records(tmp_path, 10)
     os.unlink(found[7].path)
     with pytest.raises(InputError, match="run-7: no such file"):
-        merge(found, Limits(LEAST_BYTES, runs=k), name, disk=counter)
+        merge(found, Limits(MERGE_LEAST, runs=k), name, disk=counter)
     assert (left(tmp_path), counter.held) == ([], 0)
 
 
@@ -341,7 +342,7 @@ def test_an_error_of_whoever_takes_the_output_leaves_nothing(tmp_path, name):
     counter = DiskBudget.create(os.fsencode(tmp_path / "counter"), None)
     with (
         pytest.raises(ZeroDivisionError),
-        Merging(single_records(tmp_path, 10), Limits(LEAST_BYTES, runs=3), name, disk=counter) as merging,
+        Merging(single_records(tmp_path, 10), Limits(MERGE_LEAST, runs=3), name, disk=counter) as merging,
     ):
         next(iter(merging.final("lines", None)))
         assert left(tmp_path)
@@ -352,6 +353,6 @@ def test_an_error_of_whoever_takes_the_output_leaves_nothing(tmp_path, name):
 def test_no_more_files_are_open_than_may_be(tmp_path, name):
     found = single_records(tmp_path, 30)
     before = len(os.listdir("/proc/self/fd"))
-    with Merging(found, Limits(LEAST_BYTES, files=4), name) as merging:
+    with Merging(found, Limits(MERGE_LEAST, files=4), name) as merging:
         for _ in merging.final("lines", None):
             assert len(os.listdir("/proc/self/fd")) - before <= 4

@@ -9,9 +9,10 @@ import pytest
 import reference
 from each import some, thinned
 
+from mrcore.engine.least_memory import combiner_least
 from mrcore.engine.spec import Buckets
 from mrcore.engine.text import combiner as module
-from mrcore.engine.text.combiner import GIANT_SHARE, Combiner, Scheme, TokenTooLong, least_memory
+from mrcore.engine.text.combiner import GIANT_SHARE, Combiner, Scheme, TokenTooLong
 from mrcore.errors import BudgetError
 from mrcore.kernels.bucket_sort import BucketSorter
 from mrcore.kernels.merge import decode
@@ -119,7 +120,7 @@ def check(combiner, parts, text):
     assert combiner.memory_peak <= how.memory
 
 
-@pytest.mark.parametrize(("text", "memory"), thinned(TEXTS, [least_memory(1), 5 * MIB, 64 * MIB, 1024 * MIB]))
+@pytest.mark.parametrize(("text", "memory"), thinned(TEXTS, [combiner_least(1), 5 * MIB, 64 * MIB, 1024 * MIB]))
 def test_the_counts_are_the_same_whatever_the_memory(path, text, memory):
     check(*count(path, TEXTS[text], scheme(memory)), TEXTS[text])
 
@@ -127,13 +128,13 @@ def test_the_counts_are_the_same_whatever_the_memory(path, text, memory):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("text", "partitions"), thinned(TEXTS, [2, 7, 256]))
 def test_partitions_by_hash_with_the_least_memory(path, text, partitions):
-    check(*count(path, TEXTS[text], scheme(least_memory(partitions), partitions)), TEXTS[text])
+    check(*count(path, TEXTS[text], scheme(combiner_least(partitions), partitions)), TEXTS[text])
 
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("text", "splitters"), thinned(TEXTS, [(), SPLITTERS]))
 def test_partitions_by_splitters_with_the_least_memory(path, text, splitters):
-    check(*count(path, TEXTS[text], scheme(least_memory(1), splitters=splitters)), TEXTS[text])
+    check(*count(path, TEXTS[text], scheme(combiner_least(1), splitters=splitters)), TEXTS[text])
 
 
 WAYS = {  # what is patched, so that every token goes this way
@@ -153,7 +154,7 @@ def test_the_counts_are_the_same_whichever_way_the_tokens_go(path, text, monkeyp
     for name, value in WAYS[way].items():
         monkeypatch.setattr(module, name, value)
     some = text + b"\n" + distinct(30_000).replace(b" ", b"\n") + b"\n" + text.upper()
-    how = scheme(least_memory(3), 3, None, tokenizer, lower)
+    how = scheme(combiner_least(3), 3, None, tokenizer, lower)
     check(*count(path, some, how, window=100_000), some)
 
 

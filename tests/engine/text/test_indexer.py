@@ -9,7 +9,8 @@ from each import some
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mrcore.engine.text.combiner import Scheme, TokenTooLong, least_memory
+from mrcore.engine.least_memory import combiner_least
+from mrcore.engine.text.combiner import Scheme, TokenTooLong
 from mrcore.engine.text.indexer import Indexer
 from mrcore.storage.runfile import RunReader, RunWriter
 
@@ -110,7 +111,7 @@ def test_key_ranges_part_the_keys(folder):
 
 def test_runs_are_sorted_and_documents_ascend_in_each(folder, text):
     documents = [(number, text[number * 1500 : (number + 1) * 1500]) for number in range(200)]
-    indexer = Indexer(scheme(least_memory(1)))
+    indexer = Indexer(scheme(combiner_least(1)))
     (runs,) = read(write(indexer, documents, folder))
     assert joined(runs) == expected(documents)
     for run in runs:

@@ -13,9 +13,10 @@ from each import some
 from task_specs import map_spec, run_spec
 
 from mrcore.engine.environment import TaskEnv
+from mrcore.engine.least_memory import combiner_least
 from mrcore.engine.spec import KeyExtraction, Span
 from mrcore.engine.text import combiner, map_task, text_feed
-from mrcore.engine.text.combiner import GIANT_SHARE, Combiner, least_memory
+from mrcore.engine.text.combiner import GIANT_SHARE, Combiner
 from mrcore.errors import BudgetError, InputError, MrcoreError
 from mrcore.kernels.merge import decode
 from mrcore.storage.budget import DiskBudget
@@ -91,7 +92,7 @@ def parted(text, splitters):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("splitters", [None, SPLITTERS])
-@pytest.mark.parametrize("memory", some([least_memory(5), 5 * MIB, 64 * MIB, 2048 * MIB], 0, 2, rest="slow"))
+@pytest.mark.parametrize("memory", some([combiner_least(5), 5 * MIB, 64 * MIB, 2048 * MIB], 0, 2, rest="slow"))
 def test_the_pairs_are_the_same_whatever_the_memory(folder, text, memory, splitters):
     some = distinct(200_000) + b" " + text
     path = write(folder, some)

@@ -11,6 +11,7 @@ import xxhash
 from task_specs import map_spec, reduce_spec, run_spec
 
 from mrcore.engine.environment import TaskEnv
+from mrcore.engine.least_memory import MERGE_LEAST
 from mrcore.engine.shuffle import merging, reduce_input
 from mrcore.engine.spec import Span
 from mrcore.engine.text import reduce_task
@@ -20,7 +21,7 @@ from mrcore.storage.budget import DiskBudget
 from mrcore.storage.runfile import RunReader, RunWriter
 
 MIB = 1 << 20
-LEAST = merging.LEAST_BYTES
+LEAST = MERGE_LEAST
 
 
 @pytest.fixture

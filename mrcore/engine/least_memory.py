@@ -1,0 +1,35 @@
+"""The least memory, in bytes, with which each part of a task can work.
+
+The planner reads these to divide a budget. They are apart from the code that they describe, so that it need not load
+that code.
+"""
+
+from __future__ import annotations
+
+from mrcore.kernels.radix import bytes_min
+
+MERGE_LEAST = 2 << 20
+COMBINER_LEAST = 4 << 20
+EXPANDED_BYTES = 1 << 20  # for the buffers into which expanders write keys before they are counted
+GROUPS_SHARE = 2  # the groups that a reduce task makes of its rows may take half of the memory
+SESSION_SHARES = 3  # for the merge, for the sort buffer, and for rows of a key whose session is not decided
+
+
+def combiner_least(partitions: int) -> int:
+    """Returns that of :class:`mrcore.engine.text.combiner.Combiner`."""
+    return max(COMBINER_LEAST, 2 * bytes_min(partitions))
+
+
+def grouper_least(partitions: int) -> int:
+    """Returns that of :class:`mrcore.engine.rows.grouper.Grouper`."""
+    return max(2 * COMBINER_LEAST, 3 * bytes_min(partitions))
+
+
+def grouped_merge_least(partitions: int) -> int:
+    """Returns that of a task of :mod:`mrcore.engine.rows.grouped_merge`."""
+    return GROUPS_SHARE * max(grouper_least(partitions), MERGE_LEAST)
+
+
+def session_merge_least(partitions: int) -> int:
+    """Returns that of a task of :mod:`mrcore.engine.rows.session_merge`."""
+    return SESSION_SHARES * max(bytes_min(partitions), MERGE_LEAST)
