@@ -66,10 +66,10 @@ def _may_be_numbers(column: Column) -> bool:
 
 def why_text(column: Column) -> str:
     """Returns the value that makes text of a column that looks like numbers, and what to do; else an empty text."""
-    from mrcore.formats.csv_schema import number_option
-
     if column.type != "string" or column.numbers or not column.markers:
         return ""
+    from mrcore.formats.csv_schema import number_option
+
     value = column.markers[0]
     if option := number_option(value):
         other = ", or --decimal ',' if that is a fraction" * bool(re.fullmatch(r"[-+]?\d+,\d{3}", value.strip()))
