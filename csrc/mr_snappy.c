@@ -5,12 +5,15 @@
 #include "mr_bytes.h"
 #include "mr_thrift.h"
 
-#define SLACK 96 /* bytes that the fast loop may touch from the start of an element: a copy has at most 64 */
+#define PAUSE_MAX 2048 /* bytes between two tries of decode_pairs() in data without pairs */
+#define SLACK 96       /* bytes that the fast loop may touch from the start of an element: a copy has at most 64 */
 
 typedef struct {
     const uint8_t *in, *in_end;
     uint8_t *start, *out, *out_end;
 } snappy;
+
+static inline int has_slack(const snappy *s) { return s->in_end - s->in > SLACK && s->out_end - s->out > SLACK; }
 
 static inline void move16(uint8_t *to, const uint8_t *from)
 {
@@ -78,13 +81,15 @@ typedef struct {
 #define TAGS_64(t) TAGS_16(t), TAGS_16(t + 16), TAGS_16(t + 32), TAGS_16(t + 48)
 static const tag_meaning meanings[256] = {TAGS_64(0), TAGS_64(64), TAGS_64(128), TAGS_64(192)};
 
-/* Decodes elements up to the first unusual one, or until a buffer has little left. Literals and copies take the same
+/* Decodes elements up to the first unusual one, or for about `most` bytes of output. Literals and copies take the same
  * instructions, because in text no predictor can tell which comes next. Both candidates for the next tag are loaded
  * before it is known which one counts. */
-static inline void decode_short_elements(snappy *s)
+static inline void decode_short_elements(snappy *s, size_t most)
 {
     const uint8_t *in = s->in, *in_limit = s->in_end - SLACK, *start = s->start, *out_limit = s->out_end - SLACK;
     uint8_t *out = s->out;
+    if (out_limit - out > (ptrdiff_t)most)
+        out_limit = out + most;
     for (size_t tag = *in; in < in_limit && out < out_limit;) {
         const tag_meaning *meaning = &meanings[tag];
         size_t kind = tag & 3, length = meaning->length, offset = (mr_bytes_load(in + 1, 2) & meaning->mask) + meaning->offset;
@@ -111,16 +116,48 @@ static inline void decode_short_elements(snappy *s)
     s->out = out;
 }
 
+/* Decodes pairs of a literal and a copy that have 8 bytes together, and returns how many bytes they had. An
+ * array of 64-bit numbers consists almost only of them: the lower bytes of a number are new, and its upper bytes those of
+ * an earlier one. One load has both tags, and one store writes the number, from which the next pair's load is forwarded. */
+static inline size_t decode_pairs(snappy *s)
+{
+    static const uint64_t literal_bytes[4] = {0xFF, 0xFFFF, 0xFFFFFF, 0xFFFFFFFF};
+    const uint8_t *in = s->in;
+    uint8_t *start = s->start;
+    const size_t first = (size_t)(s->out - start), left = (size_t)(s->in_end - in), room = (size_t)(s->out_end - s->out);
+    const size_t last = first + (left < room ? left : room) - 8; /* a pair has at most 8 bytes in the input, too */
+    size_t at = first;
+    for (; at <= last; at += 8) {
+        uint64_t word = mr_bytes_load(in, 8);
+        if (word & 0xF3) /* not a literal of 1 to 4 bytes */
+            break;
+        size_t more = word >> 2 & 3, copy = (word >> 16) >> (2 * word & 63);
+        const tag_meaning *meaning = &meanings[copy & 0xFF];
+        size_t offset = (copy >> 8 & meaning->mask) + meaning->offset;
+        if (more + meaning->length != 7 || offset < 8 || offset > at)
+            break;
+        uint64_t earlier = mr_bytes_load(start + (at - offset), 8);
+        uint64_t number = earlier ^ ((earlier ^ word >> 8) & literal_bytes[more]);
+        memcpy(start + at, &number, sizeof number);
+        in += more + 3 + (copy & 3);
+    }
+    s->in = in;
+    s->out = start + at;
+    return at - first;
+}
+
 mr_status mr_snappy_decompress(const uint8_t *in, size_t in_size, uint8_t *out, size_t out_size)
 {
     mr_thrift head = {in, in + in_size, MR_OK};
     if (mr_thrift_varint(&head) != out_size || head.status != MR_OK)
         return MR_CORRUPT;
     snappy s = {head.at, head.end, out, out, out + out_size};
-    while (s.in < s.in_end) {
-        if (s.in_end - s.in > SLACK && s.out_end - s.out > SLACK)
-            decode_short_elements(&s);
-        if (!decode_element(&s))
+    for (size_t pause = 0; s.in < s.in_end;) {
+        if (has_slack(&s))
+            pause = decode_pairs(&s) >= 64 ? 0 : (2 * pause + 1) % PAUSE_MAX;
+        if (has_slack(&s))
+            decode_short_elements(&s, pause);
+        if (s.in < s.in_end && !decode_element(&s))
             return MR_CORRUPT;
     }
     return s.out == s.out_end ? MR_OK : MR_CORRUPT;
