@@ -15,9 +15,12 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    Decompress = Callable[[memoryview, memoryview], bool]
+
 UNCOMPRESSED, SNAPPY, GZIP, ZSTD, LZ4_RAW = 0, 1, 2, 6, 7  # their numbers in a footer
 
 _PIECE_BYTES = 256 << 10  # that a library gets or returns at once, so that it holds no copy of a large page
+_CONTEXT_BYTES = 4 << 20  # of a Zstandard context that is kept; it has a window only for frames without a size
 _GZIP_OR_ZLIB = 32 + 15  # as wbits: either header, and the largest window
 
 
@@ -33,7 +36,7 @@ class Codec(NamedTuple):
 
     number: int
     ratio_max: int
-    decompress: Callable[[memoryview, memoryview], bool] | None = None
+    decompress: Decompress | None = None
     copies: int = 0
 
     @staticmethod
@@ -55,6 +58,36 @@ def codec_of(codec: int) -> Codec | None:
         return Codec(codec, 255, _decompress_lz4, copies=2)
     if codec != ZSTD:
         return None
+    decompress = _zstandard() or _standard_zstd()
+    return decompress and Codec(codec, 1 << 15, decompress)  # a block of 128 KiB takes 4 bytes
+
+
+def _zstandard() -> Decompress | None:
+    """Returns the faster way: the package ``zstandard`` reuses its context, and writes into the page's buffer."""
+    try:
+        import zstandard
+    except ImportError:
+        return None
+    idle = list[Any]()  # contexts; each thread needs its own
+
+    def decompress(stored: memoryview, page: memoryview) -> bool:
+        try:
+            context = idle.pop()
+        except IndexError:
+            context = zstandard.ZstdDecompressor()
+        try:
+            with context.stream_reader(stored, read_size=len(stored), read_across_frames=True) as reader:
+                is_valid = reader.readinto(page) == len(page) and not reader.read(1)
+        except zstandard.ZstdError:
+            return False
+        if context.memory_size() <= _CONTEXT_BYTES:
+            idle.append(context)
+        return bool(is_valid)
+
+    return decompress
+
+
+def _standard_zstd() -> Decompress | None:
     try:
         if sys.version_info >= (3, 14):
             from compression import zstd
@@ -62,7 +95,7 @@ def codec_of(codec: int) -> Codec | None:
             from backports import zstd
     except ImportError:
         return None
-    return Codec(codec, 1 << 15, functools.partial(_decompress_zstd, zstd))  # a block of 128 KiB takes 4 bytes
+    return functools.partial(_decompress_zstd, zstd)
 
 
 @functools.cache

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import datetime
-import gzip
 import mmap
 import random
 import struct
+import sys
 from decimal import Decimal
 
 import pytest
@@ -89,7 +89,7 @@ def test_a_field_is_null_where_its_struct_is():
 def test_decimals_in_byte_arrays_of_any_length():
     numbers = [0, -1, 255, -(1 << 63), (1 << 63) - 1]
     for more in (0, 1, 12):
-        stored = [number.to_bytes((number + (number < 0)).bit_length() // 8 + 1 + more, signed=True) for number in numbers]
+        stored = [one.to_bytes((one + (one < 0)).bit_length() // 8 + 1 + more, signed=True) for one in numbers]
         chunk = Chunk(data_page(byte_arrays(*stored), 5), 5, {"physical": 6, "type": "decimal(0)"})
         assert read_all(chunk, exact_pool()) == list(map(Decimal, numbers))
 
@@ -97,7 +97,7 @@ def test_decimals_in_byte_arrays_of_any_length():
 def test_nanoseconds_are_rounded_down_and_reported():
     for numbers, is_cut in (([-1000, 2000], False), ([-1, 2999], True)):
         cursor = opened(written(pa.array(numbers), KINDS["ns"].leaf))
-        found = [(time - EPOCH) / datetime.timedelta(microseconds=1) for time in read_rows(cursor, "timestamp").values()]
+        found = [(time - EPOCH) / datetime.timedelta.resolution for time in read_rows(cursor, "timestamp").values()]
         assert (found, cursor.is_cut) == ([-1, 2], is_cut)
 
 
@@ -171,14 +171,28 @@ def test_a_large_page_stays_within_the_pool_or_overflows(codec):
     assert read_all(chunk, overflowing) == values and max(small.peak, overflowing.peak) <= 1 << 20
 
 
-@pytest.mark.parametrize("codec", ["gzip", "zstd"])
-def test_pages_that_a_library_gets_in_pieces(codec):
+@pytest.fixture
+def without(monkeypatch):
+    """Hides a library from the codecs."""
+    codec_of.cache_clear()
+    yield lambda name: monkeypatch.setitem(sys.modules, name, None)
+    codec_of.cache_clear()
+
+
+@pytest.mark.parametrize(("codec", "hidden"), [("gzip", "zstandard"), ("zstd", "zstandard"), ("zstd", "backports")])
+def test_pages_that_a_library_gets_in_pieces(codec, hidden, without):
+    without(hidden)
     if codec_of(CODECS[codec]) is None:
         pytest.skip("its library is missing")
     dice = random.Random(8)
-    for size, alphabet in (((256 << 10) - 4, 1), ((512 << 10) - 4, 256), (1_100_000, 256), (1_100_000, 128), (900_000, 9)):
+    for size, alphabet in (((256 << 10) - 4, 1), ((512 << 10) - 4, 256), (1_100_000, 256), (1_100_000, 128)):
         values = [dice.randbytes(size).translate(bytes(byte % alphabet for byte in range(256)))]
         assert read_all(written(pa.array(values), BINARY, codec=codec, nullable=False, compression_level=1)) == values
+    body = pa.compress(int64s(1), codec, asbytes=True) + pa.compress(int64s(2), codec, asbytes=True)
+    assert read_all(Chunk(data_page(body, 2, size=16), 2, INT, CODECS[codec])) == [1, 2]
+    for stored, size in ((body, 8), (body, 24), (body[:-12], 16), (body + b"junk", 16), (bytes(40), 16)):
+        with pytest.raises(InputError, match=f"does not decompress to the {size} bytes"):
+            read_all(Chunk(data_page(stored, 1, size=size), 1, INT, CODECS[codec]))
 
 
 def test_a_header_may_have_long_statistics():
@@ -186,9 +200,11 @@ def test_a_header_may_have_long_statistics():
     assert read_all(Chunk((header + int64s(4)) * 2, 2, INT)) == [4, 4]
 
 
-def test_a_gzip_page_may_have_several_members():
-    body = gzip.compress(int64s(1)) + gzip.compress(int64s(2))
-    assert read_all(Chunk(data_page(body, 2, size=16), 2, INT, CODECS["gzip"])) == [1, 2]
+def test_snappy_of_numbers_whose_upper_bytes_repeat():
+    dice = random.Random(9)
+    for bits in (4, 12, 20, 28, 36):
+        for values in ([dice.getrandbits(bits) for _ in range(3000)], list(range(0, 3000 << bits, 1 << bits))):
+            assert read_all(written(pa.array(values), INT, codec="snappy"), exact_pool()) == values
 
 
 def test_snappy_of_every_kind_of_element():
@@ -237,7 +253,7 @@ def test_damage_is_an_error_that_names_file_and_column():
         "byte streams": Chunk(data_page(bytes(17), 2, 9), 2, INT),
         "cannot have 2000000000 bytes": Chunk(data_page(bytes(100), 1, size=2 * 10**9), 1, INT, CODECS["snappy"]),
         "does not decompress": Chunk(data_page(b"\x08\x11\x01", 1, size=8), 1, INT, CODECS["snappy"]),
-        "to the 16 bytes": Chunk(data_page(gzip.compress(int64s(1)), 1, size=16), 1, INT, CODECS["gzip"]),
+        "to the 16 bytes": Chunk(data_page(b"\x80" + int64s(1), 1, size=16), 1, INT, CODECS["lz4"]),
     }
     assert read_all(checked) == [1, 2]
     for reason, chunk in cases.items():

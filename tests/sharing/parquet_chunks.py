@@ -1,4 +1,4 @@
-"""Column chunks for the tests of ``mrcore.kernels.parquet_pages``: written by pyarrow or by hand, and read by a cursor."""
+"""Column chunks for ``mrcore.kernels.parquet_pages``: written by pyarrow or by hand, and read by a cursor."""
 
 from __future__ import annotations
 
@@ -142,7 +142,7 @@ def random_chunk(dice: random.Random, kind: str, encoding: str, rows: int, **opt
 
 
 def exact_pool() -> PagePool:
-    """Returns a pool whose buffers are blocks of malloc of exactly their size, so that a sanitizer sees every overrun."""
+    """Returns a pool whose buffers are blocks of malloc of exactly their size, so a sanitizer sees any overrun."""
     return PagePool(0, lambda size: array.array("B", b"\xa5") * size, read_ahead=0)
 
 

@@ -78,6 +78,7 @@ HOMES = {  # an optional dependency -> the only place that may import it
     "polars": "mrcore.formats",
     "isal": "mrcore.formats",
     "backports": "mrcore.formats",
+    "zstandard": "mrcore.formats",
     "compression": "mrcore.formats",
     "fsspec": "mrcore.formats.filesystems",
     "s3fs": "mrcore.formats.filesystems",
