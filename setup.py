@@ -20,8 +20,9 @@ SANITIZE = os.environ.get("MRCORE_SANITIZE", "")
 # Kernels whose inner loops are in the .pyx itself, a record or a row at a time. In all others they are in csrc, and
 # what Cython writes around them is glue: checks and conversions, once a call. -O1 compiles it in a third of the time.
 INNER_LOOPS = {
-    "accumulate", "adder", "best", "chain", "codec", "pairs", "fold", "groups", "hash", "key_index", "known_keys",
-    "line_merge", "memory", "merge", "number", "ordered_rows", "output", "postings", "reduce", "rows", "tokenize",
+    "accumulate", "adder", "best", "chain", "codec", "pairs", "flat_rows", "fold", "groups", "hash", "key_index",
+    "known_keys", "line_merge", "memory", "merge", "number", "ordered_rows", "output", "postings", "reduce", "rows",
+    "tokenize",
 }  # fmt: skip
 SHARED = "memoryviews"  # Cython's code for memoryviews, once: in each kernel it was half of the time to compile
 

@@ -91,6 +91,35 @@ static inline entry entry_at(const uint8_t *data, uint32_t at)
     return (entry){mr_word_padded(key, len), (uint32_t)(key - data), (uint32_t)len};
 }
 
+mr_buckets_bound mr_buckets_keep_first(mr_buckets_buffer *buffer, size_t count)
+{
+    uint8_t *data = buffer->data;
+    mr_buckets_start *starts = (mr_buckets_start *)(void *)(data + buffer->room) - 1;
+    const size_t n = buffer->count;
+    entry *entries = (void *)(data + (buffer->used + COPY) / 8 * 8);
+    for (size_t i = 0; i < n; i++)
+        entries[i] = entry_at(data, (starts - i)->at);
+    mr_bucket_sort(&(mr_bucket_sorter){.data = data, .entries = entries, .scratch = entries + n, .count = n});
+    const entry last = entries[count - 1];
+    mr_buckets_bound bound = {data + last.at, last.len};
+    (starts - n)->at = (uint32_t)buffer->used;
+    buffer->used = buffer->count = 0;
+    for (size_t i = 0; i < n; i++) {
+        const mr_buckets_start start = *(starts - i);
+        const entry record = entry_at(data, start.at);
+        const size_t size = (starts - i - 1)->at - start.at;
+        const int order = mr_bytes_compare(data + record.at, record.len, bound.key, bound.len);
+        if (order > 0 || (!order && record.at > last.at))
+            continue;
+        if (record.at == last.at)
+            bound.key -= start.at - buffer->used;
+        memmove(data + buffer->used, data + start.at, size);
+        *(starts - buffer->count++) = (mr_buckets_start){(uint32_t)buffer->used, start.bucket};
+        buffer->used += size;
+    }
+    return bound;
+}
+
 /* Takes splitters from a sample with a record at a random place in each stretch of equal weight. The position of a
  * splitter is the offset of its key, so a frequent key is spread over several ranges. */
 static void choose_splitters(mr_buckets_buffer *buffer, const mr_buckets_start *starts, entry *sample)

@@ -30,6 +30,11 @@
 #define MR_BUCKETS_RECORD_ROOM 48 /* bytes of a buffer for each record, besides the record */
 #define MR_BUCKETS_SLACK 128      /* bytes of a buffer that hold no record                 */
 
+typedef struct {
+    const uint8_t *key; /* NULL: there is no such bound */
+    size_t len;
+} mr_buckets_bound;
+
 /* ---- writing --------------------------------------------------------------------------- */
 
 typedef struct {
@@ -89,6 +94,9 @@ static inline int mr_buckets_add(mr_buckets_buffer *buffer, uint32_t partition, 
     return 1;
 }
 
+/* Keeps only the first `count` records of a stable sort, at least one, in their order. Returns the greatest key. */
+mr_buckets_bound mr_buckets_keep_first(mr_buckets_buffer *buffer, size_t count);
+
 /* Assigns the records to buckets. No record may be added until `used` and `count` are set to 0. */
 void mr_buckets_distribute(mr_buckets_buffer *buffer);
 
@@ -97,11 +105,6 @@ void mr_buckets_distribute(mr_buckets_buffer *buffer);
 size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *out, size_t room, size_t *want);
 
 /* ---- reading --------------------------------------------------------------------------- */
-
-typedef struct {
-    const uint8_t *key; /* NULL: there is no such bound */
-    size_t len;
-} mr_buckets_bound;
 
 typedef struct {
     const uint8_t *at, *end; /* the rest of its block, behind the next chunk          */

@@ -128,6 +128,7 @@ cdef extern from "mr_bloom.h" nogil:
     bint mr_bloom_has(const mr_bloom *set, uint64_t hash)
 
 cdef extern from "mr_bytes.h" nogil:
+    void mr_bytes_copy(uint8_t *to, const uint8_t *source, size_t size)
     bint mr_bytes_same(const uint8_t *a, const uint8_t *b, size_t size)
     void mr_bytes_prefetch(const void *at)
 
@@ -1210,6 +1211,7 @@ cdef extern from "mr_buckets.h" nogil:
     ctypedef struct mr_buckets_bound:
         const uint8_t *key
         size_t len
+    mr_buckets_bound mr_buckets_keep_first(mr_buckets_buffer *buffer, size_t count)
     ctypedef struct mr_buckets_run:
         pass
     ctypedef struct mr_buckets_reader:
@@ -1226,6 +1228,36 @@ cdef extern from "mr_buckets.h" nogil:
     size_t mr_buckets_put_chunks(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
     size_t mr_buckets_put_records(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
     const uint8_t *mr_buckets_value(const uint8_t *key_end, size_t *size)
+
+cdef extern from "mr_flat.h" nogil:
+    const int MR_FLAT_TAG, MR_FLAT_LOSSY
+    const uint32_t MR_FLAT_SKIP
+    ctypedef struct mr_flat_part:
+        uint32_t column
+        uint8_t as_float, descends, terminated, is_open
+    ctypedef struct mr_flat_layout:
+        const mr_flat_part *parts
+        const uint32_t *types
+        const uint32_t *columns
+        uint32_t part_count, first_count, count
+        uint8_t tag, null_key
+    ctypedef struct mr_flat_batch:
+        size_t count
+        uint32_t *row
+        uint8_t **key
+        uint8_t **end
+        size_t *key_size
+    ctypedef struct mr_flat_record:
+        uint8_t *key
+        uint32_t key_size, row
+    size_t mr_flat_put_keys(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t stop,
+                            uint8_t *scratch, size_t room, mr_flat_batch *batch)
+    void mr_flat_move(mr_flat_batch *batch, size_t to, size_t source)
+    void mr_flat_keep_below(mr_flat_batch *batch, const uint8_t *bound, size_t size)
+    void mr_flat_put_values(const mr_flat_layout *layout, const mr_column *columns, mr_flat_batch *batch)
+    size_t mr_flat_add(const mr_flat_batch *batch, size_t first, mr_buckets_buffer *buffer)
+    mr_status mr_flat_get(const mr_flat_layout *layout, const mr_flat_record *records, size_t count,
+                          const uint32_t *into, mr_column *columns)
 
 cdef extern from "mr_chunk.h" nogil:
     ctypedef struct mr_chunk:

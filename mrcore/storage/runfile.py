@@ -63,7 +63,7 @@ if TYPE_CHECKING:
 
 BLOCK_SIZE = 64 << 10  # intended raw bytes of a block; LZ4's window is as large
 VERSION, VERSION_INDEXED, READABLE = 3, 4, (2, 3, 4)
-KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines", "buckets")  # by their number in the file
+KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines", "buckets")  # numbered from 0
 UNSORTED = KINDS[4:6]
 LZ4_ACCELERATION = 8  # on sorted words 970 MB/s and 80 % of the size, against 460 MB/s and 62 % at 1
 LZ4_RAW_MAX = 4 << 20  # a larger block is one giant record, whose compressed copy would need as much memory
@@ -125,7 +125,7 @@ class RunWriter:
             self._head = _HEAD.pack(b"mrcrun", version, KINDS.index(kind))
             self._write(self._head)
         except BaseException:
-            self._abandon()
+            self.abandon()
             raise
 
     def _write(self, data: bytes | memoryview) -> None:
@@ -222,7 +222,7 @@ class RunWriter:
         self.size = self._at
         if self._disk is not None:
             self._disk.give(self._taken - self._at)
-            self._taken = self._at  # if closing fails, _abandon() gives back the rest
+            self._taken = self._at  # if closing fails, abandon() gives back the rest
 
     def __enter__(self) -> RunWriter:
         return self
@@ -235,11 +235,12 @@ class RunWriter:
                     self._file.close()
                 return
         except BaseException:
-            self._abandon()
+            self.abandon()
             raise
-        self._abandon()
+        self.abandon()
 
-    def _abandon(self) -> None:
+    def abandon(self) -> None:
+        """Removes the file, which is not complete."""
         try:
             self._file.close()
         except OSError:

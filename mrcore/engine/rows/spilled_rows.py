@@ -1,0 +1,62 @@
+"""Keeps the right rows of one join key in a temporary file, if they exceed their share of the memory."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from mrcore.storage.runfile import RunReader, RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.storage.budget import DiskBudget
+
+HELD_SHARE = 16  # of a reduce task's memory, for the right rows of a key
+
+
+class SpilledRows:
+    """Blocks that are all added first, and then read any number of times; a context manager that removes the file."""
+
+    def __init__(self, path: bytes, disk: DiskBudget | None) -> None:
+        self._path, self._disk = path, disk
+        self._writer: RunWriter | None = None
+        self._reader: RunReader | None = None
+        self._records = 0
+
+    def add(self, block: bytes, records: int) -> None:
+        """Appends a block of so many records."""
+        if self._writer is None:
+            self._writer, self._records = RunWriter(self._path, 1, kind="values", sync=False, disk=self._disk), 0
+            self._writer.begin()
+        self._writer.block(block)
+        self._records += records
+
+    def blocks(self) -> Iterator[bytes | memoryview]:
+        """Returns the blocks from the first on."""
+        assert self._writer is not None
+        if self._reader is None:
+            writer, self._writer = self._writer, None  # it removes the file if it fails
+            with writer:
+                writer.end(0, self._records)
+            self._writer, self._reader = writer, RunReader(self._path)
+        return self._reader.blocks(self._reader.segment(0))
+
+    def clear(self) -> None:
+        """Removes the file."""
+        writer, reader, self._writer, self._reader = self._writer, self._reader, None, None
+        if writer is not None and reader is None:
+            writer.abandon()
+        elif writer is not None and reader is not None:
+            reader.close()
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(self._path)
+            if self._disk is not None:
+                self._disk.give(writer.size)
+
+    def __enter__(self) -> SpilledRows:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.clear()

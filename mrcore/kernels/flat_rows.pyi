@@ -1,0 +1,46 @@
+from collections.abc import Iterable, Iterator, Sequence
+
+from mrcore.engine.rows.spilled_rows import SpilledRows
+from mrcore.kernels.buckets import BucketReader, BucketWriter
+from mrcore.kernels.chain import Sink
+from mrcore.kernels.codec import ValueCodec
+from mrcore.kernels.columns import Columns
+
+ROLES: tuple[str, ...]
+HOWS: tuple[str, ...]
+LAYOUTS_MAX: int
+SKIP: int
+
+class NotRows(Exception): ...
+
+class RowLayout:
+    types: tuple[str, ...]
+    role: str
+    def __init__(
+        self, types: Iterable[str], role: str, keys: Sequence[tuple[int, bool, bool]], number: int = 0
+    ) -> None: ...
+
+class RowPacker:
+    def __init__(self, writer: BucketWriter, layout: RowLayout, limit: int = 0) -> None: ...
+    def add(self, columns: Columns) -> None: ...
+    def trim(self) -> None: ...
+
+class PairPacker(Sink):
+    def __init__(self, writer: BucketWriter, codec: ValueCodec) -> None: ...
+
+def tagged_blocks(reader: BucketReader, layouts: Iterable[RowLayout]) -> Iterator[bytes]: ...
+
+class ShuffledRows:
+    columns: Columns
+    def __init__(
+        self,
+        reader: BucketReader,
+        left: RowLayout,
+        right: RowLayout | None = None,
+        how: str = "",
+        taken: Sequence[int] = (),
+        keys: Sequence[tuple[int, int]] = (),
+        spill: SpilledRows | None = None,
+        held_max: int = 0,
+    ) -> None: ...
+    def read(self) -> int: ...
