@@ -105,3 +105,18 @@ def test_it_is_kept_for_a_million_groups(shell, watch, form, memory, workers):
     check(watch("aggregate", "--by", "k", "--agg", "count,sum:v,max:s", *budget, f"x.{form}"), memory * MIB)
     with open(shell.folder / "stdout", "rb") as file:
         assert 999_000 < sum(1 for _ in file) <= 1_000_001
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("job", "documents"), some([
+    ("wordcount --field text", 2), ("convert --to jsonl -q -o out/", 2000), ("wordcount --field text", 2000),
+    ("aggregate --by k --agg n=count:text", 2), ("convert --to jsonl -q -o out/", 200),
+], 0, 1))  # fmt: skip
+def test_it_is_kept_for_a_parquet_page_beyond_the_budget(shell, watch, job, documents):
+    import pyarrow as pa
+    import pyarrow.parquet as pq
+
+    table = pa.table({"k": [1] * documents, "text": ["some words " * (15_000_000 // documents)] * documents})
+    options = {"use_dictionary": False, "write_statistics": False, "data_page_size": 1 << 30, "write_batch_size": 2000}
+    pq.write_table(table, shell.folder / "x.parquet", **options)
+    check(watch(*job.split(), "--memory", "32MiB", "-j", "1", "x.parquet"), 32 * MIB)
