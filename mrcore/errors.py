@@ -111,6 +111,8 @@ class AuthenticationError(MrcoreError):
 def shown(path: bytes | str) -> str:
     """Returns a path as one printable line, with control characters and invalid UTF-8 escaped."""
     text = path.decode("utf-8", "backslashreplace") if isinstance(path, bytes) else path
+    if text.isprintable():
+        return text
     return "".join(c if c.isprintable() else c.encode("unicode_escape", "backslashreplace").decode() for c in text)
 
 

@@ -5,7 +5,7 @@ Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_outp
 import pytest
 import xxhash
 
-from mrcore.engine.python.python_output import literal
+from mrcore.engine.python.literals import literal
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.output import Output
 

@@ -112,6 +112,7 @@ class WorkerProcess:
         variables: Mapping[str, str] | None = None,
     ) -> None:  # fmt: skip
         self._status: int | None = None
+        self._is_killed = False  # by us, together with all that it started
         self.jobs, self.refuses_user_code = 0, False
         if clone is not None:
             self._line, self.pid = clone
@@ -206,10 +207,11 @@ class WorkerProcess:
 
     def begin_kill(self) -> None:
         """Kills the process and what it started, but does not wait for its end: :meth:`kill` is to follow, and does."""
-        if self.is_alive():
+        if not self._is_killed and self.is_alive():
             process_tree.kill([self.pid], signal.SIGSTOP)  # stopped, it starts nothing more and still adopts orphans
             process_tree.kill_below(self.pid)
             process_tree.kill([self.pid])
+            self._is_killed = True
 
     def kill(self) -> None:
         """Kills the process and those that users' functions started in it, and waits for its end.
@@ -220,7 +222,7 @@ class WorkerProcess:
             self.begin_kill()
             with contextlib.suppress(ChildProcessError):
                 self._status = os.waitpid(self.pid, 0)[1]
-        else:  # it died by itself, and what it started has other parents now
+        elif not self._is_killed:  # it died by itself, and what it started has other parents now
             _kill_marked(self._line.mark)
 
     def kill_clone(self, line: Line) -> None:

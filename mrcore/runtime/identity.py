@@ -24,8 +24,9 @@ from xxhash import xxh3_128_hexdigest
 
 from mrcore.errors import CorruptionError, InputError, plain_text, shown
 from mrcore.formats.growing import Snapshot
+from mrcore.plan.nodes import Hooks
 from mrcore.plan.physical.describe import describe
-from mrcore.plan.physical.stages import Earlier, LeftRows, Lines, Rows, Stored, Text
+from mrcore.plan.physical.stages import Earlier, Fold, LeftRows, Lines, Rows, Shuffled, Stored, Text
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
 from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
@@ -130,6 +131,8 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
             parts += [made[side.stage] for side in source.sides]
         if stage.is_native:
             parts.append(repr(stage.fold and stage.fold.aggregate))
+        elif (text := _operators_text(stage)) is not None:
+            parts.append(text)
         else:
             from mrcore.engine.udf.fingerprint import fingerprint
             from mrcore.plan.physical.programs import programs_of
@@ -137,6 +140,31 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
             parts += map(fingerprint, programs_of(graph, index))
         made.append(xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass")))
     return tuple(made)
+
+
+def _operators_text(stage: Stage) -> str | None:
+    """Returns all that a stage does if it has only expressions, joins and sorts; None: it needs a fingerprint."""
+    reads = [source.read for source in stage.sources]
+    if not all(isinstance(read, Rows | LeftRows | Shuffled) for read in reads) or stage.fold not in (None, Fold()):
+        return None
+    if not _has_rows(stage) or (stage.exchange is not None and stage.exchange.partitioner is not None):
+        return None
+    from mrcore.plan.functions.row_functions import Computed, Condition, CsvLine
+
+    found: list[object] = [read.columns for read in reads if isinstance(read, LeftRows)]
+    for chain in (*[source.chain for source in stage.sources], stage.after):
+        operator = chain.operator  # how a join is run does not count
+        found.append((str(operator), getattr(operator, "taken", ()), getattr(operator, "suffix", ""), chain.key))
+        for call in chain.calls:
+            if call.join is not None:
+                found.append(call.join)
+            elif type(call.code) in (Condition, Computed, CsvLine):
+                found.append({name: value for name, value in vars(call.code).items() if not name.startswith("_")})
+            else:
+                return None
+        if chain.hooks != Hooks():
+            return None
+    return repr(found)
 
 
 def _has_rows(stage: Stage) -> bool:

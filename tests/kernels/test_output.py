@@ -10,7 +10,7 @@ from each import each
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mrcore.engine.python.python_output import literal
+from mrcore.engine.python.literals import literal
 from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.chain import Chain, YieldError
 from mrcore.kernels.output import Output, escape, lines_of

@@ -16,6 +16,7 @@ from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import CorruptionError
 from mrcore.formats.inputs import find_inputs
 from mrcore.plan.options import Options
+from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.identity import (
     Identity,
     InputState,
@@ -25,6 +26,7 @@ from mrcore.runtime.identity import (
     input_states,
     kept_stages,
     read_identity,
+    stage_digests,
     upgraded_from,
     write_identity,
 )  # fmt: skip
@@ -300,3 +302,19 @@ def test_after_an_upgrade_changes_of_the_user_are_refused_and_those_of_the_relea
     new = Identity("0.10.0", "3.11", {"verb": "wordcount", "reducers": 1}, STAGES[:1], (A,))
     old = msgspec.structs.replace(new, **{"version": "0.9.0"} | change)
     assert (difference(old, new), kept_stages(old, new)) == (refusal, kept)
+
+
+def test_every_change_of_an_expression_a_join_or_a_sort_changes_a_digest(tmp_path):
+    (tmp_path / "rows.csv").write_text("a,b,c\n1,2,3\n")
+    rows = mr.read_csv(tmp_path / "rows.csv")
+
+    def digests(least=1, made="d", how="outer", on="a", suffix="_r", by="a", descending=False, limit=5, memory=None):
+        left = rows.where(mr.col("b") > least).with_columns(**{made: mr.col("c") + 1})
+        joined = left.join(rows, on=on, how=how, suffix=suffix).sort_by(by, descending=descending).limit(limit)
+        return stage_digests(graph_of(joined.write_csv(tmp_path / "out", run=False).end, memory=memory))
+
+    changes = {
+        "least": 1.5, "made": "e", "how": "right", "on": "b", "suffix": "_s", "by": "c", "descending": True, "limit": 6
+    }  # fmt: skip
+    assert len({digests()[-1], *[digests(**{name: value})[-1] for name, value in changes.items()]}) == 1 + len(changes)
+    assert digests() == digests(memory=1 << 30)

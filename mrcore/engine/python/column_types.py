@@ -12,7 +12,7 @@ import io
 import pickle
 from typing import Any
 
-from mrcore.engine.python.python_output import literal
+from mrcore.engine.python.literals import literal
 from mrcore.errors import UserCodeError
 from mrcore.formats.typed_text import LINES, NUMBERS, PICKLE_MARK, parse_line
 from mrcore.kernels.chain import Chain

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import base64
 import itertools
 import os
-from typing import Any
 
-from mrcore.engine.udf.pickling import dump_by_name, dumps, loads
+from mrcore.engine.python.literals import literal
+from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.engine.udf.user_code import Enough, leave_if_forked
 from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.codec import ValueCodec
-from mrcore.kernels.output import Output, escape
+from mrcore.kernels.output import Output
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import RunWriter
 
@@ -27,9 +26,6 @@ if TYPE_CHECKING:
     from mrcore.formats.text_options import TextOptions
     from mrcore.kernels.columns import Columns, LineWriter
     from mrcore.storage.budget import DiskBudget
-
-DIGITS_MAX = 4000  # digits of an int in a literal: by default Python converts no more than 4,300
-_PLAIN = (bool, int, float, str, bytes, type(None))
 
 
 class PythonOutput:
@@ -156,28 +152,3 @@ class PythonOutput:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
         self._file.__exit__(kind, error, tb)
-
-
-def literal(value: Any, marked: bool) -> bytes:
-    """Returns a value's text: a Python literal, behind ``\\:`` if ``marked``; or ``\\!`` and base64 of its pickle."""
-    if _is_literal(value):
-        return (rb"\:" if marked else b"") + escape(repr(value).encode("utf-8", "backslashreplace"))
-    return rb"\!" + base64.b64encode(dump_by_name(value))
-
-
-def _is_literal(value: Any, depth: int = 0) -> bool:
-    """Whether ``ast.literal_eval(repr(value))`` returns an equal value."""
-    kind = type(value)
-    if kind is float:
-        return bool(value - value == 0)  # not an infinity, not NaN
-    if kind is int:
-        return bool(value.bit_length() < DIGITS_MAX * 3)
-    if kind in _PLAIN:
-        return True
-    if depth > 20:
-        return False
-    if kind is dict:
-        return all(_is_literal(k, depth + 1) and _is_literal(v, depth + 1) for k, v in value.items())
-    if kind not in (tuple, list):
-        return False
-    return all(_is_literal(part, depth + 1) for part in value)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from mrcore.engine.python.python_output import literal
+from mrcore.engine.python.literals import literal
 from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.kernels.codec import ValueCodec
 from mrcore.kernels.output import Output

@@ -15,7 +15,7 @@ from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.context import Context
-from mrcore.engine.python.python_output import literal
+from mrcore.engine.python.literals import literal
 from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
 from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.engine.udf.user_code import UserCode, shown_value

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 import msgspec
 
-from mrcore.engine.python.python_output import literal
+from mrcore.engine.python.literals import literal
 from mrcore.engine.row_spec import BOUNDS
 from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.errors import UsageError

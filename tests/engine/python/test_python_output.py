@@ -10,7 +10,8 @@ import sys
 import pytest
 from each import each
 
-from mrcore.engine.python.python_output import PythonOutput, literal
+from mrcore.engine.python.literals import literal
+from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.udf.user_code import Enough
 from mrcore.errors import CorruptionError, SerializationError
 from mrcore.formats.typed_text import find_named, parse_line, read_typed
