@@ -1,15 +1,19 @@
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.parquet_pages import ColumnCursor
+from mrcore.kernels.scan_filter import Filter
+
+class FilteredColumns(Columns): ...
 
 class Scan:
     columns: Columns
     first_row: int
-    def __init__(self, columns: Columns) -> None: ...
+    rejected: int
+    def __init__(self, columns: Columns, unused: Collection[int] = ()) -> None: ...
     def begin(
         self, cursors: Iterable[ColumnCursor | None], first_row: int, start: int, stop: int,
-        draw: Callable[[range], Sequence[int]] | None = None, batch_rows: int = ...,
+        draw: Callable[[range], Sequence[int]] | None = None, batch_rows: int = ..., conditions: Filter | None = None,
     ) -> None: ...
     def read(self) -> int: ...
     def places(self) -> list[int]: ...

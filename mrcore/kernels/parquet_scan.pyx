@@ -5,6 +5,7 @@ from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport mr_column, uint16_t, uint64_t
 from mrcore.kernels.columns cimport Columns
 from mrcore.kernels.parquet_pages cimport ColumnCursor
+from mrcore.kernels.scan_filter cimport Filter
 
 cdef enum:
     BATCH = 1024
@@ -22,17 +23,23 @@ cdef void fill_nulls(mr_column *column, size_t rows) noexcept nogil:
         column.strings[row].at, column.strings[row].size = column.null, 0
 
 
+class FilteredColumns(Columns):
+    """A batch to which the scan has applied its conditions."""
+
+
 cdef class Scan:
     """Reads a range of a row group: :meth:`begin`, then :meth:`read` until it returns 0.
 
     Attributes:
-        columns: takes the values.
+        columns: takes the values, except for the ``unused`` ones, which only conditions read.
+        rejected: how many rows the filter has rejected since :meth:`begin`.
         first_row: the number in the file of the first row that was examined for the last batch.
     """
 
     cdef readonly Columns columns
-    cdef readonly uint64_t first_row
-    cdef list cursors
+    cdef readonly uint64_t first_row, rejected
+    cdef list cursors, fetched
+    cdef Filter filter
     cdef object draw
     cdef uint64_t next, stop  # numbers of rows in the file
     cdef size_t batch_rows
@@ -40,15 +47,18 @@ cdef class Scan:
     cdef uint16_t selection[BATCH]
     cdef uint64_t numbers[BATCH]
 
-    def __init__(self, Columns columns not None):
+    def __init__(self, Columns columns not None, unused=()):
         self.columns, self.cursors = columns, []
+        self.fetched = [index not in unused for index in range(columns.count)]
 
-    def begin(self, cursors, uint64_t first_row, uint64_t start, uint64_t stop, draw=None, size_t batch_rows=BATCH):
+    def begin(self, cursors, uint64_t first_row, uint64_t start, uint64_t stop, draw=None, size_t batch_rows=BATCH,
+              Filter conditions=None):
         """Begins the rows ``[start, stop)`` of a row group, whose first row has a number in its file.
 
         Args:
             cursors: for each column one that has just been opened; None: all its values are null.
             draw: takes a range of row numbers, and returns the ascending indices of those that are wanted.
+            conditions: on the rows that are drawn.
             batch_rows: most rows of a batch.
         """
         cdef ColumnCursor cursor
@@ -57,7 +67,9 @@ cdef class Scan:
             raise ValueError(f"{len(self.cursors)} cursors for {self.columns.count} columns, rows {start} to {stop}")
         self.batch_rows = max(<size_t>1, min(batch_rows, <size_t>BATCH))
         self.columns.rows, self.columns.owner = 0, self.cursors
-        self.next, self.stop, self.draw, self.is_selective = first_row + start, first_row + stop, draw, draw is not None
+        self.next, self.stop, self.draw, self.rejected = first_row + start, first_row + stop, draw, 0
+        self.filter = conditions if conditions is not None and conditions.conditions else None
+        self.is_selective = draw is not None or self.filter is not None
         for cursor in self.cursors:
             if cursor is not None and start:
                 cursor.skip(start)
@@ -66,7 +78,6 @@ cdef class Scan:
         """Sets the columns to the next rows, and returns how many. Its errors are those of the cursors."""
         cdef ColumnCursor cursor
         cdef mr_column *into = self.columns.column
-        cdef const uint16_t *selection = self.selection if self.is_selective else NULL
         cdef size_t filled = 0, window, count, index
         self.first_row, self.columns.rows = self.next, 0
         while window := self.advance(filled):
@@ -74,9 +85,11 @@ cdef class Scan:
             self.next += window
             for index in range(self.columns.count):
                 cursor = self.cursors[index]
-                if cursor is not None:
-                    cursor.append(&into[index], filled, selection, count)
+                if cursor is not None and self.fetched[index] is True:
+                    cursor.append(&into[index], filled, NULL if count == window else self.selection, count)
             filled += count
+            if filled > self.batch_rows // 2 and self.filter is not None:  # the rest needs ever smaller windows
+                break
         for index in range(self.columns.count):
             if self.cursors[index] is None:
                 fill_nulls(&into[index], filled)
@@ -99,11 +112,27 @@ cdef class Scan:
 
     cdef Py_ssize_t select(self, size_t window, size_t filled) except -1:
         """Puts the wanted rows of the window into the selection, and returns how many they are."""
+        cdef size_t count = window if self.draw is None else self.drawn(window), kept = count, row
+        cdef const uint16_t *selection = self.selection
+        cdef uint64_t first = self.next
+        cdef uint64_t *numbers = self.numbers + filled
+        if self.filter is not None:
+            kept = self.filter.narrow(self.cursors, window, self.stop - first, self.selection, count)
+            self.rejected += count - kept
+        if kept == window:
+            for row in range(kept):
+                numbers[row] = first + row
+        else:
+            for row in range(kept):
+                numbers[row] = first + selection[row]
+        return kept
+
+    cdef Py_ssize_t drawn(self, size_t window) except -1:
         cdef size_t count = 0, row
         for row in self.draw(range(self.next, self.next + window)):
             if row >= window or (count and row <= self.selection[count - 1]):
                 raise ValueError(f"row {row} of {window} is out of order")
-            self.selection[count], self.numbers[filled + count] = <uint16_t>row, self.next + row
+            self.selection[count] = <uint16_t>row
             count += 1
         return count
 

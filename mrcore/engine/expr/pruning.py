@@ -107,13 +107,20 @@ def may_be_true(condition: Expression, ranges: Mapping[str, Range]) -> bool:
     Args:
         ranges: of columns, by name; of others nothing is known.
     """
+    return any(True in results for results in _results_by_kinds(condition, ranges))
+
+
+def is_always_true(condition: Expression, ranges: Mapping[str, Range]) -> bool:
+    """Whether the condition is true for every row; see :func:`may_be_true`."""
+    return all(results == {True} for results in _results_by_kinds(condition, ranges))
+
+
+def _results_by_kinds(condition: Expression, ranges: Mapping[str, Range]) -> Iterable[Results]:
     names = [name for name in columns_in(condition) if name in ranges]
     if len(names) > COLUMNS_MAX:
-        return True
+        return (_ANY,)
     kinds = [_kinds_of(ranges[name]) for name in names]
-    return any(
-        True in _results(condition, dict(zip(names, each, strict=True))) for each in itertools.product(*kinds)
-    )
+    return (_results(condition, dict(zip(names, each, strict=True))) for each in itertools.product(*kinds))
 
 
 def _kinds_of(known: Range) -> list[Range]:

@@ -30,7 +30,7 @@ from mrcore.engine.udf.record_page import RecordPage, offsets_of
 from mrcore.engine.udf.user_code import Enough, UserCode, UserErrors, raised_by_us, set_up
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.encodings import BOM, is_signed
-from mrcore.formats.row_form import Csv
+from mrcore.formats.row_form import Csv, Parquet
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.output import elements_of
 from mrcore.kernels.pairs import ElementFeed, RecordFeed
@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from mrcore.engine.python.row_batches import RowBatches
     from mrcore.engine.python.row_feed import RowFeed
     from mrcore.engine.rows.row_output import RowTaker
+    from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.spec import KeyExtraction, Span, TaskSpec
     from mrcore.engine.udf.program import Program, Step
     from mrcore.kernels.chain import Sink
@@ -318,6 +319,12 @@ def _run_rows(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> tuple
     task.ctx.open(None, lambda: feed.offset)
     bytes_in, errors = 0, UserErrors(task.where, task.spec.memory, task.page.read)
     native = task.rows if isinstance(feed, ElementFeed) else None
+    is_feeding = isinstance(task.program.rows, RowFeeding)
+    target, taker = task.spec.target, native or (cast("RowFeed", feed) if is_feeding else None)
+    # The bytes of a Parquet or Arrow file depend on where its batches end.
+    is_filtered = isinstance(source.form, Parquet) and not (isinstance(target, PartWrite) and target.table)
+    if is_filtered and taker is not None:
+        taker.push_down(reader)
     try:
         for span in source.spans:
             is_left = span.document == NO_DOCUMENT
@@ -343,7 +350,8 @@ def _run_rows(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> tuple
                 task.note_failed(span.path, feed, skipped)
     finally:
         task.skipped, task.pruned = feed.skipped + reader.skipped, reader.pruned
-    return bytes_in, feed.records + (0 if native is None else native.rows)
+    filtered = cast("ParquetReader", reader).filtered if is_filtered else 0
+    return bytes_in, feed.records + filtered + (0 if native is None else native.rows)
 
 
 def _row_feed(task: _Task, chain: Chain) -> ElementFeed | RowBatches:

@@ -6,12 +6,12 @@ A batch that has something which native code does not know goes through all func
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import Select, columns_after
+from mrcore.engine.row_spec import Select, Where, columns_after
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.kernels.pairs import ElementFeed
@@ -20,6 +20,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Set
 
+    from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.engine.udf.program import RowFeeding
@@ -43,6 +44,7 @@ class RowFeed:
     def __init__(self, feeding: RowFeeding, source: RowSource, chain: Chain, rest: Chain, cell: memoryview) -> None:
         outer = source.columns[: len(source.columns) - len(feeding.inner)]
         columns, steps, inner = (*outer, *feeding.inner), feeding.steps, [one.name for one in feeding.inner]
+        self._columns, self._steps = columns, steps
         self._inner = [one.name for one in feeding.hidden]
         names = [column.name for column in columns_after(columns, steps) if column.name not in inner]
         self._may_have_more = source.whole and isinstance(source.form, JsonLines)
@@ -78,6 +80,14 @@ class RowFeed:
     def offset(self) -> int:
         """The place of the row at work."""
         return self._last.offset
+
+    def push_down(self, reader: Reader) -> None:
+        """Lets a reader of Parquet apply conditions. The steps test its rows again."""
+        if self._inner or not any(isinstance(step, Where) for step in self._steps):
+            return
+        from mrcore.engine.scan.pushdown import Pushdown
+
+        cast("ParquetReader", reader).push_down(Pushdown(self._columns, self._steps), ())
 
     def take(self, reader: Reader, columns: Columns) -> None:
         """Takes the rows that a reader has read last."""

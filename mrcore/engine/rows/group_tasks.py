@@ -7,7 +7,7 @@ import os
 import msgspec
 
 from mrcore.engine.expr.failing_rows import SoundRows
-from mrcore.engine.row_spec import BOUNDS, Windows
+from mrcore.engine.row_spec import BOUNDS, Windows, columns_used
 from mrcore.engine.rows.column_part import ColumnPart
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
@@ -19,6 +19,7 @@ from mrcore.engine.spec import NO_DOCUMENT, GroupRows, NumberOnly, PartWrite, Ro
 from mrcore.errors import BudgetError, MrcoreError, shown
 from mrcore.findings import now_reading
 from mrcore.formats.registry import ARROW_MEMORY
+from mrcore.formats.row_form import Parquet
 from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.gather import GroupReader
@@ -59,6 +60,9 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env, together=windows != (0, 0))
     pipeline.begin_task(spec.task)
     pipeline.hold_ids(ids, os.path.dirname(env.output))
+    if isinstance(source.form, Parquet):  # the search for failing rows takes all steps again
+        used = columns_used(operator.grouping.by, operator.grouping.aggregates)
+        pipeline.push_down(reader, None if source.skips else used)
     doubt, bytes_in = "", 0
     sound = SoundRows(source, env.left_out)
     with RunWriter(

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.python.python_output import PythonOutput
+    from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.engine.udf.program import RowMerging, RowPairing
     from mrcore.kernels.columns import Columns
@@ -67,8 +68,13 @@ class RowTaker:
             kept = [(column.name, Col(column.name)) for column in columns_after(read, steps)]
             read, steps = (*read, Column("", "json")), (*steps, Select(tuple(kept)))
         self._pipeline, self._has_tables = pipeline_of(read, steps, source.sides, tables, env), bool(tables)
-        self._take, self._ctx = take, ctx
+        self._take, self._ctx, self._results = take, ctx, [column.name for column in columns_after(read, steps)]
         self.rows = 0
+
+    def push_down(self, reader: Reader) -> None:
+        """See :meth:`mrcore.engine.rows.row_pipeline.RowPipeline.push_down`. Functions need all columns of a row."""
+        needs_functions = self._pipeline.may_fail and not self._has_tables
+        self._pipeline.push_down(reader, None if needs_functions else self._results)
 
     def take(self, columns: Columns) -> bool:
         """Takes a batch. Returns False if the functions must do that; then nothing has come of it."""

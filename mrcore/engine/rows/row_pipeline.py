@@ -6,6 +6,7 @@ import contextlib
 import functools
 import itertools
 import os
+from typing import cast
 
 import msgspec
 
@@ -21,12 +22,14 @@ from mrcore.kernels.seen import SeenIds
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Collection, Iterator, Sequence
     from typing import TypeAlias
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.row_spec import RowStep
     from mrcore.engine.scan.pair_rows import PairReader
+    from mrcore.engine.scan.parquet_rows import ParquetReader
+    from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.row_form import Column
@@ -52,6 +55,9 @@ class RowPipeline:
         self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], tables: Sequence[LookupTable] = (), *,
         together: bool = False, closed: bool = False,
     ) -> None:  # fmt: skip
+        self._plan, self._pushdown = (columns, steps, tables), cast("Pushdown | None", None)
+        self._filtered: type[Columns] | None = None  # the type of batches that have passed the scan's conditions
+        self._rest: RowProgram  # which replaces the first stage for these
         self._stages: list[RowProgram | _Stage] = []
         self._times: dict[int, tuple[str, int]] = {}  # name and index of the column of each clock, by its stage
         self._clocks: dict[int, Clock] = {}  # and its step
@@ -67,6 +73,27 @@ class RowPipeline:
                     self._clocks[len(self._stages)] = step
                 self._stages.append(_stage(columns, step, tables, together=together, closed=closed))
                 columns = columns_after(columns, (step,))
+
+    def push_down(self, reader: Reader, results: Collection[str] | None = None) -> None:
+        """Lets a reader of Parquet apply conditions and the keys of joins; see :mod:`mrcore.engine.scan.pushdown`.
+
+        Args:
+            results: the columns that are read after the steps; None: something else may read the reader's batches.
+        """
+        columns, steps, tables = self._plan
+        if not any(isinstance(step, Where | Lookup) for step in steps):
+            return
+        if self._pushdown is None:
+            from mrcore.engine.scan.pushdown import Pushdown
+            from mrcore.kernels.parquet_scan import FilteredColumns
+
+            self._pushdown = Pushdown(columns, steps, tables)
+            if self._pushdown.has_exact_conditions:
+                rest = itertools.takewhile(lambda step: isinstance(step, Where | Select), self._pushdown.steps)
+                self._filtered, self._rest = FilteredColumns, RowProgram(columns, tuple(rest))
+        if self._pushdown:
+            unused = () if results is None else self._pushdown.unused(results)
+            cast("ParquetReader", reader).push_down(self._pushdown, unused)
 
     def begin_task(self, task: int) -> None:
         """Begins a task. Numbers of tasks ascend as their input does."""
@@ -134,10 +161,18 @@ class RowPipeline:
         Raises:
             OverflowError: an int left its range; the text names the expression.
         """
-        if len(self._stages) == 1 and not first and type(only := self._stages[0]) is RowProgram:
-            yield only.run(columns)  # the steps before the clock of a stream, for which the loop below is slow
+        if type(columns) is self._filtered and not first:
+            columns, first = self._rest.run(columns), 1
+        for stage in self._stages[first:]:  # stages that give one batch need no stack of iterators
+            at, first = first, first + 1
+            made = run_clock(stage, columns, *self._times[at]) if type(stage) is windows.Clock else stage.run(columns)
+            if not isinstance(made, Columns):
+                break
+            columns = made
+        else:
+            yield columns
             return
-        left = [iter((columns,))]  # the batches that each stage has yet to get
+        left = [iter(made)]  # the batches that each stage has yet to get
         while left:
             batch, at = next(left[-1], None), first + len(left) - 1
             if batch is None:

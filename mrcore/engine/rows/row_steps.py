@@ -15,6 +15,8 @@ from mrcore.engine.expr.expression_types import type_of, type_of_leaf, typed, ty
 from mrcore.engine.expr.expressions import (
     INT_MAX,
     IS_IN,
+    PARSES,
+    TIME_PARTS,
     Call,
     Col,
     Expression,
@@ -30,10 +32,14 @@ from mrcore.kernels.compute import Computer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from mrcore.formats.row_form import Column
     from mrcore.kernels.columns import Columns
 
 CONSTANTS_KEPT = 64  # each takes a register for good; further ones are written anew for each batch
+DAYS_MAX = 719_162  # from 0001-01-01 to 1970-01-01: no date within as many days of 1970 is out of range
+_CHECKED = ("add", "subtract", "multiply", "floor", "absolute", "round", "days_after")
 
 
 class RowProgram:
@@ -45,16 +51,12 @@ class RowProgram:
 
     Attributes:
         may_fail: whether :meth:`run` raises for some values.
-        may_report: whether it reports values that became null.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
-        made = _Compiler(columns, steps, numbered=numbered)
-        self._faults = [step.expression for step in made.steps]
-        self.may_fail = any(_may_fail(step.operation.split()[0], made.types[step.a]) for step in made.steps)
-        program = [step[:-1] for step in made.steps]
-        watched = [at for at, one in enumerate(made.steps) if may_fail_on(one.operation.split()[0], made.types[one.a])]
-        self.may_report = bool(watched)
+        made = CompiledSteps(columns, steps, numbered=numbered)
+        self._faults, self.may_fail = [step.expression for step in made.steps], made.may_fail()
+        program, watched = [step[:-1] for step in made.steps], made.watched
         self.computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
 
     def run(self, columns: Columns) -> Columns:
@@ -75,12 +77,15 @@ class RowProgram:
         return made
 
 
-def _may_fail(operation: str, kind: str) -> bool:
-    """Whether an operation raises for some values, given the type of its first argument."""
-    if operation == "to_int":
-        return kind in ("float", "string")
-    is_arithmetic = operation in ("add", "subtract", "multiply", "floor", "absolute", "round") and kind != "float"
-    return is_arithmetic or operation in ("days_after", "parse_int", "parse_float")
+def _bound_of(operation: str, a: int, b: int, c: int) -> int:
+    """Returns a bound on the absolute value of an int64 result, given bounds on the arguments."""
+    if operation in ("add", "subtract", "days_after"):
+        return a + b
+    if operation in ("floor", "absolute", "to_int", "take", "keep"):
+        return a
+    if operation in (*TIME_PARTS, "days_between", "length"):
+        return 1 << (20 if operation in TIME_PARTS else 48)
+    return {"multiply": a * b, "remainder": b, "round": 2 * a, "choose": max(b, c)}.get(operation, INT_MAX + 1)
 
 
 def _product(factors: list[int | Lit], kind: str) -> Lit | None:
@@ -98,7 +103,7 @@ class _Step(NamedTuple):
     expression: Expression  # that an error names
 
 
-class _Compiler:
+class CompiledSteps:
     """Gives each value a register, which is a column of the batch.
 
     Attributes:
@@ -109,7 +114,7 @@ class _Compiler:
         results: the registers of the columns that come out.
     """
 
-    def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool) -> None:
+    def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
         self.types = [column.type for column in columns]
         self.constants: list[tuple[int, bool | int | float | str | None]] = []
         self.sets: list[tuple[int, list[Any]]] = []
@@ -134,6 +139,28 @@ class _Compiler:
         self.results = [*self._places.values(), *numbers]
         self._take_kept()
         self._reuse_registers(len(columns))
+
+    @property
+    def watched(self) -> list[int]:
+        """The numbers of the steps that report values which they make null."""
+        return [at for at, one in enumerate(self.steps) if may_fail_on(one.operation.split()[0], self.types[one.a])]
+
+    def may_fail(self, known: Mapping[int, int] | None = None) -> bool:
+        """Whether a step raises for some values, given the largest absolute values of some columns, by index."""
+        constants = {register: value for register, value in self.constants if type(value) is int}
+        bounds = {**(known or {}), **{register: abs(value) for register, value in constants.items()}}
+        for step in self.steps:
+            operation, kind = step.operation.split()[0], self.types[step.a]
+            if operation in PARSES or (operation == "to_int" and kind in ("float", "string")):
+                return True
+            bound = _bound_of(operation, *[bounds.get(one, INT_MAX + 1) for one in (step.a, step.b, step.c)])
+            is_checked = operation in _CHECKED and kind != "float"
+            if operation == "floor" and constants.get(step.b, -1) != -1:  # only -2**63 // -1 overflows
+                is_checked = False
+            if is_checked and bound > (DAYS_MAX if operation == "days_after" else INT_MAX):
+                return True
+            bounds[step.out] = min(bound, INT_MAX + 1)
+        return False
 
     def _add(self, operation: str, out: int, registers: tuple[int, ...], expression: Expression) -> None:
         a, b, c = (*registers, registers[0], registers[0])[:3]

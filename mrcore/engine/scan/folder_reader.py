@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
@@ -15,9 +15,10 @@ from mrcore.formats.row_form import Column, JsonLines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Collection, Iterator, Sequence
 
     from mrcore.engine.scan.parquet_rows import ParquetReader
+    from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.row_reader import RowReader
     from mrcore.engine.spec import RowRange, RowSource, Span
     from mrcore.kernels.columns import Columns
@@ -90,6 +91,11 @@ class FolderReader:
         return self._reader.pruned
 
     @property
+    def filtered(self) -> int:
+        """See :class:`mrcore.engine.scan.parquet_rows.ParquetReader`."""
+        return cast("ParquetReader", self._reader).filtered
+
+    @property
     def batch(self) -> None:
         """See :class:`mrcore.engine.scan.parquet_rows.ParquetReader`: no batch of pyarrow's has all of the columns."""
 
@@ -102,6 +108,10 @@ class FolderReader:
     def ranges(self) -> Sequence[RowRange]:
         """See :class:`mrcore.engine.scan.row_reader.RowReader`."""
         return self._reader.ranges
+
+    def push_down(self, pushdown: Pushdown, unused: Collection[str]) -> None:
+        """See :meth:`mrcore.engine.scan.parquet_rows.ParquetReader.push_down`; the rows are tested again afterwards."""
+        cast("ParquetReader", self._reader).push_down(pushdown, ())
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """See :meth:`mrcore.engine.scan.row_reader.RowReader.rows_at`."""

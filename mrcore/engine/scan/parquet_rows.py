@@ -24,15 +24,16 @@ from mrcore.formats.row_form import Columnar, Parquet, file_format
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.hash import drawn
 from mrcore.kernels.parquet_pages import BadValueError, ColumnCursor, PagePool
-from mrcore.kernels.parquet_scan import Scan
+from mrcore.kernels.parquet_scan import FilteredColumns, Scan
 from mrcore.storage.byte_ranges import FileRanges
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
+    from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.table_rows import TableReader
     from mrcore.engine.spec import RowRange, RowSource, Span
     from mrcore.errors import InputError
@@ -57,6 +58,7 @@ class ParquetReader:
 
     Attributes:
         pruned: number of row groups that were left out, because a condition on the rows is true for none of them.
+        filtered: number of rows that were read, but not yielded; see :meth:`push_down`.
     """
 
     def __init__(
@@ -69,18 +71,35 @@ class ParquetReader:
         self._leaves: list[Leaf | None] = []  # for which the cursors are
         self._cursors: list[ColumnCursor | None] = []
         self._is_native = False  # whether the last batch was read natively
-        self.skipped = self.rows = self.pruned = 0
+        self.skipped = self.rows = self.pruned = self.filtered = 0
+        self._pushdown: Pushdown | None = None
+        self._unused: Collection[str] = ()
+        self._scan: Scan  # of the last batch
         self.ranges: Sequence[RowRange] = ()  # a row group begins with a row
 
     @functools.cached_property
-    def _scan(self) -> Scan:
+    def _plain_scan(self) -> Scan:
         return Scan(Columns([column.type for column in self._wanted]))
+
+    @functools.cached_property
+    def _filtering_scan(self) -> Scan:
+        unused = [index for index, column in enumerate(self._wanted) if column.name in self._unused]
+        return Scan(FilteredColumns([column.type for column in self._wanted]), unused)
 
     @functools.cached_property
     def _table(self) -> TableReader:
         from mrcore.engine.scan.table_rows import TableReader
 
         return TableReader(self._source)
+
+    def push_down(self, pushdown: Pushdown, unused: Collection[str]) -> None:
+        """Has the native scan apply conditions. Its batches are then ``FilteredColumns``; those of pyarrow are not.
+
+        Args:
+            unused: names of the columns that these batches may lack. They have zeros or empty strings.
+        """
+        self._pushdown, self._unused = pushdown, unused
+        pushdown.begin(self._wanted)
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """Returns the rows of the last batch, and the number of each in the file."""
@@ -166,7 +185,7 @@ class ParquetReader:
             for cursor, chunk in zip(self._cursors, chunks, strict=True):
                 if cursor is not None and chunk is not None and (codec := codec_of(chunk.codec)) is not None:
                     cursor.open(source.read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
-            yield from self._read_native(piece, footer.path, _batch_rows(piece.group, chunks))
+            yield from self._read_native(piece, footer, _batch_rows(piece.group, chunks))
 
     def _begin_file(self, footer: Footer, leaves: list[Leaf | None]) -> None:
         """Makes a cursor for each leaf, unless the last file had the same ones."""
@@ -180,20 +199,28 @@ class ParquetReader:
             if name not in footer.schema.columns:
                 report_missing(name, footer.path)
 
-    def _read_native(self, piece: Piece, path: bytes, batch_rows: int) -> Iterator[Columns]:
-        scan, columns, sample, draw = self._scan, self._scan.columns, self._source.sample, None
+    def _read_native(self, piece: Piece, footer: Footer, batch_rows: int) -> Iterator[Columns]:
+        path, sample, draw, conditions = footer.path, self._source.sample, None, None
+        pushdown, cursors = self._pushdown, zip(self._wanted, self._cursors, strict=True)
+        if pushdown and not any(cursor is None and column.name in pushdown.names for column, cursor in cursors):
+            conditions = pushdown.filter_for(functools.partial(footer.ranges, piece.group))
+            if conditions is None:
+                self.pruned += not piece.start
+                return
         if sample is not None:
             salt, fraction = sample.salt(path), sample.fraction
 
             def draw(numbers: range) -> Sequence[int]:
                 return drawn(numbers, salt, fraction)
 
-        self._is_native = True
+        self._scan = scan = self._plain_scan if conditions is None else self._filtering_scan
+        self._is_native, columns = True, scan.columns
         try:
-            scan.begin(self._cursors, piece.group.first_row, piece.start, piece.stop, draw, batch_rows)
+            scan.begin(self._cursors, piece.group.first_row, piece.start, piece.stop, draw, batch_rows, conditions)
             while rows := scan.read():
                 self.rows += rows
                 yield columns
+            self.rows, self.filtered = self.rows + scan.rejected, self.filtered + scan.rejected
         except BadValueError as error:
             index, row = error.args
             error_for_user = self._bad_value(path, piece.group.first_row + row, index)

@@ -1,0 +1,243 @@
+"""Finds the conditions that a native scan applies before it fetches other columns (:mod:`mrcore.kernels.scan_filter`).
+
+Leading conditions are *exact*: the scan takes them over from the steps. That ends at the first step that may overflow,
+because such a step must see every row that reaches it in the program. Later conditions, and the keys of broadcast
+joins, are *optional*: their steps remain, and the scan applies them only in row groups whose statistics rule out an
+overflow before them. Nothing moves before a step that reports values, or that keeps state from row to row.
+"""
+
+from __future__ import annotations
+
+import functools
+from typing import Any, NamedTuple
+
+from mrcore.engine.expr.expression_types import typed
+from mrcore.engine.expr.expressions import LET, Call, Col, Expression, Lit, columns_in, compact, fold
+from mrcore.engine.expr.pruning import is_always_true, renamed
+from mrcore.engine.row_spec import Lookup, Select, Where, prune, take_step
+from mrcore.engine.rows.row_steps import CompiledSteps, RowProgram
+from mrcore.formats.row_form import PLAIN_TYPES, Column
+from mrcore.kernels.scan_filter import Condition, Filter
+from mrcore.kernels.value import counted
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+
+    from mrcore.engine.row_spec import RowStep
+    from mrcore.formats.column_ranges import Range
+    from mrcore.kernels.lookup import KeyFilter, LookupTable
+
+STEPS_MAX = 32  # that are searched for conditions
+PROOF_GAP_MAX = 16  # row groups between two attempts to prove conditions from statistics, when these keep failing
+Ends = tuple[int, int] | None  # the least and the largest value, if they are known
+
+
+class _Test(NamedTuple):
+    """A condition of the scan.
+
+    Attributes:
+        test: an expression of the columns that are read, or the keys of a join.
+        names: of the columns that it tests.
+        guards: so many expressions that may overflow come before it; -1: it is exact.
+        folded: the expression with typed and computed constants, for comparison with statistics.
+    """
+
+    test: Expression | KeyFilter
+    names: tuple[str, ...]
+    guards: int
+    folded: Expression | None = None
+
+
+class Pushdown:
+    """The conditions of some steps that a scan can apply. The tasks of a process share it, one after the other.
+
+    Args:
+        columns: of the rows that are read.
+        tables: of the lookups among the steps.
+
+    Attributes:
+        steps: what is left to do with the rows that the scan has filtered.
+    """
+
+    def __init__(
+        self, columns: Sequence[Column], steps: Sequence[RowStep], tables: Sequence[LookupTable] = ()
+    ) -> None:  # fmt: skip
+        self._columns = {one.name: one for one in columns if one.type in PLAIN_TYPES and not one.in_path}
+        self._tests, self._guards = list[_Test](), list[tuple[tuple[str, ...], CompiledSteps]]()
+        self.steps = tuple(self._analyze(columns, steps, tables))
+        self._conditions: list[Condition] = []
+        self._indices: dict[str, int] = {}
+        self._proof_gap = self._proof_wait = 0
+
+    def __bool__(self) -> bool:
+        return bool(self._tests)
+
+    @property
+    def has_exact_conditions(self) -> bool:
+        """Whether :attr:`steps` lack some conditions."""
+        return any(one.guards < 0 for one in self._tests)
+
+    def unused(self, results: Collection[str]) -> frozenset[str]:
+        """Returns the columns that only exact conditions need, if only some results of the steps are read."""
+        needed = dict.fromkeys(results)
+        for step in reversed(self.steps):  # results that nobody reads are computed all the same
+            made = step.columns if isinstance(step, Select) else ()
+            needed = prune((step,), [*needed, *[name for name, one in made if isinstance(one, Call)]])[1]
+        return frozenset([name for one in self._tests for name in one.names if name not in needed])
+
+    def begin(self, columns: Sequence[Column]) -> None:
+        """Begins a task whose scan has these columns."""
+        indices = {column.name: index for index, column in enumerate(columns)}
+        if indices != self._indices:
+            self._indices, self._conditions = indices, []
+        self._proof_gap = self._proof_wait = 0
+
+    @property
+    def names(self) -> set[str]:
+        """The columns that the conditions read."""
+        return {name for one in self._tests for name in one.names}
+
+    def filter_for(self, ranges_of: Callable[[Sequence[Column]], dict[str, Range]]) -> Filter | None:
+        """Returns the filter for a row group, given its statistics; None if no row can match the keys of a join."""
+        self._conditions = self._conditions or [self._condition_of(one) for one in self._tests]
+        proves, chosen, proven = not self._proof_wait, [], 0
+        names = {name for one in self._tests if proves or one.guards >= 0 for name in one.names}
+        guards = self._guards[: max(0, self._tests[-1].guards)]
+        names.update([name for read, _ in guards for name in read])
+        ranges = ranges_of([self._columns[name] for name in names]) if names else {}
+        ends = {name: _ends(known, self._columns[name].type) for name, known in ranges.items()}
+        safe = next((at for at, guard in enumerate(guards) if _may_overflow(*guard, ends)), len(guards))
+        for (test, (name, *_), before, folded), condition in zip(self._tests, self._conditions, strict=True):
+            if before > safe:
+                break
+            if not isinstance(test, Col | Lit | Call):
+                if _are_disjoint(test, ends.get(name)):
+                    return None
+            elif proves and folded is not None and is_always_true(folded, ranges):
+                proven += 1
+                continue
+            chosen.append(condition)
+        if proves:  # an attempt takes as long as to test 100,000 rows
+            self._proof_gap = 0 if proven else min(2 * self._proof_gap + 1, PROOF_GAP_MAX)
+        self._proof_wait = self._proof_gap if proves else self._proof_wait - 1
+        return Filter(chosen)
+
+    def _condition_of(self, found: _Test) -> Condition:
+        test, columns = found.test, tuple([self._columns[name] for name in found.names])
+        made = RowProgram(columns, (Select((("", test),)),)).computer if isinstance(test, Col | Lit | Call) else test
+        indices, types = [self._indices[name] for name in found.names], [column.type for column in columns]
+        return Condition(indices, types, made, is_optional=found.guards >= 0)
+
+    def _analyze(
+        self, columns: Sequence[Column], steps: Sequence[RowStep], tables: Sequence[LookupTable]
+    ) -> Iterator[RowStep]:
+        """Collects the tests, and yields the steps without the exact conditions."""
+        count = max([at + 1 for at, step in enumerate(steps[:STEPS_MAX]) if isinstance(step, Where | Lookup)] or [0])
+        known: dict[str, Expression] = {name: Col(name) for name in self._columns}  # in terms of what is read
+        types, is_leading = {column.name: column for column in columns}, True
+        for at, step in enumerate(steps[:count]):
+            if not isinstance(step, Where | Select | Lookup) or not self._note_risks(step, known, types):
+                count = at
+                break
+            if isinstance(step, Where):
+                yield from self._add_conditions(step, known, is_exact=is_leading and not self._guards)
+                continue
+            yield step
+            if isinstance(step, Lookup):
+                is_leading = False
+                self._add_keys(step, known, tables)
+                made: dict[str, Expression | None] = {new: None for new, _ in step.taken}
+            else:
+                made = {name: _inlined(one, known) for name, one in step.columns}
+            kept = known if isinstance(step, Lookup) or step.keeps else {}
+            known = {name: one for name, one in {**kept, **made}.items() if one is not None}
+            take_step(types, step)
+        yield from steps[count:]
+
+    def _note_risks(self, step: RowStep, known: Mapping[str, Expression], columns: Mapping[str, Column]) -> bool:
+        """Adds a guard for each expression that may overflow. Returns whether conditions can move before the step."""
+        for expression in _expressions_of(step):
+            if not isinstance(expression, Call):
+                continue
+            compiled = _compiled(expression, columns)
+            if compiled.watched:
+                return False
+            if compiled.may_fail():
+                if (inlined := _inlined(expression, known)) is None:
+                    return False
+                self._guards.append((tuple(columns_in(inlined)), _compiled(inlined, self._columns)))
+        return True
+
+    def _add_conditions(self, step: Where, known: Mapping[str, Expression], *, is_exact: bool) -> Iterator[Where]:
+        """Adds a test for each set of columns that the terms of a conjunction read. Yields what is left of the step."""
+        terms, left = dict[frozenset[str], list[Expression]](), list[Expression]()
+        types = {name: column.type for name, column in self._columns.items()}
+        for term in _terms_of(step.condition):
+            inlined = _inlined(term, known)
+            if inlined is None or not columns_in(typed(inlined, types)):
+                left.append(term)
+            else:
+                terms.setdefault(frozenset(columns_in(inlined)), []).append(inlined)
+        for test in map(_conjunction, terms.values()):
+            names = tuple(columns_in(test))
+            folded = renamed(typed(test, types), dict(zip(names, names, strict=True)))
+            self._tests.append(_Test(test, names, -1 if is_exact else len(self._guards), folded))
+        if not is_exact:
+            yield step
+        elif left:
+            yield Where(_conjunction(left))
+
+    def _add_keys(self, step: Lookup, known: Mapping[str, Expression], tables: Sequence[LookupTable]) -> None:
+        key = known.get(step.on[0][0]) if len(step.on) == 1 and step.how not in ("left", "anti") else None
+        table = tables[step.side]
+        if isinstance(key, Col) and table.key_types == (self._columns[key.name].type,) and (keys := table.key_filter):
+            self._tests.append(_Test(keys, (key.name,), len(self._guards)))
+
+
+def _expressions_of(step: RowStep) -> list[Expression]:
+    if isinstance(step, Select):
+        return [one for _, one in step.columns]
+    return [step.condition] if isinstance(step, Where) else []
+
+
+def _compiled(expression: Expression, columns: Mapping[str, Column]) -> CompiledSteps:
+    return CompiledSteps(tuple([columns[name] for name in columns_in(expression)]), (Select((("", expression),)),))
+
+
+def _terms_of(condition: Expression) -> list[Expression]:
+    if isinstance(condition, Call) and condition.operation == "and":
+        return [term for one in condition.arguments for term in _terms_of(one)]
+    return [condition]
+
+
+def _conjunction(terms: Sequence[Expression]) -> Expression:
+    return compact(functools.reduce(lambda a, b: Call("and", (a, b)), terms))
+
+
+def _inlined(expression: Expression, known: Mapping[str, Expression]) -> Expression | None:
+    """Returns an expression in terms of the columns that are read; None if it needs others, or is too large."""
+    parts = [known.get(name) for name in columns_in(expression)]  # a column of nulls has a type, the literal none
+    if any(one in (None, Lit(None)) or (isinstance(one, Call) and one.operation == LET) for one in parts):
+        return None
+
+    def of_leaf(leaf: Col | Lit) -> Expression:
+        return known[leaf.name] if isinstance(leaf, Col) else leaf
+
+    return compact(fold(expression, of_leaf, lambda call, arguments: Call(call.operation, tuple(arguments))))
+
+
+def _ends(known: Range, kind: str) -> Ends:
+    """Returns the range of a column as the int64 values that a batch has."""
+    found: list[Any] = [("int", one) if type(one) is int else counted(one) for one in (known.least, known.most)]
+    return (found[0][1], found[1][1]) if all(one is not None and one[0] == kind for one in found) else None
+
+
+def _may_overflow(names: Sequence[str], steps: CompiledSteps, ends: Mapping[str, Ends]) -> bool:
+    return steps.may_fail({at: max(map(abs, found)) for at, name in enumerate(names) if (found := ends.get(name))})
+
+
+def _are_disjoint(keys: KeyFilter, ends: Ends) -> bool:
+    if ends is None or keys.least is None or keys.most is None:
+        return False
+    return max(ends[0], keys.least) > min(ends[1], keys.most)
