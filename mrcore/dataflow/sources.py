@@ -189,7 +189,8 @@ def read_parquet(
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Parquet files: dicts keyed by column name.
 
-    Only the columns that a native job needs are read. Needs pyarrow: ``pip install '.[arrow]'`` in the checkout.
+    Only the columns that a native job needs are read. Nested columns, rare types and codecs, and ``follow`` need
+    pyarrow: ``pip install '.[arrow]'`` in the checkout.
 
     Args:
         paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns.
@@ -199,7 +200,7 @@ def read_parquet(
         all_files, hive_partitioning: as for :func:`read_csv`.
 
     Raises:
-        UsageError: pyarrow is missing.
+        UsageError: the files need pyarrow, which is missing.
         InputError: a file cannot be read, is damaged, or has other columns.
     """
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
