@@ -328,6 +328,13 @@ static mr_status read_sized(mr_parquet_page *page, size_t count)
     return MR_OK;
 }
 
+static inline void move32(uint8_t *to, const uint8_t *from)
+{
+    uint8_t bytes[32];
+    memcpy(bytes, from, sizeof bytes);
+    memcpy(to, bytes, sizeof bytes);
+}
+
 /* Reads strings that begin with a prefix of the string before them. measure_strings() has checked the lengths. */
 static mr_status read_prefixed(mr_parquet_page *page, size_t count, int is_wanted)
 {
@@ -335,18 +342,28 @@ static mr_status read_prefixed(mr_parquet_page *page, size_t count, int is_wante
     if (read_sized(page, count) != MR_OK || mr_delta_read(&page->prefixes, count, prefixes) != MR_OK)
         return fail(page, BAD_DELTAS);
     uint8_t *last = page->room, *out = page->room + page->room_used;
-    for (size_t i = 0; i < count; i++) {
-        mr_string *string = &page->decoded.strings[i];
-        size_t prefix = (uint32_t)prefixes[i], size = prefix + string->size;
-        mr_bytes_copy(last + prefix, string->at, string->size);
-        if (!is_wanted)
-            continue;
-        if (size > (size_t)(page->room + page->room_size - out))
+    const uint8_t *room_end = page->room + page->room_size, *end = page->end, *previous = last;
+    mr_string *strings = page->decoded.strings;
+    for (size_t i = 0; !is_wanted && i < count; i++)
+        mr_bytes_copy(last + (uint32_t)prefixes[i], strings[i].at, strings[i].size);
+    for (size_t i = 0; is_wanted && i < count; i++) {
+        const mr_string suffix = strings[i];
+        size_t prefix = (uint32_t)prefixes[i], size = prefix + suffix.size;
+        if ((prefix | suffix.size) < 32 && room_end - out >= 64 && end - suffix.at >= 32) {
+            move32(out, previous); /* sizes that are fixed need no branch */
+            move32(out + prefix, suffix.at);
+        } else if (size <= (size_t)(room_end - out)) {
+            mr_bytes_copy(out, previous, prefix);
+            mr_bytes_copy(out + prefix, suffix.at, suffix.size);
+        } else {
             return fail(page, "a window beyond the capacity of its page");
-        mr_bytes_copy(out, last, size);
-        *string = (mr_string){out, size};
+        }
+        strings[i] = (mr_string){out, size};
+        previous = out;
         out += size;
     }
+    if (is_wanted && count)
+        mr_bytes_copy(last, previous, strings[count - 1].size);
     page->room_used = (size_t)(out - page->room);
     return MR_OK;
 }
@@ -483,7 +500,8 @@ mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection
         return MR_OK;
     }
     into->dictionary = NULL;
-    const int is_text = mr_type_is_text(page->leaf.type), is_listed = selection || page->encoding == MR_PARQUET_RLE_DICTIONARY;
+    const int is_text = mr_type_is_text(page->leaf.type);
+    const int is_listed = selection || page->encoding == MR_PARQUET_RLE_DICTIONARY;
     uint64_t *numbers = is_text ? NULL : into->numbers + at;
     mr_string *strings = is_text ? into->strings + at : NULL;
     if (is_listed)

@@ -4,14 +4,14 @@
 
 #include "mr_bytes.h"
 #include "mr_time.h"
-#include "mr_utf8.h"
 
 #define JULIAN_EPOCH 2440588 /* the Julian day of 1970-01-01, from which INT96 counts */
 
 int mr_parquet_leaf_is_valid(const mr_parquet_leaf *leaf)
 {
-    int is_decimal = mr_type_is_decimal(leaf->type), is_bytes = leaf->type == MR_TYPE_STRING || leaf->type == MR_TYPE_BINARY;
-    int is_integer = is_decimal || leaf->type == MR_TYPE_INT || leaf->type == MR_TYPE_DATE || leaf->type == MR_TYPE_TIMESTAMP;
+    const mr_type type = leaf->type;
+    int is_decimal = mr_type_is_decimal(type), is_bytes = type == MR_TYPE_STRING || type == MR_TYPE_BINARY;
+    int is_integer = is_decimal || type == MR_TYPE_INT || type == MR_TYPE_DATE || type == MR_TYPE_TIMESTAMP;
     if (leaf->multiplier < 1 || (leaf->multiplier > 1 && !is_integer) || leaf->max_definition > UINT8_MAX)
         return 0;
     if (leaf->is_nanoseconds && leaf->type != MR_TYPE_TIMESTAMP)
@@ -194,14 +194,49 @@ static int is_ascii(const uint8_t *at, size_t size)
     return bits < 0x80;
 }
 
-/* Returns how many strings at the start are UTF-8. They ascend in one buffer if `is_dense`, with few bytes between them:
- * these are mostly the lengths of short strings, and so ASCII too. */
+/* UTF-8 (Unicode 16.0, table 3-7) as a shift-based automaton: a state is the position of 6 bits in a byte's row, which
+ * have the next state. That takes one shift for a byte, where mr_utf8_valid() mispredicts a branch for most characters. */
+enum { INVALID = 0, WHOLE = 6, NEEDS_1 = 12, NEEDS_2 = 18, NEEDS_3 = 24, E0 = 30, ED = 36, F0 = 42, F4 = 48 };
+
+#define MOVE(from, to) ((uint64_t)(to) << (from))
+#define AFTER_LEAD(b)                                                                                 \
+    ((b) < 0x80 ? WHOLE : (b) < 0xC2 ? INVALID : (b) < 0xE0 ? NEEDS_1 : (b) == 0xE0 ? E0 : (b) == 0xED ? ED \
+     : (b) < 0xF0 ? NEEDS_2 : (b) == 0xF0 ? F0 : (b) < 0xF4 ? NEEDS_3 : (b) == 0xF4 ? F4 : INVALID)
+#define CONTINUATION(b)                                                        \
+    (MOVE(NEEDS_1, WHOLE) | MOVE(NEEDS_2, NEEDS_1) | MOVE(NEEDS_3, NEEDS_2) | \
+     MOVE((b) < 0xA0 ? ED : E0, NEEDS_1) | MOVE((b) < 0x90 ? F4 : F0, NEEDS_2))
+#define ROW(b) ((b) / 64 == 2 ? CONTINUATION(b) : MOVE(WHOLE, AFTER_LEAD(b)))
+#define ROWS_4(b) ROW(b), ROW(b + 1), ROW(b + 2), ROW(b + 3)
+#define ROWS_16(b) ROWS_4(b), ROWS_4(b + 4), ROWS_4(b + 8), ROWS_4(b + 12)
+#define ROWS_64(b) ROWS_16(b), ROWS_16(b + 16), ROWS_16(b + 32), ROWS_16(b + 48)
+static const uint64_t utf8_rows[256] = {ROWS_64(0), ROWS_64(64), ROWS_64(128), ROWS_64(192)};
+
+static inline int is_utf8(const uint8_t *at, size_t size)
+{
+    const uint64_t high_bits = 0x8080808080808080ull;
+    uint64_t state = WHOLE, first = 0, last = 0;
+    for (; size > MR_BYTES_SHORT; at += MR_BYTES_SHORT, size -= MR_BYTES_SHORT) {
+        if ((state & 63) == WHOLE && !((mr_bytes_load(at, 8) | mr_bytes_load(at + 8, 8)) & high_bits))
+            continue;
+        for (size_t i = 0; i < MR_BYTES_SHORT; i++)
+            state = utf8_rows[at[i]] >> (state & 63);
+    }
+    if (size)
+        mr_bytes_ends(at, size, &first, &last);
+    for (size_t i = 0; (first | last) & high_bits && i < size; i++) /* ASCII cannot complete a character */
+        state = utf8_rows[at[i]] >> (state & 63);
+    return (state & 63) == WHOLE;
+}
+
+/* Returns how many strings at the start are UTF-8. If `is_dense`, they ascend in one buffer with few bytes between
+ * them: mostly the lengths of short strings, which are ASCII too. */
 static size_t count_text(const mr_string *strings, size_t count, int is_dense)
 {
-    if (is_dense && count && is_ascii(strings[0].at, (size_t)(strings[count - 1].at - strings[0].at) + strings[count - 1].size))
+    const uint8_t *end = is_dense && count ? strings[count - 1].at + strings[count - 1].size : NULL;
+    if (end && is_ascii(strings[0].at, (size_t)(end - strings[0].at)))
         return count;
     for (size_t i = 0; i < count; i++)
-        if (mr_utf8_valid(strings[i].at, strings[i].size) < strings[i].size)
+        if (!is_utf8(strings[i].at, strings[i].size))
             return i;
     return count;
 }

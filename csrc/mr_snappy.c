@@ -92,7 +92,8 @@ static inline void decode_short_elements(snappy *s, size_t most)
         out_limit = out + most;
     for (size_t tag = *in; in < in_limit && out < out_limit;) {
         const tag_meaning *meaning = &meanings[tag];
-        size_t kind = tag & 3, length = meaning->length, offset = (mr_bytes_load(in + 1, 2) & meaning->mask) + meaning->offset;
+        size_t kind = tag & 3, length = meaning->length;
+        size_t offset = (mr_bytes_load(in + 1, 2) & meaning->mask) + meaning->offset;
         if (length > 64 || offset < meaning->offset_min || offset > (size_t)(out - start))
             break;
         const uint8_t *earlier = out - offset, *after_copy = in + kind + 1;

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import datetime
+import itertools
 import mmap
 import random
 import struct
@@ -126,6 +128,20 @@ def test_a_value_that_no_column_holds_matters_only_if_its_row_is_read():
                 with pytest.raises(BadValueError) as caught:
                     cursor.read(columns, 0, 0, selection)
                 assert caught.value.args == (7, 4)
+
+
+def test_strings_are_utf8_exactly_if_python_decodes_them():
+    edges = b"\x00\x7f\x80\x8f\x90\x9f\xa0\xbf\xc0\xc1\xc2\xdf\xe0\xe1\xec\xed\xee\xef\xf0\xf1\xf3\xf4\xf5\xff"
+    tails = (b"", b"\x80", b"\xbf\x80", b"\x80a", b"a\x80", b"\x80\x80\x80", b"a" * 16 + b"\x80", b"\x80" + b"a" * 40)
+    dice, columns = random.Random(4), Columns(["string"])
+    for lead, tail in itertools.product(edges, tails):
+        values = [b"a" * dice.choice([0, 13, 14, 15, 31]) + bytes([lead, second]) + tail for second in edges]
+        cursor = opened(Chunk(data_page(byte_arrays(*values), len(values)), len(values), STRING), exact_pool())
+        cursor.advance(cursor.available(0))
+        for row, value in enumerate(values):
+            is_valid = value.decode(errors="ignore").encode() == value
+            with contextlib.nullcontext() if is_valid else pytest.raises(BadValueError):
+                cursor.read(columns, 0, 0, [row])
 
 
 def test_pages_without_a_selected_row_are_not_read():
