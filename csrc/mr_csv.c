@@ -21,10 +21,11 @@ void mr_csv_begin(mr_csv *csv, size_t at)
     csv->edge = 1;
     csv->fault = MR_CSV_SOUND;
     const mr_csv_dialect *dialect = &csv->dialect;
-    memset(csv->is_suspect, dialect->leading > 0, sizeof csv->is_suspect);
-    csv->is_suspect[csv->delimiter] = csv->is_suspect[csv->quote] = csv->is_suspect[dialect->comment] = 1;
+    memset(csv->is_suspect, dialect->leading ? 2 : 0, sizeof csv->is_suspect);
+    csv->is_suspect[csv->quote] |= 1;
     if (dialect->header.size)
-        csv->is_suspect[*dialect->header.at] = csv->is_suspect[(uint8_t)*BOM] = 1;
+        csv->is_suspect[*dialect->header.at] |= 1, csv->is_suspect[(uint8_t)*BOM] |= 1;
+    csv->is_suspect[csv->delimiter] = csv->is_suspect[dialect->comment] = 2;
 }
 
 /* ---- separators ------------------------------------------------------------------------ */
@@ -60,21 +61,32 @@ static uint64_t check_quotes(mr_csv *csv, uint64_t separators, uint64_t quotes, 
     return separators & (first - 1);
 }
 
-static void add_lane(mr_csv *csv, const uint64_t *masks, const uint8_t *text, size_t at, size_t len)
+static int has_quote(const mr_csv *csv, size_t lanes)
 {
-    uint64_t separators = masks[0] | masks[1], quotes = csv->quotes ? masks[2] : 0;
-    if (quotes | csv->inside | csv->closed)
-        separators = check_quotes(csv, separators, quotes, text, at, len);
-    csv->edge = separators >> 63;
-    uint32_t found = csv->found, line_count = csv->line_count;
-    for (; separators; separators &= separators - 1) {
-        unsigned bit = (unsigned)__builtin_ctzll(separators);
-        csv->ends[found] = (uint32_t)at + bit;
-        csv->lines[line_count] = found++;
-        line_count += masks[1] >> bit & 1;
+    uint64_t quotes = 0;
+    for (size_t i = 0; i < lanes; i++)
+        quotes |= csv->masks[i * MR_MASK_BYTES + 2];
+    return csv->quotes && quotes;
+}
+
+/* Finds the separators of the lanes whose masks are set, up to the first fault. */
+static void add_lanes(mr_csv *csv, size_t lanes, const uint8_t *text, size_t len)
+{
+    uint64_t *masks = csv->masks;
+    size_t done = csv->inside || csv->closed || has_quote(csv, lanes) ? 0 : lanes;
+    if (done)
+        csv->edge = (masks[(done - 1) * MR_MASK_BYTES] | masks[(done - 1) * MR_MASK_BYTES + 1]) >> 63;
+    for (; done < lanes && !csv->fault; done++, masks += MR_MASK_BYTES) {
+        uint64_t separators = masks[0] | masks[1];
+        if (masks[2] | csv->inside | csv->closed)
+            separators = check_quotes(csv, separators, masks[2], text, csv->scanned + done * MR_MASK_LANE, len);
+        csv->edge = separators >> 63;
+        masks[0] &= separators, masks[1] &= separators;
     }
-    csv->found = found;
-    csv->line_count = line_count;
+    uint32_t counts[2] = {csv->found, csv->line_count};
+    csv->find_ends(csv->masks, done, (uint32_t)csv->scanned, csv->ends, csv->lines, counts);
+    csv->found = counts[0], csv->line_count = counts[1];
+    csv->scanned += done * MR_MASK_LANE;
 }
 
 /* Adds the end of a last row that has no LF. */
@@ -213,14 +225,6 @@ static int scan_rows(mr_csv *csv, const whole_text *text)
     return csv->line_count || csv->fault;
 }
 
-static int has_quote(const mr_csv *csv, size_t lanes)
-{
-    uint64_t quotes = 0;
-    for (size_t i = 0; i < lanes; i++)
-        quotes |= csv->masks[i * MR_MASK_BYTES + 2];
-    return csv->quotes && quotes;
-}
-
 /* Finds the separators of the next bytes. All complete rows have been read. Returns 0 if that needs more text. */
 static int scan(mr_csv *csv, const uint8_t *text, size_t len, int final)
 {
@@ -234,8 +238,7 @@ static int scan(mr_csv *csv, const uint8_t *text, size_t len, int final)
     csv->mask(text + csv->scanned, lanes, wanted, csv->masks);
     if (has_many || (is_irregular(&csv->dialect) && (rest || has_quote(csv, lanes))))
         return scan_rows(csv, &(whole_text){text, len, final});
-    for (size_t i = 0; i < lanes && !csv->fault; i++, csv->scanned += MR_MASK_LANE)
-        add_lane(csv, csv->masks + i * MR_MASK_BYTES, text, csv->scanned, len);
+    add_lanes(csv, lanes, text, len);
     if (!final || csv->fault || csv->scanned + rest < len)
         return 1;
     if (rest) { /* the page after the text may not exist */
@@ -244,7 +247,7 @@ static int scan(mr_csv *csv, const uint8_t *text, size_t len, int final)
         csv->mask(lane, 1, wanted, csv->masks);
         for (unsigned b = 0; b < MR_MASK_BYTES; b++)
             csv->masks[b] &= ((uint64_t)1 << rest) - 1;
-        add_lane(csv, csv->masks, text, csv->scanned, len);
+        add_lanes(csv, 1, text, len);
         csv->scanned = len;
     }
     if (!csv->fault)
@@ -578,13 +581,57 @@ static mr_string unescaped(const mr_csv *csv, mr_string text, uint8_t **spare)
     return text;
 }
 
+/* Whether a string of 1 to 16 bytes has a byte. */
+static inline int has_byte(const uint8_t *at, size_t size, uint8_t byte)
+{
+    const uint64_t ones = 0x0101010101010101ull;
+    uint64_t first, last;
+    mr_bytes_ends(at, size, &first, &last);
+    first ^= byte * ones, last ^= byte * ones;
+    return ((((first - ones) & ~first) | ((last - ones) & ~last)) & ones << 7) != 0;
+}
+
+/* Reads strings that are ASCII, not null, and either unquoted or short and without inner quotes, from a row on. Returns the
+ * first row that may need more. The row must begin behind the first BEFORE bytes, because a field is checked in pieces of
+ * that size, of which the first may begin before it. */
+static size_t read_plain_strings(const mr_csv *csv, const row_list *rows, uint32_t column, size_t row)
+{
+    const uint32_t *ends = csv->ends + csv->field[column], *first = rows->first;
+    const uint8_t *text = rows->text;
+    const int last = csv->field[column] + 1 == csv->fields, quote = csv->quotes ? csv->quote : -1;
+    mr_string *strings = csv->column[column].strings;
+    for (size_t count = rows->rows; row < count; row++) {
+        const uint32_t *end = ends + first[row];
+        size_t start = end[-1] + 1, stop = *end - (last && *end > start && text[*end - 1] == '\r');
+        uint64_t bytes = 0;
+        for (size_t at = stop; at > start; at -= BEFORE)
+            bytes |= mr_bytes_load(text + at - 8, 8) | mr_bytes_load(text + at - BEFORE, 8);
+        if (stop == start || bytes & 0x8080808080808080ull)
+            break;
+        if (text[start] == quote) {
+            start++, stop--;
+            if (stop - start - 1 >= MR_BYTES_SHORT || has_byte(text + start, stop - start, (uint8_t)quote))
+                break;
+        }
+        strings[row] = (mr_string){text + start, stop - start};
+    }
+    return row;
+}
+
 static inline __attribute__((always_inline)) size_t read_strings(mr_csv *csv, const row_list *rows, uint32_t column,
                                                                  uint8_t **spare, int irregular)
 {
     mr_column *into = &csv->column[column];
     uint32_t field = csv->field[column];
     int last = field + 1 == csv->fields, is_binary = into->type == MR_TYPE_BINARY;
+    size_t plain_from = irregular || csv->null_texts ? SIZE_MAX : 0;
     for (size_t row = 0; row < rows->rows; row++) {
+        if (row >= plain_from && (uint32_t)(csv->ends[rows->first[row] - 1] + 1) >= BEFORE) {
+            size_t stop = read_plain_strings(csv, rows, column, row);
+            plain_from = stop == row ? row + 16 : 0; /* where plain strings are rare, trying costs more than it saves */
+            if ((row = stop) == rows->rows)
+                break;
+        }
         mr_string text = field_at(csv, rows, row, field, last);
         while (irregular && csv->dialect.skip_spaces && text.size && *text.at == ' ')
             text = (mr_string){text.at + 1, text.size - 1};
@@ -672,33 +719,42 @@ static line_kind examine(mr_csv *csv, const uint8_t *text, int is_first)
 /* Whether a line of the right number of fields may be no ordinary row, although its first byte suggests that. */
 static inline int may_be_special(const mr_csv *csv, const uint8_t *line, size_t size)
 {
-    return size - csv->dialect.header.size <= 4 || size <= 3 * (size_t)csv->fields || csv->dialect.leading ||
-           *line == csv->dialect.comment || *line == csv->delimiter;
+    return size - csv->dialect.header.size <= 4 || size <= 3 * (size_t)csv->fields || csv->is_suspect[*line] > 1;
+}
+
+/* Writes the first separators of the next lines that are certainly rows, at most `most`. Returns how many. */
+static size_t plain_rows(const mr_csv *csv, const uint8_t *text, size_t stop, size_t most, uint32_t *restrict first)
+{
+    const uint32_t *ends = csv->ends, *lines = csv->lines + csv->line, fields = csv->fields;
+    uint32_t before = csv->before;
+    size_t rows = 0;
+    for (; rows < most; rows++, before += fields) {
+        uint32_t start = ends[before] + 1;
+        if (lines[rows] != before + fields || start >= stop ||
+            (csv->is_suspect[text[start]] && may_be_special(csv, text + start, ends[before + fields] - start)))
+            break;
+        first[rows] = before + 1;
+    }
+    return rows;
 }
 
 /* Finds the next rows among the complete lines, and returns how many there are. */
 static size_t next_rows(mr_csv *csv, const uint8_t *text, size_t stop, uint32_t *first)
 {
     size_t rows = 0;
-    uint32_t line = csv->line, before = csv->before, count = csv->line_count, fields = csv->fields;
-    const uint32_t *ends = csv->ends, *lines = csv->lines;
     csv->has_empty = 0;
-    for (; line < count && rows < MR_BATCH; before = lines[line++]) {
-        uint32_t start = ends[before] + 1, end = lines[line];
-        if (start >= stop)
+    for (;; csv->before = csv->lines[csv->line++]) {
+        size_t left = csv->line_count - csv->line, most = left < MR_BATCH - rows ? left : MR_BATCH - rows;
+        size_t plain = plain_rows(csv, text, stop, most, first + rows);
+        rows += plain, csv->line += (uint32_t)plain, csv->before += (uint32_t)plain * csv->fields;
+        if (plain == most || (uint32_t)(csv->ends[csv->before] + 1) >= stop)
             break;
-        if (end - before != fields ||
-            (csv->is_suspect[text[start]] && may_be_special(csv, text + start, ends[end] - start))) {
-            csv->line = line, csv->before = before;
-            line_kind kind = examine(csv, text, !rows);
-            if (kind == LEFT_OUT)
-                continue;
-            if (kind == NEXT_BATCH)
-                break;
-        }
-        first[rows++] = before + 1;
+        line_kind kind = examine(csv, text, !rows);
+        if (kind == NEXT_BATCH)
+            break;
+        if (kind == ROW)
+            first[rows++] = csv->before + 1;
     }
-    csv->line = line, csv->before = before;
     return rows;
 }
 

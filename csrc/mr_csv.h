@@ -20,6 +20,7 @@
 #define MR_CSV_H
 
 #include "mr_column.h"
+#include "mr_csv_ends.h"
 #include "mr_csv_numbers.h"
 #include "mr_mask.h"
 #include "mr_status.h"
@@ -81,6 +82,7 @@ typedef struct {
 
 typedef struct {
     mr_mask_fn mask;
+    mr_csv_ends_fn find_ends;
     mr_csv_numbers_fn numbers; /* may be NULL */
     mr_csv_dialect dialect;
     uint8_t delimiter, quote;
@@ -110,7 +112,8 @@ typedef struct {
     uint32_t found, before, line, line_count;
     size_t scanned;
     int has_empty;           /* the rows that were found last may include some of delimiters alone */
-    uint8_t is_suspect[256]; /* by its first byte, whether a line may be something else than a row */
+    uint8_t is_suspect[256]; /* by its first byte, whether a line may be something else than a row: 1 if its size
+                              * suggests that too, 2 in any case */
     uint64_t inside, closed, edge; /* the last byte is inside quotes; is a closing quote; is a separator */
 } mr_csv;
 

@@ -8,6 +8,7 @@
 #define MR_DISPATCH_H
 
 #include "mr_cpu.h"
+#include "mr_csv_ends.h"
 #include "mr_csv_numbers.h"
 #include "mr_mask.h"
 #include "mr_parquet_bits.h"
@@ -17,6 +18,7 @@ typedef struct {
     mr_tokenize_fn tokenize[MR_TOKENIZERS];
     mr_mask_fn mask;
     mr_json_mask_fn mask_json;
+    mr_csv_ends_fn csv_ends;
     mr_csv_numbers_fn csv_numbers; /* may be NULL */
     const struct mr_vector *vector;
     mr_unpack_fn unpack;

@@ -103,6 +103,8 @@ cdef extern from "mr_mask.h" nogil:
     ctypedef void (*mr_json_mask_fn)(const uint8_t *text, size_t lanes, uint64_t *masks) noexcept nogil
 
 cdef extern from "mr_dispatch.h" nogil:
+    ctypedef void (*mr_csv_ends_fn)(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends, uint32_t *lines,
+                                    uint32_t *counts) noexcept
     ctypedef struct mr_csv_numbers
     ctypedef size_t (*mr_csv_numbers_fn)(const mr_csv_numbers *column, size_t row, size_t rows,
                                          uint64_t *numbers) noexcept nogil
@@ -112,6 +114,7 @@ cdef extern from "mr_dispatch.h" nogil:
         mr_tokenize_fn *tokenize
         mr_mask_fn mask
         mr_json_mask_fn mask_json
+        mr_csv_ends_fn csv_ends
         mr_csv_numbers_fn csv_numbers
         const void *vector
     const mr_dispatch *mr_dispatch_at(mr_cpu_level level)
@@ -631,6 +634,7 @@ cdef extern from "mr_csv.h" nogil:
         uint32_t column
     ctypedef struct mr_csv:
         mr_mask_fn mask
+        mr_csv_ends_fn find_ends
         mr_csv_numbers_fn numbers
         mr_csv_dialect dialect
         mr_csv_finding *finding

@@ -85,7 +85,7 @@ cdef class CsvReader(TextReader):
         self.masks = bytearray(_c.MR_CSV_SCAN // _c.MR_MASK_LANE * _c.MR_MASK_BYTES * sizeof(uint64_t))
         self.ends = Pages(_c.mr_csv_ends(fields + trailing) * sizeof(uint32_t))
         self.lines = Pages((_c.MR_CSV_SCAN + 1) * sizeof(uint32_t))
-        self.csv.mask, self.csv.numbers = dispatch().mask, dispatch().csv_numbers
+        self.csv.mask, self.csv.find_ends, self.csv.numbers = dispatch().mask, dispatch().csv_ends, dispatch().csv_numbers
         self.csv.delimiter, self.csv.quote = delimiter[0], quote[0] if quote else 0
         self.csv.quotes = bool(quote)
         self.csv.fields, self.csv.columns, self.csv.field, self.csv.guessed = fields, count, field, is_guessed

@@ -138,6 +138,23 @@ def test_a_byte_that_is_not_utf_8_is_found_at_any_place_of_a_short_text():
         assert (reader.read(len(text), len(text), True), reader.fault, reader.fault_at) == (0, "not utf-8", at)
 
 
+def test_strings_behind_plain_rows_are_checked_and_unquoted():
+    plain = b"plain,1\n" * 3
+    for at, behind in [(before, more) for before in range(35) for more in range(20)]:
+        front, back = b"a" * at, b"b" * behind
+        text = plain + b'"%b""%b",2\n"%b",3\n%b\x80%b,4\n' % (front, back, front, front, back)
+        rows, fault = read(text, ("string", "int"))
+        assert (rows[3:], fault) == ([(f'{"a" * at}"{"b" * behind}', 2), ("a" * at, 3)], "not utf-8")
+
+
+@pytest.mark.parametrize("level", cpu.available())
+def test_separators_of_any_density_are_found_on_every_cpu_level(level):
+    rng = random.Random(11)
+    rows = [tuple("x" * rng.randrange(most) or None for _ in range(2)) for most in (1, 2, 5, 90) for _ in range(400)]
+    with cpu.forced(level):
+        assert read("".join(f"{a or ''},{b or ''}\n" for a, b in rows).encode(), ("string", "string")) == (rows, "")
+
+
 def test_rows_behind_a_faulty_one_can_be_read():
     text = b'1,a\nx,"b\nc"\n3,c\n'
     columns = Columns(("int", "string"))
@@ -182,10 +199,16 @@ def test_a_number_is_read_the_same_wherever_it_stands():
 @pytest.mark.parametrize("kind", ["int", "float"])
 @pytest.mark.parametrize("guessed", [0, GUESSED, GUESSED | GAPS | SHORTEST])
 @pytest.mark.parametrize("end", [b"\n", b"\r\n"])
-def test_short_numbers_in_any_lane_are_read_as_on_the_scalar_path(kind, guessed, end):
+def test_numbers_in_any_lane_are_read_as_on_the_scalar_path(kind, guessed, end):
     rng = random.Random(7)
     odd = [bytes(rng.choices(b"0000123456789..--+ e/:", k=rng.randrange(11))) for _ in range(1500)]
-    fields = [one for text in odd for one in (*[b"%d" % rng.randrange(1, 999)] * rng.randrange(5), text)]
+    for _ in range(1500):  # around the 16 bytes that two words hold
+        digits = bytearray(rng.choices(b"00123456789999", k=rng.randrange(7, 19)))
+        for byte in rng.choices(b"....-e:", k=rng.choice([0, 1, 1, 1, 2])):
+            digits[rng.randrange(len(digits))] = byte
+        odd.append(rng.choice([b"", b"-"]) + digits)
+    plain = [b"%d" % rng.randrange(1, rng.choice([999, 10**12])) for _ in range(20)]
+    fields = [one for text in odd for one in (*rng.choices(plain, k=rng.randrange(5)), text)]
     text = b"".join([b"x," + field + end for field in fields])
 
     def everything():

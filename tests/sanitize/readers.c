@@ -64,7 +64,7 @@ static uint64_t read_csv(const mr_dispatch *dispatch, const uint8_t *text, size_
     batch batch;
     batch_start(&batch);
     mr_csv csv = {.dialect = dialects[kind % 4], .mask = dispatch->mask, .numbers = dispatch->csv_numbers,
-                  .delimiter = ',', .quote = '"', .quotes = 1, .fields = FIELDS,
+                  .find_ends = dispatch->csv_ends, .delimiter = ',', .quote = '"', .quotes = 1, .fields = FIELDS,
                   .columns = FIELDS, .field = field, .guessed = guessed, .column = batch.column,
                   .ends = fresh(MR_CSV_ENDS(FIELDS + 2) * sizeof(uint32_t)), .lines = fresh((MR_CSV_SCAN + 1) * 4),
                   .masks = fresh(MR_CSV_SCAN / MR_MASK_LANE * MR_MASK_BYTES * sizeof(uint64_t)), .spare = fresh(len)};
