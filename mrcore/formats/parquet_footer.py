@@ -42,6 +42,7 @@ _ORDER = ((),)
 _ROW_GROUP = (STRUCTS, INT, INT)
 _PLACE = (INT, INT_SET, None, INT, INT, INT, INT, None, INT, None, INT)
 _CHUNK = (BINARY, None, (*_PLACE, *[None] * 4, (INT,)))
+_SIZE = (None, None, (*[None] * 5, INT))
 _NO_PLACE: list[Any] = [None] * 16
 _STATISTICS = (None, None, (*[None] * 4, INT, *[None] * 6, (BINARY, BINARY, INT, None, BINARY, BINARY)))
 
@@ -88,14 +89,16 @@ class Footer:
     """The metadata of a file. Every method raises an ``InputError`` that names the file if it finds damage.
 
     Attributes:
+        size: its bytes, which it holds in memory.
         writer: what the file says of the program that wrote it.
         is_encrypted: some columns are.
     """
 
     def __init__(self, source: ByteRanges, path: bytes) -> None:
-        self.path, self._size = path, source.size
+        self.path = path
         self._bytes = self._read_from(source)
-        self._end = source.size - 8 - len(self._bytes)
+        self.size = len(self._bytes)
+        self._end = source.size - 8 - self.size
         elements, _, self._groups, pairs, writer, self._orders, encryption = self._struct(0, _FILE)[1:]
         if elements is None or self._groups is None:
             raise self.damaged("the footer lacks the schema or the row groups")
@@ -169,6 +172,11 @@ class Footer:
         size += max(0, min(self._padding, self._end - start - size))
         decoded = max(uncompressed, (place[15] and place[15][0]) or 0)
         return Chunk(start, size, uncompressed, decoded, values, codec, encodings, bool(dictionary), bool(other_file))
+
+    def size_of(self, group: RowGroup, leaves: Sequence[Leaf]) -> int:
+        """Returns the uncompressed bytes of some chunks, as an estimate of work."""
+        chunks = self._chunks[group.number]
+        return sum([max(0, (self._struct(chunks[leaf.number], _SIZE)[2] or _NO_PLACE)[5] or 0) for leaf in leaves])
 
     def _bad_chunk(self, group: RowGroup, leaf: Leaf, what: str) -> InputError:
         return self.damaged(f"column {'.'.join(leaf.path)!r} of row group {group.number} {what}")

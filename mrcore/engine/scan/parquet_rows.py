@@ -47,6 +47,7 @@ if TYPE_CHECKING:
 
 BATCH_BYTES = 2 << 20  # of rows that are so long that fewer of them make a batch: later steps copy batches
 SAMPLE_BATCHES = 2  # at each place of a file that is sampled
+SAMPLE_ROWS = 1 << 16  # most rows that are read for them, if the source keeps only a fraction
 _DAY_US = 86_400_000_000
 
 
@@ -263,7 +264,8 @@ def _sampled(footer: Footer, places: int) -> Iterator[Piece]:
     groups = [group for group in footer.row_groups if group.rows]
     for group in groups[:: -(-len(groups) // places) or 1]:
         step = max(SAMPLE_BATCHES * BATCH, -(-group.rows // max(1, places // len(groups))))
-        yield from [Piece(group, start, min(group.rows, start + step)) for start in range(0, group.rows, step)]
+        rows = min(step, SAMPLE_ROWS)
+        yield from [Piece(group, start, min(group.rows, start + rows)) for start in range(0, group.rows, step)]
 
 
 def _overflow_in(folder: bytes) -> Callable[[int], memoryview]:

@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from mrcore.formats.parquet_footer import Footer, RowGroup
     from mrcore.formats.row_form import Column
 
+PROBES = 12
+"""Most row groups whose statistics every task checks, unless it can skip one of them."""
 SNAP = 16
 """An end moves to the border of a row group if that is within this fraction of a split: both tasks of a divided row
 group decode its dictionaries, and one page of each column."""
@@ -94,22 +96,33 @@ def pieces_of(
         wanted = pruner.wanted(footer, owned)
         return [Piece(group, 0, group.rows) for group in wanted if group.rows], len(owned) - len(wanted)
     shares = _shares_of(footer, tuple(columns), pruner)
-    return list(shares.pieces(span, may_divide=may_divide)), 0 if span.start else shares.pruned
+    pieces = list(shares.pieces(span, may_divide=may_divide))
+    if shares.pruned is not None:
+        return pieces, 0 if span.start else shares.pruned
+    numbers = {group.number for group in pruner.wanted(footer, [piece.group for piece in pieces])}
+    skipped = [piece for piece in pieces if piece.group.number not in numbers and not piece.start]
+    return [piece for piece in pieces if piece.group.number in numbers], len(skipped)
 
 
 class _Shares:
-    """The work of reading some columns of a file, in bytes, and where it is."""
+    """The work of reading some columns of a file, in bytes, and where it is.
+
+    Attributes:
+        pruned: number of row groups that are left out; None: probes found none, so each task checks only its own.
+    """
 
     def __init__(self, footer: Footer, columns: Sequence[Column], pruner: Pruner) -> None:
         names = {name for one in columns for name in (one.name, one.name.partition(".")[0], *one.path[:1])}
         leaves = [leaf for leaf in footer.schema.leaves if leaf.path[0] in names]
-        wanted = pruner.wanted(footer, footer.row_groups)
-        self.pruned = len(footer.row_groups) - len(wanted)
-        self._groups = [group for group in wanted if group.rows]
-        costs = [
-            group.rows + sum([footer.chunk(group, leaf).uncompressed_size for leaf in leaves]) for group in self._groups
-        ]
-        self._starts = [0, *itertools.accumulate(costs)]
+        groups = footer.row_groups
+        probes = groups[:: -(-len(groups) // PROBES) or 1]
+        wanted = pruner.wanted(footer, probes)
+        self.pruned: int | None = None
+        if len(wanted) < len(probes) or len(probes) == len(groups):
+            groups = wanted if len(probes) == len(groups) else pruner.wanted(footer, groups)
+            self.pruned = len(footer.row_groups) - len(groups)
+        self._groups = [group for group in groups if group.rows]
+        self._starts = [0, *itertools.accumulate([one.rows + footer.size_of(one, leaves) for one in self._groups])]
 
     def pieces(self, span: Span, *, may_divide: bool) -> Iterator[Piece]:
         """Yields the rows of a balanced span."""

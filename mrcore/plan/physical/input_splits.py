@@ -161,7 +161,7 @@ def with_scan_memory(found: Splits, most: int) -> Splits:
     """Tells the tasks of a Parquet source whether their splits are balanced, and how many bytes their scan may hold."""
     if found.scan is None:
         return found
-    held = 0 if found.needs_pyarrow else min(found.scan.bytes, most)
+    held = 0 if found.needs_pyarrow else min(found.scan.bytes, most) + found.scan.footer_bytes
     balanced = found.split_bytes if found.is_equal else 0
     tasks = [
         tuple([replace(span, balanced_bytes=balanced, reader_bytes=held) for span in spans]) for spans in found.tasks

@@ -36,11 +36,13 @@ class ParquetScan(NamedTuple):
         by_pyarrow: number of files that pyarrow reads.
         reason: why it reads the first of these.
         bytes: the most that the native scan would hold, if each column chunk were a single page.
+        footer_bytes: of the largest footer, which a task holds besides.
     """
 
     by_pyarrow: int
     reason: str
     bytes: int
+    footer_bytes: int = 0
 
 
 def plan_scan(source: Source, inputs: Sequence[Input]) -> ParquetScan:
@@ -57,15 +59,18 @@ def plan_scan(source: Source, inputs: Sequence[Input]) -> ParquetScan:
             return ParquetScan(len(inputs), AS_BATCHES, 0)
     else:
         columns = read.columns
-    columns, reasons, most = [column for column in columns if not column.in_path], [], 0
+    columns, reasons = [column for column in columns if not column.in_path], []
+    most = footer_bytes = 0
     for one in inputs:
         with contextlib.suppress(InputError), open_input(one.path) as fd, reading(one.path):  # a task reports errors
-            found = _bytes_of(open_footer(fd, one.path), columns)
+            footer = open_footer(fd, one.path)
+            found, footer_bytes = _bytes_of(footer, columns), max(footer_bytes, footer.size)
             if isinstance(found, str):
                 reasons.append(found)
             else:
                 most = max(most, found)
-    return ParquetScan(len(reasons), reasons[0] if reasons else "", most + COLUMN_BYTES * (len(columns) + 1))
+    most += COLUMN_BYTES * (len(columns) + 1)
+    return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes)
 
 
 def _bytes_of(footer: Footer, columns: Sequence[Column]) -> int | str:

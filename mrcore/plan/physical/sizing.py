@@ -366,7 +366,7 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
         if splits.needs_pyarrow:
             most = max(most, ARROW_MEMORY)
         elif splits.scan is not None:
-            most = max(most, min(splits.scan.bytes, SCAN_LEAST))
+            most = max(most, min(splits.scan.bytes, SCAN_LEAST) + splits.scan.footer_bytes)
         elif any(splits.packings):
             from mrcore.engine.scan import unpacking
 

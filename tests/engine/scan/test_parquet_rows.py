@@ -156,6 +156,9 @@ def test_balance_counts_only_the_columns_and_row_groups_that_are_read():
     readers = [scanned(span, [N], where=((mr.col("n") >= 16 * BATCH).made,))[1] for span in spans_of("x", 4)]
     assert [reader.rows for reader in readers] == [BATCH] * 4
     assert sum(reader.pruned for reader in readers) == 16
+    unprobed = (((mr.col("n") < 9 * BATCH) | (mr.col("n") >= 10 * BATCH)).made,)
+    readers = [scanned(span, [N], where=unprobed)[1] for span in spans_of("x", 3)]
+    assert (sum(one.rows for one in readers), sum(one.pruned for one in readers)) == (ROWS - BATCH, 1)
 
 
 def test_other_spans_own_the_row_groups_that_begin_in_them():
