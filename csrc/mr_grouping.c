@@ -611,7 +611,7 @@ mr_status mr_grouping_pass(mr_grouping_table *table, const mr_column *columns, s
         if (!make_series_keys(table, columns, *next, to, &made))
             return MR_NEED_ROOM;
         for (size_t i = 0; i < made.count; i++)
-            hashes[i] = radix->hashed > 1 ? mr_hash_xxh3(made.key[i].at, made.group_size[i], 0) : 0;
+            hashes[i] = radix->hashed > 1 ? mr_key_partition_hash(table, made.key[i].at, made.group_size[i]) : 0;
         for (size_t i = 0; i < made.count; i++) {
             *next = made.row[i];
             if (mr_radix_add(radix, made.key[i].at, made.key[i].size, &hashes[i], once, sizeof once, want))

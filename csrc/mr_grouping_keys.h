@@ -59,4 +59,7 @@ static inline uint64_t *key_of(const mr_grouping_table *table, uint64_t number)
     return table->key_words + number * table->width;
 }
 
+/* Returns the hash that decides the partition of a group with this key. */
+uint64_t mr_key_partition_hash(const mr_grouping_table *table, const uint8_t *key, size_t size);
+
 #endif

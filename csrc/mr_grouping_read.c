@@ -119,6 +119,14 @@ static mr_status add_to_windows(mr_grouping_table *table, mr_radix *radix, uint6
     return MR_OK;
 }
 
+uint64_t mr_key_partition_hash(const mr_grouping_table *table, const uint8_t *key, size_t size)
+{
+    const uint8_t *end = table->inner ? key : key + size;
+    for (uint32_t b = table->inner; b && b < table->by_count; b++)
+        end = mr_ordered_skip(end, key + size);
+    return mr_hash_xxh3(key, (size_t)(end - key), 0);
+}
+
 static uint8_t *put_value(const mr_grouping_table *table, const uint64_t *row, uint8_t *out)
 {
     if (!table->series)
@@ -147,7 +155,7 @@ mr_status mr_grouping_take(mr_grouping_table *table, mr_radix *radix, uint64_t *
                 return MR_NEED_ROOM;
             continue;
         }
-        uint64_t hash = radix->hashed > 1 ? mr_hash_xxh3(key, table->series ? (size_t)row[1] : size, 0) : 0;
+        uint64_t hash = radix->hashed > 1 ? mr_key_partition_hash(table, key, table->series ? (size_t)row[1] : size) : 0;
         if (mr_radix_add(radix, key, size, &hash, out, value_size, want))
             return MR_NEED_ROOM;
     }

@@ -908,6 +908,16 @@ cdef extern from "mr_list.h" nogil:
         size_t room
         size_t want
 
+cdef extern from "mr_select.h" nogil:
+    const int MR_SELECT_BITS
+    ctypedef struct mr_selection:
+        uint64_t *words
+        size_t room
+        uint64_t *counts
+        void *file
+        int (*write)(void *file, uint64_t offset, size_t count) noexcept nogil
+        int (*read)(void *file, uint64_t offset, size_t count) noexcept nogil
+
 cdef extern from "mr_gather.h" nogil:
     ctypedef struct mr_gathered:
         size_t start
@@ -917,6 +927,7 @@ cdef extern from "mr_gather.h" nogil:
         mr_gathered *gathered
         mr_list_style style
         uint32_t needy
+        mr_selection *selection
     mr_status mr_gather_read(mr_gather *gather, const uint8_t *block, size_t size, size_t *at, size_t *rows)
     mr_status mr_gather_finish(mr_gather *gather, size_t *rows)
 
@@ -1337,3 +1348,41 @@ cdef extern from "mr_parquet_page.h" nogil:
     bint mr_parquet_page_has_codes(const mr_parquet_page *page)
     mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into,
                                     size_t at, uint32_t *codes, size_t *bad_row)
+
+cdef extern from "mr_value_log.h" nogil:
+    const int MR_TALLY_SLOTS
+    ctypedef struct mr_tally:
+        pass
+    ctypedef struct mr_value_log:
+        uint32_t *groups
+        uint64_t *values
+        uint64_t *sorted
+        uint32_t *ends
+    void mr_value_log_add(mr_value_log *log, const mr_column *column, const uint32_t *numbers, size_t first, size_t stop)
+    void mr_value_log_sort(mr_value_log *log, size_t groups)
+
+cdef extern from "mr_group_records.h" nogil:
+    const int MR_GROUP_SKETCH_PRECISION
+    ctypedef struct mr_group_records:
+        uint8_t *text
+        size_t room, want, next
+        size_t *key_size
+        size_t *value_size
+    ctypedef struct mr_list_cursor:
+        size_t group, at, tallied
+    void mr_group_records_of_table(mr_group_records *records, const mr_grouping_table *table, size_t *next)
+    void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,
+                                  size_t rows, size_t *next)
+    void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table *table, const mr_value_log *log,
+                                 uint32_t series, mr_type type, mr_tally *tallies, mr_list_cursor *cursor)
+    void mr_group_records_partition(mr_group_records *records, uint32_t partitions, const mr_string *splitters,
+                                    uint8_t *sketch)
+    bint mr_group_records_distribute(mr_group_records *records, mr_buckets_buffer *buffer)
+
+cdef extern from "mr_group_blocks.h" nogil:
+    ctypedef struct mr_group_blocks:
+        const mr_state_folder *folder
+        uint8_t *out
+        size_t room, done, open, first, size, folded, want
+    mr_status mr_group_blocks_add(mr_group_blocks *blocks, mr_bucket_sorter *sorter)
+    mr_status mr_group_blocks_finish(mr_group_blocks *blocks)

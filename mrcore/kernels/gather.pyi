@@ -9,11 +9,14 @@ from mrcore.kernels.grouping import GroupTable, States
 
 RESULTS: tuple[str, ...]
 
+class Selection:
+    def __init__(self, bytes_max: int, file: Any) -> None: ...
+
 class GroupReader:
     columns: Columns
     def __init__(
         self, keys: Sequence[str], states: States, results: Sequence[tuple[Any, ...]], *, apart: bool = False,
-        text_max: int = ..., names: bool = False,
+        text_max: int = ..., names: bool = False, selection: Selection | None = None,
     ) -> None: ...
     def read(self, block: Buffer) -> Iterator[Columns]: ...
     is_gathered: bool

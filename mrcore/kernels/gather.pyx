@@ -2,6 +2,9 @@
 
 Results that need the series of a group, and lists, are gathered from the records behind it (``csrc/mr_gather.h``).
 """
+from cpython.buffer cimport PyBUF_WRITE
+from cpython.memoryview cimport PyMemoryView_FromMemory
+
 from mrcore.errors import CorruptionError
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport int64_t, mr_entry, uint8_t, uint64_t
@@ -19,8 +22,46 @@ RESULTS = (  # kinds of results, by their number in mr_result.h
 GATHERED = RESULTS.index("top")  # the first kind that csrc/mr_gather.h makes
 
 cdef enum:
+    SELECTED_MIN = 4 << 10  # words of a selection, whatever its memory
     SPARE = 64 << 10  # room for short keys and texts at first
     TEXT_KEPT = 256 << 10  # room for a text that a reader keeps from batch to batch
+
+
+cdef class Selection:
+    """The memory in which a :class:`GroupReader` selects quantiles among packed values (``csrc/mr_select.h``).
+
+    Args:
+        bytes_max: how much it may hold.
+        file: a :class:`mrcore.engine.rows.spilled_values.SpilledValues`, for groups that need more.
+    """
+
+    cdef _c.mr_selection selection
+    cdef Pages words, counts
+    cdef object file, error
+
+    def __init__(self, size_t bytes_max, file):
+        self.counts = Pages(sizeof(uint64_t) << _c.MR_SELECT_BITS)
+        self.selection.room = max((bytes_max - min(bytes_max, self.counts.size)) // 16 * 2, <size_t>SELECTED_MIN)
+        self.words, self.file = Pages(self.selection.room * sizeof(uint64_t)), file
+        self.selection.words, self.selection.counts = <uint64_t *>self.words.address, <uint64_t *>self.counts.address
+        self.selection.file, self.selection.write, self.selection.read = <void *>self, write_words, read_words
+
+    cdef bint transfer(self, str method, uint64_t offset, size_t count) noexcept:
+        """Calls the file. An error is kept until the kernel has returned."""
+        try:
+            words = PyMemoryView_FromMemory(<char *>self.words.address, count * sizeof(uint64_t), PyBUF_WRITE)
+            getattr(self.file, method)(words, offset == 0)
+        except BaseException as error:
+            self.error = error
+        return self.error is None
+
+
+cdef int write_words(void *selection, uint64_t offset, size_t count) noexcept with gil:
+    return (<Selection>selection).transfer("write", offset, count)
+
+
+cdef int read_words(void *selection, uint64_t offset, size_t count) noexcept with gil:
+    return (<Selection>selection).transfer("read", offset, count)
 
 
 cdef class GroupReader:
@@ -36,6 +77,7 @@ cdef class GroupReader:
         apart: the groups have series, see :class:`GroupTable`.
         text_max: most bytes of the lists and other texts of a row, if there are lists or series.
         names: lists have NaN and infinities by their names, as Python reads them; else as null.
+        selection: for series that have packs.
 
     Attributes:
         columns: the rows of the last batch.
@@ -48,13 +90,15 @@ cdef class GroupReader:
     cdef Pages memory, spare, gathered, entries
     cdef list texts  # of the results, if they are gathered
     cdef size_t text_max
+    cdef Selection selection
 
     def __init__(self, keys, States states not None, results, *, bint apart=False, size_t text_max=1 << 30,
-                 bint names=False):
+                 bint names=False, Selection selection=None):
         cdef _c.mr_type *key
         cdef _c.mr_result *result
         cdef int kind_number, type_number, value_number
-        self.states, self.text_max = states, text_max
+        self.states, self.text_max, self.selection = states, text_max, selection
+        self.gather.selection = NULL if selection is None else &selection.selection
         self.memory = Pages(len(keys) * sizeof(_c.mr_type) + max(len(results), 1) * sizeof(_c.mr_result))
         result = <_c.mr_result *>self.memory.address
         key = <_c.mr_type *>(result + len(results))
@@ -229,6 +273,9 @@ cdef class GroupReader:
             yield self.columns
 
     cdef int check(self, _c.mr_status status) except -1:
+        if self.selection is not None and self.selection.error is not None:
+            error, self.selection.error = self.selection.error, None
+            raise error
         if status == _c.MR_OVERFLOW:
             raise OverflowError(self.table.overflowed)
         if status != _c.MR_OK:

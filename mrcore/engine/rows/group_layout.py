@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.aggregates.value_aggregates import fraction_of
-from mrcore.engine.row_spec import NUMBER, WITHIN
+from mrcore.engine.row_spec import BOUNDS, NUMBER, WITHIN
 from mrcore.kernels.grouping import TOP_MAX
 from mrcore.tuples import NamedTuple
 
@@ -31,11 +31,13 @@ class Layout(NamedTuple):
     Attributes:
         states: kind, type, column, the other column of a pair, and how many values.
         series: kind and column.
+        selected: indices of the series of numbers that only exact quantiles need. Their values need no order.
     """
 
     states: tuple[tuple[str, str, int, int, int], ...]
     results: tuple[Result, ...]
     series: tuple[tuple[str, int], ...]
+    selected: tuple[int, ...] = ()
 
     @property
     def has_lists(self) -> bool:
@@ -46,6 +48,11 @@ class Layout(NamedTuple):
 def has_series(aggregates: tuple[RowAggregate, ...]) -> bool:
     """Whether one of the aggregates needs the values of each group in an order (``csrc/mr_series.h``)."""
     return any(one.definition.native.series or _is_long(one) for one in aggregates)
+
+
+def is_distributed(grouping: Grouping) -> bool:
+    """Whether a batch job shuffles the groups in buckets. Windows and sessions take sorted runs, as in streams."""
+    return not grouping.is_of_pieces and not any(name in BOUNDS for name in grouping.by)
 
 
 def _is_long(aggregate: RowAggregate) -> bool:
@@ -65,6 +72,7 @@ class _Planner:
         self._grouping = grouping
         self._states = {("rows", "int", 0, 0, 0): 0}  # with their indices
         self._series: dict[tuple[str, int], int] = {}
+        self._counted = set[int]()  # series whose values are needed in order, or are few
         self._number = -1  # of the column by which rows have an order; else they come in it
         if any(column.name == NUMBER for column in grouping.columns):
             self._number = grouping.index_of(NUMBER)
@@ -77,7 +85,8 @@ class _Planner:
         by, shown = {name: index for index, name in enumerate(self._grouping.by)}, self._grouping.shown
         results = [Result("key", by[name]) for name in shown or by]
         results += [self._result(one) for one in self._grouping.aggregates]
-        return Layout(tuple(self._states), tuple(results), tuple(self._series))
+        selected = tuple([number for number in self._series.values() if number not in self._counted])
+        return Layout(tuple(self._states), tuple(results), tuple(self._series), selected)
 
     def _state(self, kind: str, column: int, other: int = -1, limit: int = 0) -> int:
         """Returns the index of a state, which is new if no aggregate had it so far."""
@@ -88,6 +97,9 @@ class _Planner:
     def _from_series(self, kind: str, order: str, column: int, part: int = 0, whole: int = 1) -> Result:
         series = self._series.setdefault((order, column), len(self._series))
         nulls, values = self._state("nulls", column), self._grouping.columns[column].type
+        is_bucket = any(one.buckets == self._grouping.columns[column].name for one in self._grouping.aggregates)
+        if kind not in ("at", "between") or values in ("string", "json", "binary") or is_bucket:
+            self._counted.add(series)
         return Result(kind, series, nulls, (), values, part, whole)
 
     def _result(self, aggregate: RowAggregate) -> Result:

@@ -1,15 +1,18 @@
-"""The tasks that group rows: map tasks write sorted runs of groups, and reduce tasks merge them into lines."""
+"""The tasks that group rows: map tasks write runs of groups, and reduce tasks bring equal keys together as rows."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 
 import msgspec
 
 from mrcore.engine.expr.failing_rows import SoundRows
+from mrcore.engine.least_memory import MERGE_LEAST
 from mrcore.engine.row_spec import BOUNDS, Windows, columns_used
 from mrcore.engine.rows.column_part import ColumnPart
-from mrcore.engine.rows.group_layout import layout_of
+from mrcore.engine.rows.group_distributor import GroupDistributor
+from mrcore.engine.rows.group_layout import is_distributed, layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import Doubt, held_by_reader, reader_of
@@ -22,8 +25,10 @@ from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Parquet
 from mrcore.formats.text_encoder import TextPart
 from mrcore.kernels.columns import LineWriter
-from mrcore.kernels.gather import GroupReader
+from mrcore.kernels.gather import GroupReader, Selection
+from mrcore.kernels.group_shuffle import blocks_of
 from mrcore.kernels.grouping import States
+from mrcore.kernels.merge import Merge
 from mrcore.storage.partfile import PartWriter
 from mrcore.storage.runfile import RunWriter
 
@@ -34,12 +39,16 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.row_spec import Grouping, RowStep
     from mrcore.engine.rows.parquet_part import ParquetPart
+    from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
+    from mrcore.kernels.buckets import BucketReader
     from mrcore.kernels.columns import Columns
     from mrcore.storage.budget import DiskBudget
 
 
 LIST_SHARE = 10  # the lists of a row may take a tenth of the memory
+SELECTION_SHARE = 2  # the values of a group whose quantiles are selected may take half of it
+_VALUES = b".merge-999999998"  # the name of the file for more values, behind that of the attempt
 _FORMS = {"csv": "csv", "tabs": "tabs", "jsonl": "jsonl", "typed lines": "tsv"}
 
 
@@ -55,7 +64,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     ids = memory_of_ids(source.steps, memory)
     memory -= ids
     windows = overlap_of(source.steps, operator.grouping)
-    grouper = env.take(Grouper, GroupScheme(operator.grouping, partitions, target.splitters, memory, windows))
+    grouper = take_grouper(env, GroupScheme(operator.grouping, partitions, target.splitters, memory, windows))
     reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env, together=windows != (0, 0))
     pipeline.begin_task(spec.task)
@@ -65,9 +74,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         pipeline.push_down(reader, None if source.skips else used)
     doubt, bytes_in = "", 0
     sound = SoundRows(source, env.left_out)
-    with RunWriter(
-        env.output, partitions, kind="states", sync=spec.sync, disk=env.disk, samples=target.samples, seed=spec.task
-    ) as run:
+    with open_runs(spec, env, grouper.scheme) as run:
         grouper.begin(run, spec.task)
         try:
             for span in source.spans:
@@ -95,6 +102,25 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     )  # fmt: skip
     env.give(grouper)
     return result
+
+
+def take_grouper(env: TaskEnv, scheme: GroupScheme) -> GroupDistributor | Grouper:
+    """Returns what groups the rows of a task, to be given back to ``env``."""
+    return env.take(GroupDistributor, scheme) if is_distributed(scheme.grouping) else env.take(Grouper, scheme)
+
+
+def open_runs(spec: TaskSpec, env: TaskEnv, scheme: GroupScheme) -> RunWriter:
+    """Opens the output of a task that groups rows."""
+    target = spec.target
+    assert isinstance(target, ShuffleWrite)
+    return RunWriter(
+        env.output, scheme.partitions, kind=_kind_of(scheme.grouping), sync=spec.sync, disk=env.disk,
+        samples=target.samples, seed=spec.task, compress=target.compress,
+    )  # fmt: skip
+
+
+def _kind_of(grouping: Grouping) -> str:
+    return "buckets" if is_distributed(grouping) else "states"
 
 
 def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int]:
@@ -125,35 +151,58 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     if layout.has_lists:  # a list is held several times while it grows and is written
         memory //= 2
     keys = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
-    reader = GroupReader(
-        keys, states, layout.results, apart=bool(layout.series), text_max=list_max,
-        names=target.form == "typed lines" or target.table is not None,
-    )  # fmt: skip
-    with open_merge(spec, env, memory, "states", states) as merging:
-        merge = merging.final("records", None)
+    kind = _kind_of(grouping)
+    with contextlib.ExitStack() as stack:
+        selection = None
+        if layout.selected and kind == "buckets":
+            from mrcore.engine.rows.spilled_values import SpilledValues
+
+            spilled = SpilledValues(env.output + _VALUES, env.disk, env.progress)
+            selection = Selection(memory // SELECTION_SHARE, stack.enter_context(contextlib.closing(spilled)))
+            memory = max(MERGE_LEAST, memory - memory // SELECTION_SHARE)
+        reader = GroupReader(
+            keys, states, layout.results, apart=bool(layout.series), text_max=list_max,
+            names=target.form == "typed lines" or target.table is not None, selection=selection,
+        )  # fmt: skip
+        merging = stack.enter_context(open_merge(spec, env, memory, kind, states))
+        merge, blocks = _sorted_groups(merging, states, folded=target.form == "records")
         disk = None if target.is_result else env.disk  # the budget counts intermediate files, not the job's result
         part: PartWriter | ParquetPart | ColumnPart
         payload = raw_bytes = 0
         if target.form == "records":
             with PartWriter(env.output, sync=spec.sync, disk=disk) as part:
-                for block in merge:
+                for block in blocks:
                     part.write(block)
                     env.progress(0)
-            rows = merge.records_out
+            assert isinstance(blocks, Merge)
+            rows = blocks.records_out
         elif target.columns is not None:
             with ColumnPart(
                 env.output, target.columns, sync=spec.sync, disk=disk, measures_text=target.measures_text
             ) as part:
-                rows = _write_rows(part, _rows_of(merge, reader, env.progress), grouping, list_max)
+                rows = _write_rows(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
             payload, raw_bytes = part.text_bytes or part.raw_bytes, part.raw_bytes
         else:
             with _part(target, grouping, env.output, spec.sync, disk) as part:
-                rows = _write_rows(part, _rows_of(merge, reader, env.progress), grouping, list_max)
+                rows = _write_rows(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
     return TaskResult(
         spec.task, env.output, merging.bytes_in, part.size, merge.records_in, rows,
         part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
         payload=payload, raw_bytes=raw_bytes,
     )  # fmt: skip
+
+
+def _sorted_groups(
+    merging: Merging, states: States, *, folded: bool
+) -> tuple[Merge | BucketReader, Iterable[memoryview]]:  # fmt: skip
+    """Returns what reads the runs, and blocks with a record for each key; ``folded``: with its states added up."""
+    if merging.kind == "states":
+        merge = merging.final("records", None)
+        return merge, merge
+    buckets = merging.sorted_buckets()
+    if folded:
+        return buckets, Merge([buckets], "records", room=merging.limits.out_bytes, kind="states", states=states)
+    return buckets, blocks_of(buckets, states)
 
 
 def _write_rows(

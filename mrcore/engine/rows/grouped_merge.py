@@ -13,15 +13,14 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.engine.least_memory import GROUPS_SHARE
 from mrcore.engine.python.python_reduce import write_rows
 from mrcore.engine.row_spec import Select, columns_after
-from mrcore.engine.rows.group_tasks import run_group_map
-from mrcore.engine.rows.grouper import Grouper, GroupScheme
+from mrcore.engine.rows.group_tasks import open_runs, run_group_map, take_grouper
+from mrcore.engine.rows.grouper import GroupScheme
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
 from mrcore.engine.udf.program import read_program
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.kernels.rows import NotRows, RowGroups
-from mrcore.storage.runfile import RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -65,14 +64,8 @@ def _group(
     taken = Select(tuple([(column.name, Col(column.name)) for column in groups.columns]))
     program = RowProgram(writing.columns, (*writing.steps, taken, *groups.steps))
     memory = spec.memory // GROUPS_SHARE
-    groups_of = env.take(Grouper, GroupScheme(groups.grouping, target.partitions, target.splitters, memory))
-    with (
-        open_merge(spec, env, spec.memory - memory, "values") as merged,
-        RunWriter(
-            env.output, target.partitions, kind="states", sync=spec.sync, disk=env.disk, samples=target.samples,
-            seed=spec.task,
-        ) as run,
-    ):  # fmt: skip
+    groups_of = take_grouper(env, GroupScheme(groups.grouping, target.partitions, target.splitters, memory))
+    with open_merge(spec, env, spec.memory - memory, "values") as merged, open_runs(spec, env, groups_of.scheme) as run:
         groups_of.begin(run, spec.task)
         merge = merged.final("records", None)
         read = RowGroups(merge, *rows)

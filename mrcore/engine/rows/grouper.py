@@ -47,7 +47,7 @@ def least_memory(partitions: int) -> int:
     return max(2 * LEAST_BYTES, 3 * bytes_min(partitions))
 
 
-class _Trial:
+class SeriesTrial:
     """Finds out whether the table pays off for a series.
 
     Attributes:
@@ -104,7 +104,7 @@ class Grouper:
         self._series = None
         if layout.series:
             self._series = SeriesTable(by, layout.series, series_bytes, inner=inner, numbers=numbers)
-        self._trials = [_Trial(series_bytes // VALUE_BYTES) for _ in layout.series]
+        self._trials = [SeriesTrial(series_bytes // VALUE_BYTES) for _ in layout.series]
         splitters = None if scheme.splitters is None else list(scheme.splitters)
         self._buffer = SortBuffer(self._buffer_bytes, scheme.partitions, splitters, kind="values")
         self._run: Runs | None = None
@@ -140,7 +140,7 @@ class Grouper:
             added = table.add(columns, added)
         return full
 
-    def _add_to_series(self, index: int, trial: _Trial, columns: Columns) -> None:
+    def _add_to_series(self, index: int, trial: SeriesTrial, columns: Columns) -> None:
         table = self._series
         assert table is not None
         table.choose(index, self._task, self._rows)

@@ -3,6 +3,7 @@
 import pytest
 
 import mrcore as mr
+from mrcore.plan.physical import partitions
 
 
 def sessions(path, lines, gap, **more):
@@ -34,3 +35,11 @@ def test_an_aggregate_of_all_values_needs_those_of_a_session(tmp_path):
     whole = mr.read_csv(tmp_path / "x.csv").with_time("ts", unit="ms").window(mr.Sessions("9s")).agg(x=mr.median("ts"))
     with pytest.raises(mr.BudgetError, match="for the values of a session: raise --memory, or lower -j"):
         whole.collect(mr.Inline(memory="9MiB"))
+
+
+def test_the_pieces_of_a_key_meet_in_one_of_several_partitions(tmp_path, monkeypatch):
+    monkeypatch.setattr(partitions, "FEW_BYTES", 0)
+    made = sessions(tmp_path / "x.csv", [f"{time},u{time % 3}\n" for time in range(3000)], "20ms", m=mr.median("ts"))
+    assert "4 partitions" in made.explain()
+    found = [(row["user"], row["n"], row["m"]) for row in made.collect(mr.Inline())]
+    assert found == [(f"u{user}", 1000, 1498.5 + user) for user in range(3)]

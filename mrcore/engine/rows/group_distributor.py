@@ -1,0 +1,185 @@
+"""The map side of an aggregation: combines rows in a group table while that pays, and distributes records to buckets.
+
+If nearly every row has a new key, rows bypass the table, and each becomes a record. A sketch of their keys shows when
+the table would pay again. Exact quantiles of numbers need no series table: their values are logged, and sent in packs.
+
+All decisions follow from the rows and the spec, so a repeated attempt writes the same file.
+"""
+
+from __future__ import annotations
+
+from mrcore.engine.row_spec import NUMBER
+from mrcore.engine.rows.group_layout import layout_of
+from mrcore.engine.rows.grouper import SERIES_BYTES, TRIAL_ROWS, VALUE_BYTES, SeriesTrial
+from mrcore.errors import BudgetError
+from mrcore.kernels.buckets import BucketWriter
+from mrcore.kernels.group_shuffle import GroupWriter, ValueLogs
+from mrcore.kernels.grouping import GroupTable, SeriesTable, States
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.rows.grouper import GroupScheme
+    from mrcore.kernels.columns import Columns
+    from mrcore.storage.runfile import RunWriter
+
+BUCKETS_BYTES = 512 << 20  # most memory of the bucket writer, which touches much only for a very large record
+NEW_MAX = 0.6  # new groups per row up to which the table pays
+GROUPS_MAX = 2 << 20  # expected groups up to which a task that has just begun will probably see repeats
+GROUP_BYTES, KEY_BYTES, STATE_BYTES = 32, 16, 24  # approximate memory of a group, of each column and state of it
+LOG_ROWS, LOG_ROWS_PER_GROUP = 1 << 19, 32  # logs are emptied at the larger of these: in the cache, or as long packs
+
+
+class GroupDistributor:
+    """Groups the rows of map tasks, one task after the other, as :class:`mrcore.engine.rows.grouper.Grouper` does."""
+
+    def __init__(self, scheme: GroupScheme) -> None:
+        self.scheme = scheme
+        grouping, layout = scheme.grouping, layout_of(scheme.grouping)
+        by = [grouping.index_of(name) for name in grouping.by]
+        buckets_bytes = min(BUCKETS_BYTES, scheme.memory * 2 // 5)
+        self._buckets = BucketWriter((scheme.partitions, buckets_bytes))
+        self._writer = GroupWriter(self._buckets, scheme.splitters)
+        series_bytes = min(SERIES_BYTES, (scheme.memory - buckets_bytes) // 3) if layout.series else 0
+        table_bytes = scheme.memory - buckets_bytes - series_bytes
+        self._groups = GroupTable(by, States(layout.states), table_bytes, apart=bool(layout.series), partials=True)
+        self._groups_max = table_bytes // (GROUP_BYTES + KEY_BYTES * len(by) + STATE_BYTES * len(layout.states))
+        self._series_count = len(layout.series)
+        self._counted = [number for number in range(len(layout.series)) if number not in layout.selected]
+        self._logs = self._series = None
+        if layout.selected:
+            series_bytes //= 2 if self._counted else 1
+            columns = {number: layout.series[number][1] for number in layout.selected}
+            logged = [(number, at, grouping.columns[at].type) for number, at in columns.items()]
+            self._logs = ValueLogs(self._groups, logged, series_bytes)
+        if layout.series:
+            numbers = next((at for at, column in enumerate(grouping.columns) if column.name == NUMBER), -1)
+            self._series = SeriesTable(by, layout.series, series_bytes, numbers=numbers)
+        self._values_max = series_bytes // VALUE_BYTES
+        self._tables_peak = 0
+
+    @property
+    def spills(self) -> int:
+        """How often the task's buffer was full."""
+        return self._buckets.spills
+
+    @property
+    def memory_peak(self) -> int:
+        """The most bytes that were in use."""
+        return self._tables_peak + self._buckets.memory_peak
+
+    def begin(self, run: RunWriter, task: int) -> None:
+        """Starts a task whose runs go to ``run``. Numbers of tasks ascend as their input does."""
+        self._buckets.begin(run)
+        self._task, self._rows = task, 0
+        self._trials = {number: SeriesTrial(self._values_max) for number in self._counted}
+        self._bypasses = False
+        self._begin_trial(TRIAL_ROWS)
+
+    def add(self, columns: Columns) -> None:
+        """Adds a batch of rows.
+
+        Raises:
+            BudgetError: a row is too large for the memory.
+            DiskFullError: a run could not be written.
+        """
+        try:
+            if self._bypasses:
+                self._writer.add_rows(self._groups, columns)
+                for number in range(self._series_count):
+                    self._writer.add_rows(self._choose(number), columns)
+            else:
+                self._add_to_groups(columns)
+                for number, trial in self._trials.items():
+                    self._add_to_series(self._choose(number), trial, columns)
+            self._rows += columns.rows
+            if self._rows >= self._trial_end:
+                (self._judge_bypass if self._bypasses else self._judge_table)()
+        except MemoryError as error:
+            raise BudgetError(f"{error}: raise --memory, or lower -j") from error
+
+    def finish(self) -> None:
+        """Writes what is left, after which it is empty."""
+        try:
+            if self._series is not None:
+                self._empty(self._series)
+            self._empty(self._groups)
+        except MemoryError as error:
+            raise BudgetError(f"{error}: raise --memory, or lower -j") from error
+        self._buckets.finish()
+
+    def _add_to_groups(self, columns: Columns) -> None:
+        table, logs, first = self._groups, self._logs, 0
+        if logs is not None:
+            if table.distinct + columns.rows > logs.room:
+                self._empty_full()
+            elif logs.rows + columns.rows > min(logs.room, max(LOG_ROWS, LOG_ROWS_PER_GROUP * table.distinct)):
+                self._writer.add_logs(table, logs)
+        while True:
+            added = table.add(columns, first)
+            if logs is not None:
+                logs.add(columns, first, added)
+            if added == columns.rows:
+                return
+            self._empty_full()
+            first = added
+
+    def _choose(self, number: int) -> SeriesTable:
+        assert self._series is not None
+        self._series.choose(number, self._task, self._rows)
+        return self._series
+
+    def _add_to_series(self, table: SeriesTable, trial: SeriesTrial, columns: Columns) -> None:
+        if trial.bypass > 0:
+            trial.bypass -= columns.rows
+            self._writer.add_rows(table, columns)
+            return
+        before, added = table.distinct, table.add(columns)
+        full = added < columns.rows
+        while added < columns.rows:
+            self._empty(table)
+            added = table.add(columns, added)
+        if trial.note(columns.rows, columns.rows if full else table.distinct - before, full=full):
+            self._empty(table)
+
+    def _empty_full(self) -> None:
+        self._emptied += self._groups.distinct
+        self._empty(self._groups)
+
+    def _empty(self, table: GroupTable) -> None:
+        held = [one.memory_bytes for one in (self._groups, self._series, self._logs) if one is not None]
+        self._tables_peak = max(self._tables_peak, sum(held))
+        if self._logs is not None and table is self._groups:
+            self._writer.add_logs(table, self._logs)
+        self._writer.add_table(table)
+        table.clear()
+
+    # ---- whether the table pays ----
+
+    def _begin_trial(self, rows: int) -> None:
+        self._trial_start, self._trial_end = self._rows, self._rows + rows
+        self._before, self._emptied = self._groups.distinct, 0  # groups at the start; those that have left the table
+        if self._bypasses:
+            self._writer.reset_distinct()
+
+    def _judge_table(self) -> None:
+        """Starts to bypass the table if it found few groups, and will not find many more."""
+        rows, after = self._rows - self._trial_start, self._groups.distinct
+        new = after + self._emptied - self._before
+        # A row finds its group with the probability that it is among those in the table.
+        expected = (self._before + after) / 2 * rows / max(1, rows - new)
+        most = min(self._groups_max, max(GROUPS_MAX, self._rows))
+        if new > NEW_MAX * rows and (self._emptied or expected > most):
+            self._empty(self._groups)  # so that the states of a group stay in the order of its rows
+            self._bypasses = True
+        self._begin_trial(TRIAL_ROWS)
+
+    def _judge_bypass(self) -> None:
+        """Returns to the table if it would have paid. It then has as many rows to show that."""
+        rows, distinct = self._rows - self._trial_start, self._writer.distinct
+        if distinct <= NEW_MAX * rows:
+            self._bypasses = False
+            self._begin_trial(rows)
+        elif distinct > self._groups_max:  # the table would have been emptied
+            self._begin_trial(TRIAL_ROWS)
+        else:
+            self._trial_end += TRIAL_ROWS

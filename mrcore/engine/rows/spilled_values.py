@@ -1,0 +1,65 @@
+"""The temporary file of a quantile's selection, for a group whose values exceed the memory (``csrc/mr_select.h``)."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+from mrcore.storage.runfile import RunReader, RunWriter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from mrcore.storage.budget import DiskBudget
+
+BLOCK_BYTES = 256 << 10
+
+
+class SpilledValues:
+    """Bytes that are written once, and then read any number of times in the same pieces. It must be closed.
+
+    They are the blocks of a run file, which has checksums and takes its bytes from the disk budget.
+    """
+
+    def __init__(self, path: bytes, disk: DiskBudget | None, progress: Callable[[int], None]) -> None:
+        self._path, self._disk, self._progress = path, disk, progress
+        self._writing, self._reading = contextlib.ExitStack(), contextlib.ExitStack()
+        self._writer: RunWriter
+        self._reader: RunReader | None = None
+        self._blocks: Iterator[bytes | memoryview]
+
+    def write(self, piece: memoryview, is_first: bool) -> None:
+        """Appends a piece. The first one replaces the content."""
+        if is_first:
+            self.close()
+            self._writer = RunWriter(self._path, 1, kind="values", sync=False, disk=self._disk, compress=False)
+            self._writing.enter_context(self._writer).begin()
+            self._reading.callback(self._remove)
+        for at in range(0, len(piece), BLOCK_BYTES):
+            self._writer.block(piece[at : at + BLOCK_BYTES])
+        self._progress(0)
+
+    def read(self, piece: memoryview, is_first: bool) -> None:
+        """Fills the first piece, or the next one."""
+        if self._reader is None:
+            self._writer.end(0, 1)
+            self._writing.close()
+            self._reader = self._reading.enter_context(RunReader(self._path))
+        if is_first:
+            self._blocks = self._reader.blocks(self._reader.segment(0))
+        for at in range(0, len(piece), BLOCK_BYTES):
+            piece[at : at + BLOCK_BYTES] = next(self._blocks)
+        self._progress(0)
+
+    def close(self) -> None:
+        """Removes the file."""
+        self._reader = None
+        with self._reading:
+            self._writing.close()
+
+    def _remove(self) -> None:
+        with contextlib.suppress(FileNotFoundError):  # a writer that fails removes its file
+            os.unlink(self._path)
+            if self._disk is not None:
+                self._disk.give(self._writer.size)

@@ -1,0 +1,99 @@
+"""Aggregations through buckets give the bytes that sorted runs give, with and without the table."""
+
+import os
+import random
+
+import pytest
+
+import mrcore as mr
+from mrcore.engine.rows import group_distributor, group_tasks, spilled_values
+from mrcore.engine.rows.group_distributor import GroupDistributor
+
+KEYS = {
+    "distinct": lambda rng, at: f"{rng.getrandbits(40)}",
+    "one huge key": lambda rng, at: "" if at % 3 == 0 else f"{at * 7919}",
+    "common prefix": lambda rng, at: "x" * 300 + f"{rng.randrange(20_000)}",
+    "sorted": lambda rng, at: f"{at // 2:08}",
+    "distinct, then few": lambda rng, at: f"{at if at < 3000 else at % 5}",
+    "few": lambda rng, at: "a\0b"[: at % 4],
+}
+FLOATS = ("", "0.0", "-0.0", "inf", "-inf", "nan", "1e308", "5e-324")
+INTS = ("", "0", f"{2**40}", f"{-(2**40)}")
+
+
+def rows_of(path, key, count=9000):
+    rng = random.Random(count)
+    with path.open("w") as file:
+        file.write("key,part,f,i,s\n")
+        for at in range(count):
+            real = rng.choice(FLOATS) if at % 97 == 0 else rng.uniform(-1, 9)
+            whole = rng.choice(INTS) if at % 89 == 0 else rng.randrange(-300, 300)
+            file.write(f"{key(rng, at)},{at % 2 - 1},{real},{whole},{'w' * rng.randrange(20)}\n")
+    return mr.read_csv(path, schema="key string, part int, f float, i int, s string")
+
+
+def every_aggregate():
+    made = {"n": mr.count(), "r": mr.corr("f", "i"), "d": mr.distinct("s"), "a": mr.distinct("i", approx=True)}
+    for function in mr.count, mr.min, mr.max, mr.first, mr.last:
+        made |= {f"{function.__name__} {name}": function(name) for name in "fis"}
+    for function in mr.sum, mr.mean, mr.std, mr.median:
+        made |= {f"{function.__name__} {name}": function(name) for name in "fi"}
+    made |= {f"top {name}": mr.top_k(name, 2) for name in "fis"}
+    return made | {f"q {name}": mr.quantile(name, 0.9) for name in "fis"} | {"all": mr.collect("part")}
+
+
+def parts_of(dataset, folder, memory=None):
+    dataset.write_jsonl(f"{folder}/", reducers=3, executor=mr.Inline(memory=memory))
+    return [path.read_bytes() for path in sorted(folder.glob("part-*"))]
+
+
+@pytest.fixture
+def bypassed(monkeypatch):
+    """Makes trials short, and returns whether each batch has bypassed the table."""
+    found, add = [], GroupDistributor.add
+    monkeypatch.setattr(group_distributor, "TRIAL_ROWS", 1024)
+    monkeypatch.setattr(group_distributor, "GROUPS_MAX", 0)
+    monkeypatch.setattr(GroupDistributor, "add", lambda self, batch: (found.append(self._bypasses), add(self, batch)))
+    return found
+
+
+@pytest.mark.parametrize("name", KEYS)
+def test_the_same_bytes_as_through_sorted_runs(tmp_path, monkeypatch, bypassed, name):
+    groups = rows_of(tmp_path / "x.csv", KEYS[name]).group_by("key", "part").agg(**every_aggregate())
+    found = parts_of(groups, tmp_path / "buckets", "9MiB" if name in ("common prefix", "few") else None)
+    assert any(bypassed) == (name != "few")
+    assert bypassed[-1] == (name not in ("few", "distinct, then few"))
+    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping: False)
+    assert found == parts_of(groups, tmp_path / "sorted")
+
+
+def test_keys_that_come_in_a_long_cycle_return_to_the_table(tmp_path, bypassed):
+    (tmp_path / "x.csv").write_text("k\n" + "".join([f"{at % 4000}\n" for at in range(40_000)]))
+    assert mr.read_csv(tmp_path / "x.csv").distinct().collect(mr.Inline()) == [{"k": at} for at in range(4000)]
+    assert 0 < sum(bypassed) < 10 and not any(bypassed[10:])
+
+
+VALUES = {
+    "floats": lambda rng, at: rng.uniform(-1e6, 1e6),
+    "all ints": lambda rng, at: rng.randrange(-(2**63), 2**63),
+    "ascending": lambda rng, at: at,
+    "few, then many": lambda rng, at: at % 7 * 40_000 if at < 250_000 else at,
+}
+
+
+@pytest.mark.parametrize("name", VALUES)
+def test_quantiles_of_a_group_that_exceeds_the_memory(tmp_path, monkeypatch, name):
+    rng, write, files = random.Random(name), spilled_values.SpilledValues.write, []
+    monkeypatch.setattr(group_tasks, "SELECTION_SHARE", 16)
+    monkeypatch.setattr(spilled_values.SpilledValues, "write", lambda *given: (files.append(given[2]), write(*given)))
+    values = [VALUES[name](rng, at) for at in range(300_000 if name == "few, then many" else 60_000)]
+    (tmp_path / "x.csv").write_text("k,v\n" + "".join([f"{at % 2},{value}\n" for at, value in enumerate(values)]))
+    places = {f"q{place}": mr.quantile("v", place) for place in (0, 0.25, 0.9, 1)}
+    groups = mr.read_csv(tmp_path / "x.csv").group_by("k").agg(m=mr.median("v"), **places)
+    found = groups.write_csv(tmp_path / "out", executor=mr.Inline(memory="9MiB")).read()
+    assert sum(files) == 2 and not [name for name in os.listdir(tmp_path / "out") if "merge" in name]
+    for row, group in zip(found, (sorted(values[::2]), sorted(values[1::2])), strict=True):
+        count = len(group)
+        wanted = [group[0], group[count // 4 - 1], group[count * 9 // 10 - 1], group[-1]]
+        assert [row[name] for name in places] == wanted
+        assert row["m"] == (group[count // 2 - 1] + group[count // 2]) / 2
