@@ -21,7 +21,7 @@ SANITIZE = os.environ.get("MRCORE_SANITIZE", "")
 # what Cython writes around them is glue: checks and conversions, once a call. -O1 compiles it in a third of the time.
 INNER_LOOPS = {
     "accumulate", "adder", "best", "chain", "codec", "pairs", "flat_rows", "fold", "groups", "hash", "key_index",
-    "known_keys", "line_merge", "memory", "merge", "number", "ordered_rows", "output", "postings", "reduce", "rows",
+    "line_merge", "memory", "merge", "number", "ordered_rows", "output", "postings", "reduce", "rows",
     "tokenize",
 }  # fmt: skip
 SHARED = "memoryviews"  # Cython's code for memoryviews, once: in each kernel it was half of the time to compile

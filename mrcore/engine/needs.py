@@ -20,7 +20,6 @@ from mrcore.engine.spec import (
     IndexKeys,
     RowSource,
     RunSource,
-    ShuffleWrite,
     TextSource,
 )
 from mrcore.tuples import NamedTuple
@@ -57,8 +56,6 @@ def _needs(spec: TaskSpec) -> Iterator[Need]:
             yield Need(operator.code.name)
         elif isinstance(operator, IndexKeys) and operator.documents:
             yield Need(operator.documents)
-    if isinstance(spec.target, ShuffleWrite):
-        yield from map(Need, spec.target.known)
     source = spec.source
     if isinstance(source, RunSource):
         partition = WHOLE if source.whole else spec.partition

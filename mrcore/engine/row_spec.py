@@ -151,13 +151,13 @@ class Select(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, r
 
 
 class Lookup(msgspec.Struct, frozen=True, array_like=True, tag="lookup"):
-    """Joins each row with rows that each process holds in memory.
+    """Joins each row with the rows of a table in memory: a broadcast hash join, or a runtime filter.
 
     Attributes:
         side: where these rows come from: an index of :attr:`mrcore.engine.spec.RowSource.sides`.
         columns: theirs.
         on: for each column of the key, its names here and there.
-        how: one of :data:`mrcore.kernels.lookup.HOWS`.
+        how: one of :data:`mrcore.kernels.lookup.HOWS`, or :data:`mrcore.kernels.lookup.FILTER`.
         taken: new and old names of the columns that come from them.
     """
 

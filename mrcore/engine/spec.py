@@ -11,7 +11,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.expr.expressions import Expression
-from mrcore.engine.row_spec import Grouping, RowStep, Sampling
+from mrcore.engine.row_spec import Grouping, Lookup, RowStep, Sampling
 from mrcore.engine.skipped_rows import SkipReport
 from mrcore.findings import Finding
 from mrcore.formats.line_order import LineOrder
@@ -177,7 +177,7 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
         skips: how many faulty rows the task may leave out.
         whole: rows of JSON are wanted with the keys that no column has, too.
         steps: what native code does with the rows before it groups them.
-        sides: the rows that each :class:`mrcore.engine.row_spec.Lookup` among the steps joins them with.
+        sides: for each :class:`mrcore.engine.row_spec.Lookup` among the steps, its table file or its column files.
         where: only rows for which these are true are needed, so the reader may leave out others.
         sample: which rows are wanted; None: all.
         as_batches: a function gets the rows as record batches, so whole rows of Parquet are read by pyarrow.
@@ -244,6 +244,17 @@ class CallFunctions(msgspec.Struct, frozen=True, array_like=True, tag="functions
     code: Code
 
 
+class WriteRows(msgspec.Struct, frozen=True, array_like=True, tag="write rows"):
+    """Writes the rows of the source, after its steps, to a column file."""
+
+
+class BuildTable(msgspec.Struct, frozen=True, array_like=True, tag="build"):
+    """Builds the table of a join from column files, unless it takes more than ``bytes_max``."""
+
+    join: Lookup
+    bytes_max: int
+
+
 class FindRows(msgspec.Struct, frozen=True, array_like=True, tag="find rows"):
     """Finds where the rows of spans of CSV end. The first span begins with a row, unless the task ``guesses``."""
 
@@ -308,7 +319,6 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
         splitters: keys at which ranges begin; None: a hash divides the keys into partitions.
         sample_splitters_online: the task chooses up to ``partitions`` ranges from its first keys, because nothing is
             known of a stream before it is read.
-        known: run files of the other side of a join. Rows whose keys are in none of them need not be written.
         samples: the task indexes the file and samples at least so many keys, so that reduce tasks can read key ranges.
         buckets: the records are only distributed to these; None: the segments are sorted.
         compress: whether blocks are compressed where that makes them much smaller.
@@ -317,7 +327,6 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
     partitions: int
     splitters: tuple[bytes, ...] | None = None
     sample_splitters_online: bool = False
-    known: tuple[bytes, ...] = ()
     samples: int = 0
     buckets: Buckets | None = None
     compress: bool = True
@@ -387,7 +396,8 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 Source = TextSource | ElementSource | RowSource | RunSource
 Operator = (
     CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | CallFunctions | CopyText | MergeLines
-)
+    | WriteRows | BuildTable
+)  # fmt: skip
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 
 

@@ -10,6 +10,7 @@ import msgspec
 from mrcore.engine.skipped_rows import SkipLog
 from mrcore.engine.spec import (
     NO_KEYS,
+    BuildTable,
     CallFunctions,
     CopyText,
     CountKeys,
@@ -21,6 +22,7 @@ from mrcore.engine.spec import (
     RunSource,
     SortLines,
     TaskResult,
+    WriteRows,
 )
 from mrcore.engine.text import map_task, reduce_task  # noqa: F401
 from mrcore.errors import BudgetError
@@ -40,6 +42,8 @@ RUNNERS: dict[tuple[object, ...], str] = {
     ("map", SortLines): "mrcore.engine.text.sort_map.run_sort_map",
     ("map", GroupRows): "mrcore.engine.rows.group_tasks.run_group_map",
     ("map", CallFunctions): "mrcore.engine.python.python_map.run_python_map",
+    ("map", WriteRows): "mrcore.engine.rows.join_tasks.run_write_rows",
+    ("map", BuildTable): "mrcore.engine.rows.join_tasks.run_build_table",
     ("map", CopyText): "mrcore.engine.copy_task.run_copy",
     ("map", FindRows): "mrcore.engine.scan.boundary_task.run_find_rows",
     ("reduce", CountKeys): "mrcore.engine.text.reduce_task.run_reduce",

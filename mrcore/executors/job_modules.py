@@ -101,6 +101,8 @@ def modules_of(
     if not all(stage.is_native for stage in graph.stages):
         names += ROW_STAGES if ROWS[0] in names else FUNCTIONS
         names += PROGRAMS
+    if any(stage.after.operator or stage.sources[0].sides for stage in graph.stages):
+        names += ["engine.rows.join_tasks"]
     if has_user_code:  # which needs pyarrow with NumPy, whose threads prevent cloning
         names = [name for name in names if name != PYARROW]
     return tuple(dict.fromkeys(names))

@@ -170,14 +170,14 @@ class NamedColumnar(Columnar, frozen=True, array_like=True, tag="columnar"):
     name: str
 
 
-class Pairs(msgspec.Struct, frozen=True, array_like=True, tag="pairs"):
-    """The files are run files with the rows of one side of a join, as :mod:`mrcore.kernels.rows` writes them.
+class TableFile(msgspec.Struct, frozen=True, array_like=True, tag="table"):
+    """The file has the table of a broadcast hash join (:mod:`mrcore.storage.table_file`).
 
     Attributes:
-        side: ``left`` or ``right``.
+        sharers: the number of processes that map it on a host. Each counts its share of the memory.
     """
 
-    side: str
+    sharers: int = 1
     encoding: ClassVar[str] = ""
     quote: ClassVar[str] = ""
 
@@ -195,7 +195,7 @@ class ColumnFiles(msgspec.Struct, frozen=True, array_like=True, tag="columns"):
 
 
 ColumnarForm = Parquet | Arrow | NamedColumnar
-RowForm = Csv | JsonLines | ColumnarForm | Pairs | ColumnFiles
+RowForm = Csv | JsonLines | ColumnarForm | TableFile | ColumnFiles
 
 
 def columnar_form(name: str) -> ColumnarForm:

@@ -6,7 +6,6 @@ from typing_extensions import Buffer
 from mrcore.kernels.best import BestBounds
 from mrcore.kernels.chain import Sink
 from mrcore.kernels.columns import Columns
-from mrcore.kernels.known_keys import KnownKeys
 from mrcore.kernels.pairs import PairWriter
 
 USES: tuple[str, ...]
@@ -26,7 +25,6 @@ class RowPairs:
         keys: Sequence[tuple[int, bool, bool]],
         order: Sequence[tuple[int, bool, bool]] = (),
         least: LeastKeys | None = None,
-        known: KnownKeys | None = None,
         bounds: BestBounds | None = None,
     ) -> None: ...
     def add(self, columns: Columns) -> None: ...

@@ -16,7 +16,6 @@ from mrcore.kernels.chain cimport Sink
 from mrcore.kernels.codec cimport ValueCodec
 from mrcore.kernels.columns cimport Columns
 from mrcore.kernels.groups cimport Groups
-from mrcore.kernels.known_keys cimport KnownKeys
 from mrcore.kernels.memory cimport Scratch, numbers_of, room_for
 from mrcore.kernels.pairs cimport PairWriter
 from mrcore.kernels.value cimport count_of
@@ -37,7 +36,6 @@ cdef struct pair:
     size_t row
     size_t key, order, end
     size_t value, value_end
-    uint64_t hash  # for the keys that are known
     uint64_t *slot  # of the bounds
 
 cdef size_t NO_ROW = <size_t>-1
@@ -59,7 +57,6 @@ cdef class RowPairs:
         keys: ``(column, as_float, descends)`` for each column of the key.
         order: the same, for the key by which rows of groups are sorted there.
         least: tells which keys are wanted, as :class:`mrcore.engine.shuffle.least_keys.LeastKeys` does; None: all.
-        known: rows with other keys are not wanted; None: all are.
         bounds: tells which rows of groups are wanted; None: all.
     """
 
@@ -70,17 +67,15 @@ cdef class RowPairs:
     cdef pair[PAIRS] pairs
     cdef BestBounds bounds
     cdef object least
-    cdef KnownKeys known
     cdef bytes bound  # keys from this one on are not wanted; None: there is no such key
     cdef bytearray keys
     cdef uint32_t count, columns_least
     cdef _c.mr_rows_use use
 
-    def __init__(self, PairWriter writer not None, str use, keys, order=(), least=None, KnownKeys known=None,
-                 BestBounds bounds=None):
+    def __init__(self, PairWriter writer not None, str use, keys, order=(), least=None, BestBounds bounds=None):
         cdef int number = USES.index(use)
         self.writer, self.use, self.count = writer, <_c.mr_rows_use>number, len(keys)
-        self.least, self.known, self.bounds = least, known, bounds
+        self.least, self.bounds = least, bounds
         self.order_count, self.key_text, self.value_text = len(order), Scratch(), Scratch()
         self.keys, self.order = self.keys_of(keys), self.keys_of(order)
 
@@ -141,18 +136,14 @@ cdef class RowPairs:
         cdef const uint8_t *text = self.key_text.bytes
         cdef pair *one
         cdef size_t index, kept = 0
-        if self.known is None and self.least is None and self.bounds is None:
+        if self.least is None and self.bounds is None:
             return count
         for index in range(count):
             one = &self.pairs[index]
-            if self.known is not None:
-                one.hash = self.known.hash_of(text + one.key, one.order - one.key)
             if self.bounds is not None:
                 one.slot = self.bounds.slot_of(text + one.key, one.order - one.key)
         for index in range(count):
             one = &self.pairs[index]
-            if self.known is not None and not _c.mr_bloom_has(&self.known.set, one.hash):
-                continue
             if self.least is not None and not self.is_wanted(text + one.key, one.order - one.key):
                 continue
             if self.bounds is not None and not self.bounds.take(one.slot, text + one.key, one.order - one.key,

@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from mrcore.config import show_size
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping, Lookup
@@ -25,7 +24,6 @@ from mrcore.plan.functions import row_functions
 from mrcore.plan.functions.row_makers import RowMaker
 from mrcore.plan.functions.sampled import ByContent, ByPlace
 from mrcore.plan.nodes import Node
-from mrcore.plan.physical.map_joins import map_join_of
 from mrcore.plan.physical.native_rows import LEFT_ROWS
 from mrcore.plan.physical.operators import show_join
 from mrcore.plan.physical.scan_conditions import conditions_on
@@ -312,8 +310,10 @@ def show_stages(graph: StageGraph) -> str:
         if told["reduce"] is not None:
             lines.append(f"  reduce   {told['reduce']}")
         lines[-1] += f" ▸ {told['emit']}"
-        if (join := map_join_of(stage)) is not None:
-            lines.append(f"  or       broadcast hash join, if the build side takes at most {show_size(join.most)}")
+        if stage.join is not None:
+            from mrcore.plan.physical.adaptive_joins import show_choices
+
+            lines += [f"  {label:<9}{text}" for label, text in show_choices(graph, index)]
         if opaque := _opaque_type(graph, index):
             lines.append(f"  resume   reruns after any edit of your files: a {opaque} cannot be fingerprinted")
     return "\n".join(lines)

@@ -19,6 +19,7 @@
 ``rows_late`` are rows that came too late for all of their windows, ``rows_untimed`` those without an event time,
 and ``rows_repeated`` duplicate events.
 ``row_groups_skipped`` are Parquet row groups that predicate pushdown skipped.
+``adaptive_broadcasts`` are joins that became broadcast hash joins at run time.
 Each kind of :mod:`findings <mrcore.findings>` adds to the counter that it names.
 """
 
@@ -80,6 +81,10 @@ class Counters:
         self._add("spills", sum(result.spills for result in maps))
         self._add("records_skipped", sum(result.skipped for result in maps))
         self._add_all(maps, native=True)
+
+    def add_broadcast_join(self) -> None:
+        """Counts a join that became a broadcast hash join at run time."""
+        self._add("adaptive_broadcasts", 1)
 
     def add_reduces(self, parts: Sequence[TaskResult], *, native: bool) -> None:
         """Counts the reduce tasks of a stage."""

@@ -117,15 +117,14 @@ def test_rows_are_sorted_by_columns(sides):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
 @pytest.mark.parametrize("side", ["left", "right"])
-def test_a_side_with_few_rows_goes_first(sides, how, side):
+def test_a_side_with_few_rows_filters_the_other(sides, how, side):
     left, right, a, b = sides
     if side == "left":
         left, a = [row for row in left if row["v"] == 7], a.where(mr.col("v") == 7)
     else:
         right, b = [row for row in right if row["v"] == 7], b.where(mr.col("v") == 7)
     made, wanted = a.join(b, "k", how), sorted(joined(left, right, how, ["k"], ["k"]), key=repr)
-    goes_first = "already shuffled" in made.explain()
-    assert goes_first == (how in FIRST[side])
+    assert (f"the keys of the {side} input filter" in made.explain()) == (how in FIRST[side])
     for executor in (mr.Inline(), mr.Local(workers=2)):
         assert sorted(made.collect(executor), key=repr) == wanted
 

@@ -18,6 +18,7 @@ from random_tables import FORMS, Field, make_table, write_table
 import mrcore as mr
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite import broadcast_joins
+from mrcore.runtime.stages import table_steps
 
 MAY_NOT_COMPUTE = re.compile(
     "CASE|coalesce| AND | OR | IN |WHERE|LIMIT|JOIN|QUALIFY|GROUP|DISTINCT|_floor|_remainder|DECIMAL"
@@ -87,7 +88,11 @@ class Comparison:
         """The rows, as they are collected or read from files that were written."""
         rows, fields, rng = self.query.rows, self.query.fields.values(), self.rng
         self.end = rng.choices(["collect", "csv", "parquet", "ipc"], [8, 2, 1, 1])[0]
-        with mock.patch.object(broadcast_joins, "BROADCAST_BYTES", rng.choice([0, broadcast_joins.BROADCAST_BYTES])):
+        with (
+            mock.patch.object(broadcast_joins, "BROADCAST_BYTES", rng.choice([0, broadcast_joins.BROADCAST_BYTES])),
+            mock.patch.object(table_steps, "PRIVATE_BYTES", rng.choice([-1, table_steps.PRIVATE_BYTES])),
+            mock.patch.object(table_steps, "TABLE_BYTES", rng.choice([0, 1000, *[table_steps.TABLE_BYTES] * 3])),
+        ):
             if self.end == "collect" or any(field.kind == "list" for field in fields):
                 return rows.collect(mr.Local(workers=2) if rng.random() < 0.02 else mr.Inline())
             how: dict[str, Any] = {"reducers": 1 if self.query.sorted else rng.choice([None, None, 3])}

@@ -175,14 +175,12 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
     spec, env = task.spec, task.env
     held = 0 if isinstance(spec.source, ElementSource | RunSource) else held_by_unpacking(spec.source, spec.memory)
     tables: Sequence[LookupTable] = ()
-    known = bounds = None
+    bounds = None
     if isinstance(task.program.rows, RowPairing):
-        from mrcore.engine.rows.row_output import bounds_of, known_keys
+        from mrcore.engine.rows.row_output import bounds_of
 
         tables = _tables(task, task.program.rows)
         held += sum(table.memory_bytes for table in tables)
-        known = known_keys(target.known, env) if target.known else None
-        held += known.memory_bytes if known else 0
         bounds = bounds_of(task.program.rows, spec.memory - held)
         held += bounds.memory_bytes if bounds else 0
     scheme = scheme_of(task.program, target.partitions, spec.memory - held)
@@ -195,7 +193,7 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
         if isinstance(task.program.rows, RowPairing) and (rows := task.native_rows()):
             from mrcore.engine.rows.row_output import RowTaker, pairs_to
 
-            take = pairs_to(task.program.rows, collector.writer, known, bounds)
+            take = pairs_to(task.program.rows, collector.writer, bounds)
             task.rows = RowTaker(task.program.rows, rows, take, env, tables)
         bytes_in, records_in = _run_source(task, collector.sink)
         with UserCode(task.where, spec.memory):

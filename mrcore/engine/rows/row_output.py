@@ -6,11 +6,10 @@ or an int that leaves its range, for which they have the better error.
 
 from __future__ import annotations
 
-import contextlib
 from typing import Any
 
 from mrcore.engine.expr.expressions import Call, Col, literal_of
-from mrcore.engine.row_spec import Select, Where, columns_after
+from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import pipeline_of
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.shuffle.least_keys import LeastKeys
@@ -20,9 +19,8 @@ from mrcore.formats.folders import folder_of
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.kernels.best import BOUNDS_LIMIT_MAX, BestBounds
 from mrcore.kernels.columns import LineWriter
-from mrcore.kernels.known_keys import KnownKeys
+from mrcore.kernels.lookup import FILTER
 from mrcore.kernels.rows import NotRows, RowGroups, RowPairs
-from mrcore.storage.runfile import RunReader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -67,7 +65,8 @@ class RowTaker:
         if self._may_have_more:  # the last column has the lines with other keys
             kept = [(column.name, Col(column.name)) for column in columns_after(read, steps)]
             read, steps = (*read, Column("", "json")), (*steps, Select(tuple(kept)))
-        self._pipeline, self._has_tables = pipeline_of(read, steps, source.sides, tables, env), bool(tables)
+        self._pipeline = pipeline_of(read, steps, source.sides, tables, env)
+        self._has_tables = any(isinstance(step, Lookup) and step.how != FILTER for step in steps)
         self._take, self._ctx, self._results = take, ctx, [column.name for column in columns_after(read, steps)]
         self.rows = 0
 
@@ -99,39 +98,20 @@ def writer_to(writing: RowWriting, output: PythonOutput) -> Callable[[Columns], 
     return lambda columns: output.write_rows(columns, lines)
 
 
-def pairs_to(
-    pairing: RowPairing, writer: PairWriter, known: KnownKeys | None = None, bounds: BestBounds | None = None
-) -> Callable[[Columns], None]:
+def pairs_to(pairing: RowPairing, writer: PairWriter, bounds: BestBounds | None = None) -> Callable[[Columns], None]:
     """Returns a function that sends batches, after the steps, into a shuffle.
 
     Args:
-        known: only rows with these keys are wanted; None: all are.
         bounds: as of :func:`bounds_of`.
     """
     least = LeastKeys(pairing.first) if pairing.first and pairing.use == "sorted" else None
-    return RowPairs(writer, pairing.use, pairing.keys, pairing.order, least, known, bounds).add
+    return RowPairs(writer, pairing.use, pairing.keys, pairing.order, least, bounds=bounds).add
 
 
 def bounds_of(pairing: RowPairing, memory: int) -> BestBounds | None:
     """Returns what leaves out rows that are not among the best of their group, if a task's memory has room for it."""
     is_wanted = pairing.use == "grouped" and 0 < pairing.first <= BOUNDS_LIMIT_MAX
     return BestBounds(pairing.first, BOUNDS_BYTES) if is_wanted and memory >= BOUNDS_SHARE * BOUNDS_BYTES else None
-
-
-def known_keys(names: tuple[bytes, ...], env: TaskEnv) -> KnownKeys:
-    """Returns the keys in run files of the job's folder. The tasks of a process share them."""
-
-    def make() -> KnownKeys:
-        with contextlib.ExitStack() as opened:
-            readers = [opened.enter_context(RunReader(env.file(name))) for name in names]
-            runs = [(reader, reader.segment(index)) for reader in readers for index in range(reader.segment_count)]
-            made = KnownKeys(sum(segment.records for _, segment in runs))
-            for reader, segment in runs:
-                for block in reader.blocks(segment):
-                    made.add(block)
-        return made
-
-    return env.share("keys", names, make)
 
 
 def write_merged(

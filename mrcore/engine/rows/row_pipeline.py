@@ -8,16 +8,11 @@ import itertools
 import os
 from typing import cast
 
-import msgspec
-
 from mrcore.engine.row_spec import BOUNDS, TIMES, Clock, Lookup, Pieces, Select, TooLate, Where, Windows, columns_after
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.rows.untimed import run_clock
-from mrcore.errors import BudgetError
-from mrcore.formats.row_form import Pairs
 from mrcore.kernels import lookup, sessions, windows
 from mrcore.kernels.columns import Columns
-from mrcore.kernels.lookup import LookupTable
 from mrcore.kernels.seen import SeenIds
 
 TYPE_CHECKING = False
@@ -27,18 +22,17 @@ if TYPE_CHECKING:
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.row_spec import RowStep
-    from mrcore.engine.scan.pair_rows import PairReader
     from mrcore.engine.scan.parquet_rows import ParquetReader
     from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.row_form import Column
+    from mrcore.kernels.lookup import LookupTable
     from mrcore.windowing.calendar_days import DayTable
 
     _Stage: TypeAlias = lookup.Lookup | windows.Clock | windows.Windows | windows.LateForDays | sessions.Pieces
 
-TABLES_SHARE = 2  # all tables together may take half of a task's memory
-IDS_SHARE = 4  # and ids of events that come again, a quarter of what is left
+IDS_SHARE = 4  # ids of events that come again may take a quarter of the memory that tables leave
 
 
 class RowPipeline:
@@ -263,36 +257,9 @@ def tables_of(
         return []
 
     def make() -> list[LookupTable]:
+        from mrcore.engine.rows.broadcast_tables import open_tables
+
         env.share("pipeline", None, lambda: None)  # the last one holds the tables before
-        left, found = memory // TABLES_SHARE, dict[int, LookupTable]()
-        for step in wanted:
-            found[step.side] = _read(sides[step.side], step, left, env)
-            left -= found[step.side].memory_bytes
-        return [found[side] for side in sorted(found)]
+        return open_tables(wanted, sides, memory, env)
 
     return env.share("tables", (tuple(wanted), sides), make)
-
-
-def _reader_of(source: RowSource) -> PairReader | Reader:
-    if isinstance(source.form, Pairs):
-        from mrcore.engine.scan.pair_rows import PairReader
-
-        return PairReader(source)
-    from mrcore.engine.scan.row_reader import MEMORY, reader_of
-
-    return reader_of(source, MEMORY)
-
-
-def _read(source: RowSource, step: Lookup, memory: int, env: TaskEnv) -> LookupTable:
-    names, types = [column.name for column in source.columns], [column.type for column in source.columns]
-
-    def read(with_values: bool) -> Iterator[Columns]:
-        reader = _reader_of(source)
-        for span in source.spans:
-            yield from reader.batches(msgspec.structs.replace(span, path=env.file(span.path)))
-
-    by, taken = [[names.index(name) for _, name in pairs] for pairs in (step.on, step.taken)]
-    table = lookup.build_table(read, types, by, taken, step.how, memory)
-    if table is None:
-        raise BudgetError(f"the build side of a join needs more than {memory:,} bytes: raise --memory, or lower -j")
-    return table

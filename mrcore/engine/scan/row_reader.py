@@ -21,7 +21,7 @@ from mrcore.engine.spec import RowRange, RowSource, Span
 from mrcore.errors import BudgetError, InputError, shown
 from mrcore.formats.csv_header import row_end
 from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
-from mrcore.formats.row_form import Column, Columnar, ColumnFiles, Csv, JsonLines, Pairs
+from mrcore.formats.row_form import Column, Columnar, ColumnFiles, Csv, JsonLines, TableFile
 from mrcore.kernels.csv import CsvReader
 from mrcore.kernels.hash import drawn
 from mrcore.storage.files import reading
@@ -69,7 +69,7 @@ class RowReader:
         self, source: RowSource, memory: int, progress: Callable[[int], None] = lambda count: None,
         log: SkipLog | None = None,
     ) -> None:  # fmt: skip
-        assert not isinstance(source.form, Columnar | Pairs | ColumnFiles)
+        assert not isinstance(source.form, Columnar | TableFile | ColumnFiles)
         self._source, self._form = source, source.form
         self._memory, self._progress = memory, progress
         self._log = log if source.skips else None

@@ -85,6 +85,11 @@ def native_only(row: Row) -> NoReturn:
     raise AssertionError("a row of a broadcast hash join fell back to Python")
 
 
+def unfiltered(row: Row) -> bool:
+    """Takes the place of a runtime filter, which may keep any row."""
+    return True
+
+
 def join_record(side: int, on: list[str], floats: list[int], packed: Packed, row: Row) -> tuple[bytes, tuple[int, Any]]:
     """Returns the record of a join input. ``floats`` are the positions in the key that are compared as floats."""
     values, value = [value_of_column(row, name) for name in on], (side, packed.pack(row))

@@ -145,8 +145,8 @@ class HashJoin(RowOperator, frozen=True):
         how: one of :data:`mrcore.plan.joins.HOWS`.
         taken: new and old names of the right columns that follow the left columns in the output.
         suffix: renames further keys of right JSON rows whose names are in use.
-        build: the input that is shuffled first, if any; see :mod:`mrcore.plan.rewrite.build_sides`.
-        table_bytes: that input is broadcast instead if its hash table fits in this size; 0: never.
+        build: the input whose keys filter the other one, if any; see :mod:`mrcore.plan.rewrite.build_sides`.
+        is_unordered: no result shows the order of its rows, so it may become a broadcast hash join at run time.
     """
 
     how: str
@@ -155,7 +155,7 @@ class HashJoin(RowOperator, frozen=True):
     taken: tuple[tuple[str, str], ...]
     suffix: str = "_right"
     build: str = ""
-    table_bytes: int = 0
+    is_unordered: bool = False
 
     @property
     def on(self) -> tuple[tuple[str, str], ...]:
@@ -220,7 +220,7 @@ def hash_join_of(node: Join) -> HashJoin:
         keys.append(ShuffleKey(role, by, tuple([one.name for one in columns]), columns if is_whole else ()))
     left, right = keys
     taken = () if node.how in ("semi", "anti") else renamed(node, left.names, right.names)
-    return HashJoin(node.how, left, right, taken, node.suffix, node.first, node.table_bytes)
+    return HashJoin(node.how, left, right, taken, node.suffix, node.first, node.is_unordered)
 
 
 def _listed(key: Iterable[KeyColumn]) -> str:

@@ -3,8 +3,6 @@
 So a text is read once even if one end writes the counts of its words to part files, another one wants them as a list,
 and a third one wants the most frequent words. And data that stays the same in every round of a loop is shuffled once.
 Otherwise ``links.union(ranks).group_by_key()`` and ``links.join(ranks)`` would shuffle the links in each round.
-
-The build side of a hash join, which is shuffled first, gets a stage of its own too.
 """
 
 from __future__ import annotations
@@ -54,9 +52,7 @@ def share_shuffles(graph: StageGraph) -> StageGraph:
     stages: list[Stage] = []
     for stage, shared in zip(graph.stages, chosen, strict=True):
         sources = [source.renumbered(moved) for source in stage.sources]
-        if shared is None or uses[shared.digest] == 1:
-            shared = _build_side(stage)
-        if shared is not None:
+        if shared is not None and uses[shared.digest] > 1:
             if shared.digest not in made:
                 made[shared.digest] = len(stages)
                 stages.append(msgspec.structs.replace(shared.stage, sources=(sources[shared.source],)))
@@ -82,20 +78,6 @@ def _of_python(graph: StageGraph, index: int) -> Iterator[_Shuffle]:
             continue  # a sort chooses its partitions by the size of its own input
         same = Identity(source.read.items) if isinstance(source.read, Objects) else source.read  # as in a plan's nodes
         yield _shuffle(stage, number, digest_of((same, source.chain, source.sides, stage.exchange, stage.fold)))
-
-
-def _build_side(stage: Stage) -> _Shuffle | None:
-    """Returns the shuffle of a hash join's build side, whose keys filter the other side; None if there is none."""
-    join = stage.join
-    if join is None or not join.build:
-        return None
-    from mrcore.plan.joins import SOURCES
-    from mrcore.plan.physical.native_rows import doing_of
-
-    number = SOURCES.index(join.build)
-    if len(stage.sources) != len(SOURCES) or doing_of(stage, stage.sources[1 - number]) is None:
-        return None  # only native code applies the runtime filter
-    return _shuffle(stage, number, digest_of((stage, number)))
 
 
 def _shuffle(stage: Stage, number: int, digest: bytes) -> _Shuffle:

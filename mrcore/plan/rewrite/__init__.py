@@ -50,7 +50,7 @@ def _prepare_rows(plan: Node, memory: int | None, workers: int | None) -> Node:
     from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
     from mrcore.plan.rewrite.build_sides import choose_build_sides
 
-    return choose_build_sides(choose_broadcast_joins(plan, memory, workers))
+    return choose_build_sides(choose_broadcast_joins(plan, memory))
 
 
 def keep_types(plan: Node) -> Node:

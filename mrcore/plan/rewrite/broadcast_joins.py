@@ -1,7 +1,8 @@
-"""Chooses a broadcast hash join when the right input fits in each worker's memory, which avoids the shuffle.
+"""Finds the joins that may be broadcast hash joins, and chooses that strategy if the right input's files are small.
 
-A broadcast join keeps the order of the left rows, whereas a shuffled join sorts rows by key. So it is chosen only where
-the order cannot affect the result: before order-insensitive aggregates, and before part files, which are unordered.
+A broadcast join keeps the order of the probing rows, whereas a shuffled join sorts rows by key. Where no result shows
+the order, the strategy may be left to the run (:mod:`mrcore.runtime.stages.join_stages`). Part files do show it, and
+their number follows from the stages, so the choice here depends only on the sizes of files.
 """
 
 from __future__ import annotations
@@ -10,11 +11,9 @@ from collections import Counter
 
 import msgspec
 
-from mrcore import resources
 from mrcore.engine.expr.expressions import is_native
-from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.kernels.lookup import HOWS
-from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Where, Write, cached_in_nodes, walk
+from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Union, Where, Write, cached_in_nodes, walk
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
 
 TYPE_CHECKING = False
@@ -24,42 +23,62 @@ if TYPE_CHECKING:
 BROADCAST_BYTES = 16 << 20  # the largest right input, as text, that is broadcast before an aggregation
 WRITTEN_BYTES = 1 << 20  # the same before part files; fixed, because their contents must not depend on --memory
 MEMORY_SHARE = 64  # before an aggregation, the input may be at most a 64th of the job's memory
-TABLE_BYTES = 32 << 20  # the largest hash table of a map-side join, whose size is known at run time
-TABLE_SHARE = 4  # that table may take a quarter of a task's memory, not counting the reader
 
 
-def choose_broadcast_joins(plan: Node, memory: int | None = None, workers: int | None = None) -> Node:
-    """Marks the joins that broadcast their right input, and gives the others their limit for a map-side join.
+def choose_broadcast_joins(plan: Node, memory: int | None = None) -> Node:
+    """Marks the joins that broadcast their right input, and those of the others whose order of rows is free.
 
     Args:
-        memory, workers: the user's limits in bytes and processes; None if not given.
+        memory: the user's limit in bytes; None if not given.
     """
     nodes = walk(plan)
     if not any(isinstance(node, Join) for node in nodes):
         return plan
     most = BROADCAST_BYTES if memory is None else min(BROADCAST_BYTES, memory // MEMORY_SHARE)
-    tasks, budget = resources.cores() if workers is None else workers, memory or resources.available_memory() // 2
-    table = min(TABLE_BYTES, max(0, budget // max(1, tasks) - ARROW_MEMORY) // TABLE_SHARE)
-    limits, in_tables = _limits(nodes, most, WRITTEN_BYTES), _limits(nodes, table, 0)
+    limits, unordered = _limits(nodes, most), unordered_nodes(nodes)
     made: dict[bytes, Node] = {}
     for node in nodes:
         new = node.reading(tuple([made[one.digest] for one in node.inputs]))
         if isinstance(new, Join) and _can_broadcast(new, limits[node.digest]):
             new = msgspec.structs.replace(new, held=True)
         elif isinstance(new, Join):
-            new = msgspec.structs.replace(new, table_bytes=in_tables[node.digest])
+            new = msgspec.structs.replace(new, is_unordered=node.digest in unordered)
         made[node.digest] = new
     return made[plan.digest]
 
 
-def _limits(nodes: Sequence[Node], most: int, written: int) -> dict[bytes, int]:
+def unordered_nodes(nodes: Sequence[Node]) -> set[bytes]:
+    """Returns the digests of the nodes whose order of rows no result can show.
+
+    Args:
+        nodes: inputs stand before the nodes that read them.
+    """
+    ordered = {nodes[-1].digest}
+    for node in reversed(nodes):
+        if isinstance(node, GroupBy):
+            is_free = not any(one.definition.is_order_sensitive for one in node.aggregates)
+        elif isinstance(node, Join | Where | Select | Union | Order):
+            is_free = node.digest not in ordered or (isinstance(node, Order) and _has_no_ties(node))
+        else:
+            is_free = False
+        tests_keys = isinstance(node, Join) and node.how in ("semi", "anti")  # of its right input, in any order
+        ordered.update([] if is_free else [below.digest for below in node.inputs[: 1 if tests_keys else None]])
+    return {node.digest for node in nodes} - ordered
+
+
+def _has_no_ties(node: Order) -> bool:
+    """Whether rows that a sort finds equal are the same. Equal floats may differ in the sign of a zero."""
+    by = {name for name, _ in node.by}
+    return bool(node.columns) and all(one.name in by and one.type not in ("float", "json") for one in node.columns)
+
+
+def _limits(nodes: Sequence[Node], most: int) -> dict[bytes, int]:
     """Returns for each node the largest input that a join in its place may broadcast.
 
     It is 0 where the order of rows matters, and where Python functions get the rows: they have no hash table.
 
     Args:
         most: the limit before an aggregation.
-        written: the limit before part files.
     """
     found: dict[bytes, int] = {nodes[-1].digest: 0}
     readers = Counter(below.digest for node in nodes for below in node.inputs)
@@ -68,7 +87,7 @@ def _limits(nodes: Sequence[Node], most: int, written: int) -> dict[bytes, int]:
         if isinstance(node, GroupBy):
             allowed = 0 if any(one.definition.is_order_sensitive for one in node.aggregates) else most
         elif isinstance(node, Write):
-            allowed = written if node.columns and not node.single and node.partitions is None else 0
+            allowed = WRITTEN_BYTES if node.columns and not node.single and node.partitions is None else 0
         elif isinstance(node, Join) or (isinstance(node, Where | Select) and _is_native(node)):
             allowed = found[node.digest]
         for below in node.inputs:

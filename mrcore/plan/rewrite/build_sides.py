@@ -1,6 +1,6 @@
 """Chooses the build side of a shuffled hash join, whose keys serve as a runtime filter for the other side.
 
-The build side is shuffled first. Map tasks of the other side then drop unmatched rows before sorting and writing them,
+The build side is computed first. Map tasks of the other side then drop unmatched rows before they shuffle them,
 which pays off if the build side's predicates are selective. There are no statistics, so the selectivities are the
 defaults of Selinger et al., "Access Path Selection in a Relational Database Management System", SIGMOD 1979, table 1. A
 wrong estimate costs time, but never changes the result.

@@ -22,7 +22,7 @@ from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
-from mrcore.runtime.stages.left_parts import left_part, side_sources, span_of
+from mrcore.runtime.stages.left_parts import left_part, span_of
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 
 TYPE_CHECKING = False
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Operator, Target, TaskResult
     from mrcore.plan.physical.stages import Stage
+    from mrcore.runtime.stages.pipelines import Pipeline
     from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -48,7 +49,11 @@ class GroupStages:
         steps = self._steps
         delivery, read = steps.deliveries.get(index), self._graph.stages[index].sources[0].read
         take = None if delivery is None else delivery.take
-        if isinstance(read, Shuffled):  # the tasks that made the rows have grouped them
+        if self._graph.stages[index].sources[0].sides:
+            from mrcore.runtime.stages.table_steps import provide_sides
+
+            provide_sides(steps, index)
+        if isinstance(read, Shuffled) and self._deferred(index) is None:  # the rows were grouped where they were made
             runs = steps.left.read_by(index, read.stage)
             partitions, _ = self._partitions(index)
             names = tuple([os.path.basename(run.path) for run in runs])
@@ -56,7 +61,7 @@ class GroupStages:
             _, tasks, parts = run_reduce_step(steps, index, Step("reduce", specs), specs[0].target, take, runs=runs)
         else:
             maps, tasks, parts = self._shuffle_and_merge(index, take)
-            if isinstance(read, Rows):
+            if self._reads_input(index):
                 steps.counters.add_row_maps(maps)
             else:
                 steps.counters.add_maps(maps, native=True, reads_input=False)
@@ -75,7 +80,7 @@ class GroupStages:
     def _shuffle_and_merge(self, index: int, take: Take | None) -> Reduced:
         from mrcore.runtime.stages.csv_splits import confirmed, count_verified
 
-        steps, read = self._steps, self._graph.stages[index].sources[0].read
+        steps = self._steps
         partitions, splitters = self._partitions(index)
         specs = self._map_specs(index, ShuffleWrite(partitions, splitters))
         reduces = self._reduce_specs(index, partitions)
@@ -92,7 +97,7 @@ class GroupStages:
                     take(part)
 
             merge = Merge("reduce", partitions, reduce_specs, guess=lambda maps: reduces)
-            step = Step("map", specs, merge, reads_input=isinstance(read, Rows))
+            step = Step("map", specs, merge, reads_input=self._reads_input(index))
             return run_reduce_step(steps, index, step, reduces[0].target, take_wanted, may_guess=may_guess)
 
         # The rows of a wrong guess would count against the limit of skipped rows.
@@ -105,6 +110,20 @@ class GroupStages:
             if count and maps[count - 1].doubt:
                 steps.run(index, Step("map", [confirmed(specs[count - 1], maps[count - 1])]))
         return run(may_guess=False)
+
+    def _deferred(self, index: int) -> Pipeline | None:
+        """Returns what map tasks read and do before they group, if a broadcast join has left its work to them."""
+        read, left = self._graph.stages[index].sources[0].read, self._steps.left
+        rows = left.deferred(read.stage) if isinstance(read, LeftRows | Shuffled) else None
+        if rows is None or not isinstance(read, LeftRows):
+            return rows
+        from mrcore.plan.physical.adaptive_joins import selection_of
+
+        return rows.then((selection_of(read.columns), *read.steps), left.tables.get((index, 0), ()))
+
+    def _reads_input(self, index: int) -> bool:
+        rows = self._deferred(index)
+        return isinstance(self._graph.stages[index].sources[0].read, Rows) if rows is None else rows.reads_input
 
     def _tasks(self, index: int) -> Sequence[tuple[Span, ...]]:
         """Returns what each map task reads: spans of input files, or of the output of an earlier stage."""
@@ -130,12 +149,10 @@ class GroupStages:
 
         read, grouping = stage.sources[0].read, stage.grouping
         assert isinstance(read, Rows) and grouping is not None
-        left, wanted = self._steps.left, stage.sources[0].sides
-        self._steps.executor.fetch([part.path for side in wanted for part in left.read_by(index, side.stage)])
-        sides = side_sources(left, index, wanted)
+        sides, folder = self._steps.left.sides(index, 0), self._steps.execution.work.path
+        self._steps.executor.fetch([os.path.join(folder, span.path) for side in sides for span in side.spans])
         rows = RowSource((), read.form, read.columns, skips=1 << 30, steps=read.steps, sides=sides)
         files = tuple([SampledFile(*source) for source in sizing.splits[index, 0].inputs])
-        folder = self._steps.execution.work.path
         splitters = find_splitters(
             RowKeys(files, partitions, rows, grouping, memory=self._steps.grant.memory, folder=folder)
         )
@@ -144,9 +161,15 @@ class GroupStages:
     def _map_specs(self, index: int, target: ShuffleWrite) -> list[TaskSpec]:
         stage, steps = self._graph.stages[index], self._steps
         read, grouping, grant = stage.sources[0].read, stage.grouping, steps.grant
-        assert isinstance(read, Rows | LeftRows) and grouping is not None
+        assert grouping is not None
         skips, operator = steps.options.retries.skip_bad, GroupRows(grouping)
-        sides, where = side_sources(steps.left, index, stage.sources[0].sides), conditions_on(stage.sources[0])
+        if (joined := self._deferred(index)) is not None:
+            return [
+                TaskSpec(task, replace(source, skips=skips), (operator,), target, grant.memory, grant.survives)
+                for task, source in enumerate(joined.sources(steps.sizing.slots))
+            ]
+        assert isinstance(read, Rows | LeftRows)
+        sides, where = steps.left.sides(index, 0), conditions_on(stage.sources[0])
         rows = RowSource(
             (), read.form, read.columns, skips=skips, steps=read.steps, sides=sides, where=where,
             sample=read.sample if isinstance(read, Rows) else None,

@@ -5,16 +5,18 @@ from __future__ import annotations
 import contextlib
 import os
 
-from mrcore.engine.spec import NO_DOCUMENT, RowSource, Span
+from mrcore.engine.spec import NO_DOCUMENT, Span
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.spec import KeySample, TaskResult
+    from mrcore.engine.spec import KeySample, RowSource, TaskResult
     from mrcore.executors.base import Executor
-    from mrcore.plan.physical.stages import LeftRows, StageGraph
+    from mrcore.plan.physical.stages import StageGraph
+    from mrcore.runtime.stages.pipelines import Pipeline
+    from mrcore.runtime.stages.table_steps import Table
     from mrcore.storage.budget import DiskBudget
 
 
@@ -60,6 +62,7 @@ class LeftParts:
 
     Attributes:
         executor: removes files.
+        tables: of the planned broadcast joins, by stage and source.
     """
 
     def __init__(self, graph: StageGraph, *, is_resumable: bool = False) -> None:
@@ -68,6 +71,10 @@ class LeftParts:
         self._parts: dict[int, Sequence[LeftPart]] = {}
         self._merged: dict[int, LeftPart] = {}
         self._spare: dict[int, list[bytes]] = {}
+        self._held: dict[int, list[bytes]] = {}
+        self._deferred: dict[int, Pipeline] = {}
+        self._finished: set[int] = set()
+        self.tables: dict[tuple[int, int], Sequence[Table]] = {}
 
     def put(self, stage: int, parts: Sequence[LeftPart], merged: LeftPart | None = None) -> None:
         """Keeps the output of a stage that is done.
@@ -78,6 +85,29 @@ class LeftParts:
         self._parts[stage] = parts
         if merged is not None:
             self._merged[stage] = merged
+
+    def defer(self, stage: int, rows: Pipeline) -> None:
+        """Leaves the work of a stage to its readers. It needs its inputs until they are finished."""
+        self._deferred[stage] = rows
+
+    def deferred(self, stage: int) -> Pipeline | None:
+        """Returns what the readers of a stage have to run to get its rows; None: it has left them in files."""
+        return self._deferred.get(stage)
+
+    def inputs_of(self, stage: int) -> list[int]:
+        """Returns the stages whose files the tasks of a stage may read, also through those that are deferred."""
+        found = [*self._graph.stages[stage].reads]
+        for read in found:  # which grows
+            found += self._graph.stages[read].reads if read in self._deferred else ()
+        return found
+
+    def hold(self, stage: int, paths: Sequence[bytes]) -> None:
+        """Keeps files that a stage has written for its own later steps, until it is finished."""
+        self._held.setdefault(stage, []).extend(paths)
+
+    def sides(self, stage: int, source: int) -> tuple[RowSource, ...]:
+        """Returns where the tasks of a source find the tables of its planned broadcast joins."""
+        return tuple([table.source for table in self.tables.get((stage, source), ())])
 
     def has(self, stage: int) -> bool:
         """Whether a stage is done."""
@@ -112,20 +142,19 @@ class LeftParts:
 
     def let_go(self, done: int) -> None:
         """Removes the output of a stage that is done, and of those that it read, if no later stage reads it."""
-        for stage in dict.fromkeys((done, *self._graph.stages[done].reads)):
-            if self._graph.stages[stage].kept or any(reader > done for reader in self._graph.readers[stage]):
-                continue
-            merged = self._merged.pop(stage, None)
-            read = [part.path for part in (*self._parts.pop(stage, ()), *([merged] if merged else []))]
-            self.executor.remove([*read, *self._spare.pop(stage, ())])
-
-
-def side_sources(left: LeftParts, reader: int, sides: Sequence[LeftRows]) -> tuple[RowSource, ...]:
-    """Returns where the rows of earlier stages are that each process of a stage holds."""
-    return tuple([
-        RowSource(spans_of(left.read_by(reader, side.stage)), side.form, side.columns)
-        for side in sides
-    ])  # fmt: skip
+        finished = [] if done in self._deferred else [done]
+        for one in finished:  # which grows
+            self._finished.add(one)
+            if held := self._held.pop(one, None):
+                self.drop(one, held)
+            for stage in dict.fromkeys((one, *self._graph.stages[one].reads)):
+                if self._graph.stages[stage].kept or not self._finished.issuperset(self._graph.readers[stage]):
+                    continue
+                if self._deferred.pop(stage, None) is not None:
+                    finished.append(stage)
+                merged = self._merged.pop(stage, None)
+                read = [part.path for part in (*self._parts.pop(stage, ()), *([merged] if merged else []))]
+                self.executor.remove([*read, *self._spare.pop(stage, ())])
 
 
 def spans_of(parts: Sequence[LeftPart]) -> tuple[Span, ...]:

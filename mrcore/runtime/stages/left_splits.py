@@ -34,7 +34,12 @@ def split_left(
     is_in_order = source.is_in_order or any(isinstance(step, Clock) for step in steps)
     if count == 1 or is_in_order or has_visible_splits(graph, index):
         return list(files)
-    spans = []
+    return divide_files(files, count)
+
+
+def divide_files(files: Sequence[Span], count: int) -> list[Span]:
+    """Returns about so many equal spans of whole files, and at least one of each."""
+    total, spans = sum(file.size for file in files), []
     for file in files:
         pieces = max(1, round(file.size * count / total))
         ends = [file.size * piece // pieces for piece in range(pieces + 1)]

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import functools
+
+from msgspec.structs import replace
+
 from mrcore.engine.spec import PartWrite
 from mrcore.executors.base import Merge, Step
-from mrcore.plan.physical.map_joins import table_bytes
 from mrcore.plan.physical.stages import Earlier, Runs, Stored
 from mrcore.runtime.stages.first_parts import first_parts
 from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file
@@ -19,6 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Target, TaskResult, TaskSpec
     from mrcore.plan.physical.stages import Stage
+    from mrcore.runtime.stages.join_stages import JoinStages
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 
@@ -36,6 +40,21 @@ class PythonStages:
 
     def run(self, index: int) -> int:
         """Runs a stage; returns how many parts it made."""
+        stage = self._graph.stages[index]
+        if any(source.sides for source in stage.sources):
+            from mrcore.runtime.stages.table_steps import provide_sides
+
+            provide_sides(self._steps, index)
+        is_join = any(source.chain.key is not None and source.chain.key.is_of_join for source in stage.sources)
+        return self._joins.run(index, self._run_as_planned) if is_join else self._run_as_planned(index)
+
+    @functools.cached_property
+    def _joins(self) -> JoinStages:
+        from mrcore.runtime.stages.join_stages import JoinStages
+
+        return JoinStages(self._steps, self.tasks)
+
+    def _run_as_planned(self, index: int) -> int:
         steps, stage = self._steps, self._graph.stages[index]
         read = stage.sources[0].read
         if isinstance(read, Stored) and read.columns:  # the only source of the stage
@@ -44,9 +63,7 @@ class PythonStages:
                 for one in read.parts
             ])  # fmt: skip
             return 0
-        reads_input = any(not isinstance(source.read, Earlier) for source in stage.sources)
-        if self._is_map_join(index):
-            return self._run_map_join(index, stage, reads_input=reads_input)
+        reads_input = any(not isinstance(source.read, Earlier) for source in self.tasks.sources(index))
         if stage.exchange is None:
             parts, by_key = self._run_maps(index, stage, reads_input=reads_input), False
         else:
@@ -83,32 +100,15 @@ class PythonStages:
         merge = Merge("reduce", partitions, lambda maps: tasks.with_key_type(index, template, maps), guess=guess)
         step = Step("map", tasks.map_specs(index, partitions), merge, reads_input=reads_input)
         reduced = run_reduce_step(steps, index, step, template[0].target, runs=tasks.shuffled(index))
-        self._count_maps(reduced.maps, reads_input=reads_input)
+        again = {spec.task for spec in step.tasks if tasks.reads_written(index, spec)}  # whose input is counted already
+        maps = [replace(one, bytes_in=0, records_in=0) if one.task in again else one for one in reduced.maps]
+        self._count_maps(maps, reads_input=reads_input)
         steps.counters.add_reduces(reduced.tasks, native=False)
         return reduced.parts
 
     def _count_maps(self, maps: Sequence[TaskResult], *, reads_input: bool) -> None:
         self._steps.check_skipped(maps)
         self._steps.counters.add_maps(maps, native=False, reads_input=reads_input)
-
-    def _is_map_join(self, index: int) -> bool:
-        """Whether the stage is a join whose first side has so few rows that map tasks can hold them."""
-        join = self.tasks.map_joins.get(index)
-        if join is None:
-            return False
-        parts = self.tasks.shuffled(index)
-        rows, raw_bytes = sum(part.pairs for part in parts), sum(part.raw_bytes for part in parts)
-        return table_bytes(rows, raw_bytes, join.held) <= join.most
-
-    def _run_map_join(self, index: int, stage: Stage, *, reads_input: bool) -> int:
-        specs = with_samples(self._steps, self.tasks.map_join_specs(index))
-        parts, _ = self._steps.run(index, Step("map", specs, reads_input=reads_input))
-        self._count_maps(parts, reads_input=reads_input)
-        if stage.lines is not None and stage.lines.grouped is not None:
-            self._steps.leave_runs(index, parts)
-        else:
-            self._steps.left.put(index, [left_part(part) for part in parts])
-        return len(parts)
 
     def _run_maps(self, index: int, stage: Stage, *, reads_input: bool) -> list[TaskResult]:
         """Runs a stage whose map tasks write its output; returns the parts in the order of what the tasks read."""

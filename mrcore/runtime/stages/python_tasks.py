@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import sys
 from typing import Any
@@ -14,7 +15,6 @@ from mrcore.engine.spec import (
     CallFunctions,
     Elements,
     ElementSource,
-    GroupRows,
     PartWrite,
     RowSource,
     RunSource,
@@ -26,17 +26,28 @@ from mrcore.engine.spec import (
 from mrcore.engine.udf.pickling import dump_item, surroundings
 from mrcore.engine.udf.program import write_program
 from mrcore.errors import UserCodeError
-from mrcore.formats.row_form import Columnar, JsonLines
+from mrcore.formats.row_form import Columnar, ColumnFiles, JsonLines
 from mrcore.kernels.codec import encode_values, show_kinds
 from mrcore.plan.digests import digest_of
-from mrcore.plan.joins import RIGHT, SPARED
-from mrcore.plan.physical.map_joins import map_join_of
 from mrcore.plan.physical.native_rows import batches_of, columns_read, doing_of, feeding_of
 from mrcore.plan.physical.partitions import python_partitions, shuffle_of
 from mrcore.plan.physical.programs import calls_users_code, programs_of
 from mrcore.plan.physical.scan_conditions import conditions_on
-from mrcore.plan.physical.stages import LeftRows, Lines, Objects, Output, Rows, Runs, Shuffled, Stored, Text
-from mrcore.runtime.stages.left_parts import side_sources, span_of
+from mrcore.plan.physical.stages import (
+    Call,
+    Chain,
+    LeftRows,
+    Lines,
+    Objects,
+    Output,
+    Rows,
+    Runs,
+    Shuffled,
+    Source,
+    Stored,
+    Text,
+)
+from mrcore.runtime.stages.left_parts import span_of
 from mrcore.runtime.stages.left_splits import split_left
 from mrcore.runtime.stages.native_tasks import text_sources
 
@@ -44,28 +55,24 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.row_spec import Lookup
     from mrcore.engine.spec import Code, Operator, Target, TaskResult
     from mrcore.engine.udf.program import Program
     from mrcore.plan.options import Options
-    from mrcore.plan.physical.map_joins import MapJoin
     from mrcore.plan.physical.sizing import Sizing
-    from mrcore.plan.physical.stages import Source, Stage, StageGraph, StoredPart
+    from mrcore.plan.physical.stages import Stage, StageGraph, StoredPart
     from mrcore.runtime.stages.left_parts import LeftPart, LeftParts
     from mrcore.runtime.stages.native_tasks import Grant
+    from mrcore.runtime.stages.pipelines import Pipeline
+    from mrcore.runtime.stages.table_steps import Table
     from mrcore.storage.budget import DiskBudget
     from mrcore.storage.workdir import WorkDir
 
-KNOWN_BYTES = 64 << 20  # most bytes of run files whose keys the other side of a join looks up
-MAP_JOIN = -1  # in place of the number of a source, for the program of a join in map tasks
 ITEM_TASKS = 16  # most tasks among which the items of a source are divided
 
 
 class PythonTasks:
     """Makes the specs of all stages with Python functions. The constructor writes their programs and items.
-
-    Attributes:
-        map_joins: by stage, the joins that map tasks can do alone if one side has few rows.
 
     Args:
         left: the output of earlier stages, as soon as they are done.
@@ -84,7 +91,7 @@ class PythonTasks:
         self._codes: dict[tuple[int, int], Code] = {}
         self._items: dict[tuple[int, int], list[Elements]] = {}
         self._item_bytes: dict[int, int] = {}
-        self.map_joins: dict[int, MapJoin] = {}
+        self._sources: dict[int, tuple[Source, ...]] = {}  # of the joins that have changed theirs at run time
         sent: dict[str, Any] = {}  # classes and functions of __main__, by name
         python = [index for index, stage in enumerate(graph.stages) if not stage.is_native]
         for index in python:
@@ -99,18 +106,30 @@ class PythonTasks:
 
             files = [*around[1], *[file.path for file, _ in around[0]]]
             limits["libraries"] = imported_libraries(files, sys.path, of_main=True)
-        written: dict[bytes, tuple[Program, Code]] = {}  # the rounds of a loop have the same functions
+        self._programs: dict[bytes, tuple[Program, Code]] = {}  # the rounds of a loop have the same functions
+        self._write_program = functools.partial(write_program, sent=sent, around=around, has_users=has_users)
+        self._limits = limits
         for index in python:
-            programs = list(enumerate(programs_of(graph, index)))
-            if (join := map_join_of(graph.stages[index])) is not None:
-                self.map_joins[index] = join
-                programs.append((MAP_JOIN, join.program))
-            for number, program in programs:
-                if (key := digest_of(program)) not in written:
-                    path = self._fresh(f"program-{len(written)}")
-                    code = write_program(path, program, sent, around, has_users=has_users)
-                    written[key] = program, msgspec.structs.replace(code, name=os.path.basename(path), **limits)
-                self._codes[index, number] = written[key][1]
+            join = graph.stages[index].join
+            if has_users or join is None or not (join.is_unordered or join.build):  # else it may need other programs
+                self._code(index, 0)
+
+    def _write(self, program: Program) -> Code:
+        if (key := digest_of(program)) not in self._programs:
+            path = self._fresh(f"program-{len(self._programs)}")
+            code = self._write_program(path, program)
+            self._programs[key] = program, msgspec.structs.replace(code, name=os.path.basename(path), **self._limits)
+        return self._programs[key][1]
+
+    def _code(self, index: int, number: int) -> Code:
+        """Returns the program of a source. It writes those of the stage if that is not done."""
+        if (index, number) not in self._codes:
+            graph = self._graph
+            if index in self._sources:
+                stage = msgspec.structs.replace(graph.stages[index], sources=self._sources[index])
+                graph = msgspec.structs.replace(graph, stages=(*graph.stages[:index], stage))
+            self._codes |= {(index, at): self._write(program) for at, program in enumerate(programs_of(graph, index))}
+        return self._codes[index, number]
 
     @property
     def places(self) -> tuple[bytes, ...] | None:
@@ -138,24 +157,40 @@ class PythonTasks:
         read_bytes = sum(map(self._bytes_read, stages))
         return python_partitions(self._graph, last, read_bytes, known=known, density=density)
 
-    def map_join_specs(self, index: int) -> list[TaskSpec]:
-        """Returns the specs of map tasks that do the whole work of one of :attr:`map_joins`."""
-        join, stage, grant = self.map_joins[index], self._graph.stages[index], self._grant
-        spans = tuple([span_of(part) for part in self.shuffled(index)])
-        held = RowSource(spans, join.form, join.held, certain=True)
-        steps: tuple[RowStep, ...] = ()
-        operators: tuple[Operator, ...] = (CallFunctions(self._codes[index, MAP_JOIN]),)
-        target: Target = PartWrite(columns=stage.left_columns)
-        if stage.lines is not None and stage.lines.grouped is not None:
-            (reader,) = self._graph.readers[index]
-            steps, operators = join.steps, (GroupRows(stage.lines.grouped.grouping),)
-            target = ShuffleWrite(*shuffle_of(self._graph.stages[reader], self._sizing.partitions[reader]))
-        found = []
-        for task, read in enumerate(self._reads(index, join.source, stage.sources[join.source])):
-            assert isinstance(read, RowSource)
-            source = msgspec.structs.replace(read, steps=steps, sides=(*read.sides, held))
-            found.append(TaskSpec(task, source, operators, target, grant.memory, grant.survives))
-        return found
+    def sources(self, index: int) -> tuple[Source, ...]:
+        """Returns what the map tasks of a stage read, after :meth:`read_written` and :meth:`add_filter`."""
+        return self._sources.get(index, self._graph.stages[index].sources)
+
+    def rows_read(self, index: int, number: int) -> list[RowSource]:
+        """Returns what each map task of a source of rows reads."""
+        return [read for read in self._reads(index, number, self.sources(index)[number]) if isinstance(read, RowSource)]
+
+    def read_written(self, index: int, number: int, rows: Pipeline) -> None:
+        """Has a source of a join read column files with the rows that its steps have made."""
+        chain = Chain(key=self.sources(index)[number].chain.key)
+        source = Source(LeftRows(index, ColumnFiles(), rows.columns), chain)
+        self._change(index, number, source, rows.sources(self._sizing.slots))
+
+    def reads_written(self, index: int, spec: TaskSpec) -> bool:
+        """Whether a map task reads a source of :meth:`read_written`."""
+        sources = [(number, one.read) for number, one in enumerate(self._sources.get(index, ()))]
+        written = [number for number, read in sources if isinstance(read, LeftRows) and read.stage == index]
+        return any(spec.source is read for number in written for read in self._files[index, number])
+
+    def add_filter(self, index: int, number: int, step: Lookup, table: Table) -> None:
+        """Has a source of a join apply a runtime filter after its other steps."""
+        from mrcore.plan.functions.operator_functions import unfiltered
+
+        replace, source, reads = msgspec.structs.replace, self.sources(index)[number], self.rows_read(index, number)
+        call = Call("filter", unfiltered, replace(step, side=len(source.sides)))
+        source = replace(source, chain=replace(source.chain, calls=(*source.chain.calls, call)))
+        self._change(index, number, source, [replace(read, sides=(*read.sides, table.source)) for read in reads])
+
+    def _change(self, index: int, number: int, source: Source, reads: Sequence[RowSource]) -> None:
+        sources = self.sources(index)
+        self._sources[index], self._files[index, number] = (*sources[:number], source, *sources[number + 1 :]), reads
+        for at in range(len(sources)):
+            self._codes.pop((index, at), None)
 
     def shuffled(self, index: int) -> Sequence[LeftPart]:
         """Returns the run files that an earlier stage made from one of the sources, if one did and is done."""
@@ -163,16 +198,6 @@ class PythonTasks:
             if isinstance(source.read, Shuffled):
                 return self._left.read_by(index, source.read.stage)
         return ()
-
-    def _known(self, index: int) -> tuple[bytes, ...]:
-        """Returns the run files in which the map tasks of a join look whether a row has a partner; empty: in none."""
-        stage, shuffled = self._graph.stages[index], self.shuffled(index)
-        if not shuffled or stage.join is None or sum(part.size for part in shuffled) > KNOWN_BYTES:
-            return ()
-        other = "left" if isinstance(stage.sources[RIGHT].read, Shuffled) else "right"
-        if other not in SPARED[stage.join.how]:
-            return ()
-        return tuple([os.path.basename(part.path) for part in shuffled])
 
     def _bytes_read(self, index: int) -> int:
         """Returns the bytes that a stage reads, in a measure that splits and memory do not change."""
@@ -198,10 +223,10 @@ class PythonTasks:
             text=stage.part_options, columns=stage.left_columns,
         )  # fmt: skip
         if stage.exchange is not None:
-            target = ShuffleWrite(partitions, known=self._known(index))
+            target = ShuffleWrite(partitions)
         reads = [
-            (self._codes[index, number], read)
-            for number, source in enumerate(stage.sources) for read in self._reads(index, number, source)
+            (self._code(index, number), read)
+            for number, source in enumerate(self.sources(index)) for read in self._reads(index, number, source)
         ]  # fmt: skip
         return [
             TaskSpec(task, read, (CallFunctions(code),), target, grant.memory - stage.writer_bytes, grant.survives)
@@ -218,7 +243,7 @@ class PythonTasks:
             source = msgspec.structs.replace(source, names=(), behind=names)
         if isinstance(stage.emit, Lines):
             form = "keyed lines" if stage.ordered and partitions > 1 else "lines"
-        operators: tuple[Operator, ...] = (CallFunctions(self._codes[index, 0]),)
+        operators: tuple[Operator, ...] = (CallFunctions(self._code(index, 0)),)
         target: Target = PartWrite(
             form, files, limit=stage.limit, head=self._head(index), table=stage.table, folders=_folders(stage),
             text=stage.part_options, columns=stage.left_columns,
@@ -257,9 +282,10 @@ class PythonTasks:
     # ---- what map tasks read ------------------------------------------------------------------
 
     def _reads(self, index: int, number: int, source: Source) -> Iterator[TextSource | RowSource | ElementSource]:
-        if isinstance(source.read, Text | Rows):
+        if isinstance(source.read, Text | Rows) or (index, number) in self._files:
             if (index, number) not in self._files:
                 tasks, read = self._sizing.splits[index, number].tasks, source.read
+                assert isinstance(read, Text | Rows)
                 if isinstance(read, Text):
                     self._files[index, number] = text_sources(tasks, read, self._skips)
                 else:
@@ -271,7 +297,7 @@ class PythonTasks:
                     elif isinstance(read.form, JsonLines) and read.form.is_closed:
                         whole = False
                     columns = columns if feeding is None else (*columns, *feeding.hidden)
-                    where, sides = conditions_on(source), side_sources(self._left, index, source.sides)
+                    where, sides = conditions_on(source), self._left.sides(index, number)
                     rows = RowSource(
                         (), read.form, columns, skips=self._skips, whole=whole, steps=read.steps, sides=sides,
                         where=where, sample=read.sample, as_batches=batches_of(source) is not None,
@@ -286,7 +312,7 @@ class PythonTasks:
             is_limited = self._graph.stages[source.read.stage].limit is not None  # it has a part file even if empty
             parts = [part for part in self._left.read_by(index, source.read.stage) if part.rows or is_limited]
             files, raw_bytes = [span_of(part) for part in parts], sum(part.raw_bytes for part in parts)
-            sides = side_sources(self._left, index, source.sides)
+            sides = self._left.sides(index, number)
             for span in split_left(files, self._graph, index, source, self._sizing.slots, raw_bytes):
                 yield RowSource((span,), source.read.form, columns, sides=sides)
         elif isinstance(source.read, Output):

@@ -137,6 +137,8 @@ def _input_bytes(steps: StageSteps, index: int) -> int | None:
         read = source.read
         if isinstance(read, Shuffled):  # the size of run files depends on spills
             return _job_bytes(steps)
+        if isinstance(read, Earlier) and steps.left.deferred(read.stage) is not None:
+            return _job_bytes(steps)
         if isinstance(read, Files):
             if not steps.sizing.splits[index, number].is_known:
                 return None

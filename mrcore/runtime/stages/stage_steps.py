@@ -93,7 +93,7 @@ class StageSteps:
         if has_inputs:
             self.numbers.begin(stage)
         yield
-        if has_inputs:
+        if has_inputs and self.left.deferred(stage) is None:
             self.numbers.end(stage)
 
     def run(
@@ -112,7 +112,7 @@ class StageSteps:
         """
         if not may_guess and any(spec.unaligned_rows is not None for spec in step.tasks):
             step = step._replace(tasks=self._aligner(stage).aligned(step.tasks))
-        reads = [number for read in (*self.graph.stages[stage].reads, stage) for number in self.numbers.of(read)]
+        reads = [number for read in (*self.left.inputs_of(stage), stage) for number in self.numbers.of(read)]
         delivery = self.deliveries.get(stage)
         stays = step.stays or step.is_interim or delivery is None or delivery.leave(self.executor.fetch)
         number = self.numbers.take(stage, is_resumed=is_resumed)

@@ -5,11 +5,13 @@ import pytest
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.row_spec import Lookup, Select, Where, columns_after, prune
+from mrcore.engine.rows.column_part import ColumnPart
 from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
 from mrcore.engine.scan.row_reader import RowReader
 from mrcore.engine.spec import RowSource, Span
-from mrcore.errors import BudgetError
-from mrcore.formats.row_form import Column, Csv
+from mrcore.errors import BudgetError, CorruptionError
+from mrcore.formats.row_form import Column, ColumnFiles, Csv
+from mrcore.storage.table_file import map_table, write_table
 
 SALES = (Column("country", "string"), Column("n", "int"))
 NAMES = (Column("code", "string"), Column("name", "string"), Column("tax", "float"))
@@ -22,18 +24,17 @@ STEPS = (
 
 
 def left(path, text):
-    path.write_text(text)
-    size = len(text)
-    return (Span(path.name.encode(), 0, size, size, raw=True),)
+    with ColumnPart(bytes(path), NAMES, sync=False, disk=None) as part:
+        part.write(text)
+        part.finish()
+    return RowSource((Span(path.name.encode(), 0, part.size, part.size, raw=True),), ColumnFiles(), NAMES)
 
 
 @pytest.fixture
 def source(tmp_path):
-    names = "DE,Germany,0.5\nDE,GDR,0.25\nFR,France,2.0\n"
-    form = Csv(names=("code", "name", "tax"))
     sides = (
-        RowSource(left(tmp_path / "names", names), form, NAMES, certain=True),
-        RowSource(left(tmp_path / "some", "DE,Germany,\nFR,France,\n"), form, NAMES, certain=True),
+        left(tmp_path / "names", b"DE,Germany,0.5\nDE,GDR,0.25\nFR,France,2.0\n"),
+        left(tmp_path / "some", b"DE,Germany,\nFR,France,\n"),
     )
     (tmp_path / "sales.csv").write_text("country,n\nDE,1\nFR,0\nXX,5\nFR,3\n,1\n")
     size = (tmp_path / "sales.csv").stat().st_size
@@ -67,3 +68,19 @@ def test_rows_that_do_not_fit_are_an_error(source, tmp_path):
     env.folder = str(tmp_path).encode()
     with pytest.raises(BudgetError, match="build side of a join needs more than 500 bytes: raise --memory"):
         tables_of(source.steps, source.sides, 1000, env)
+
+
+def test_any_damage_to_a_table_file_is_found(source, tmp_path):
+    env, path = TaskEnv(), tmp_path / "table"
+    env.folder = bytes(tmp_path)
+    table = tables_of(source.steps, source.sides, 1 << 24, env)[0]
+    write_table(bytes(path), table, env.progress, sync=False, disk=None)
+    mapped, data = map_table(bytes(path), table.key_types, table.value_types, 2), path.read_bytes()
+    assert mapped.view() == table.view() and mapped.memory_bytes == table.memory_bytes // 2
+    with pytest.raises(CorruptionError, match="table: the table has other columns"):
+        map_table(bytes(path), table.key_types, ())
+    for at in range(0, len(data), 37):
+        for number, damaged in enumerate((data[:at], data[:at] + bytes([data[at] ^ 4]) + data[at + 1 :])):
+            (path := tmp_path / f"table-{at}-{number}").write_bytes(damaged)
+            with pytest.raises(CorruptionError, match=f"corrupt table file: .*{path.name}"):
+                map_table(bytes(path), table.key_types, table.value_types)

@@ -1,4 +1,4 @@
-"""Which side of a join is shuffled first, and that loops shuffle what stays the same once."""
+"""Which side of a join filters the other, and that loops shuffle what stays the same once."""
 
 import pytest
 
@@ -6,6 +6,7 @@ import mrcore as mr
 from mrcore import col
 from mrcore.dataflow.expressions import expression_of
 from mrcore.plan.rewrite.build_sides import selectivity
+from mrcore.runtime.stages import table_steps
 
 
 @pytest.mark.parametrize(("condition", "least", "most"), [
@@ -21,14 +22,15 @@ def test_the_side_with_fewer_bytes_goes_first(tmp_path):
     for name, rows in (("few", 100), ("many", 10_000)):
         (tmp_path / f"{name}.csv").write_text("k,v\n" + "".join(f"{number},{number}\n" for number in range(rows)))
     few, many = mr.read_csv(tmp_path / "few.csv"), mr.read_csv(tmp_path / "many.csv")
-    both = few.where(col("v") > 5).join(many.where(col("v") > 5), "k").explain()
-    assert both.index("shuffled for") < both.index("already shuffled")
-    first = both.partition("stage 1")[0].rpartition("map")[2]
-    assert "few.csv" in both and "k int, v int" in first
-    assert "shuffled" not in few.join(many, "k").explain()
+    some, others = few.where(col("v") > 5), many.where(col("v") > 5)
+    assert "the keys of the left input filter" in some.join(others, "k").explain()
+    assert "the keys of the right input filter" in others.join(some, "k").explain()
+    assert "input filter" not in few.join(many, "k").explain()
 
 
-def test_a_loop_shuffles_what_stays_the_same_once(tmp_path):
+@pytest.mark.parametrize("limit", [0, table_steps.TABLE_BYTES])
+def test_a_loop_reads_what_stays_the_same_once(tmp_path, monkeypatch, limit):
+    monkeypatch.setattr(table_steps, "TABLE_BYTES", limit)
     (tmp_path / "links.csv").write_text("a,b\n" + "".join(f"{n % 100},{n * 7 % 100}\n" for n in range(1000)))
     links = mr.read_csv(tmp_path / "links.csv")
     ranks = links.group_by("a").agg(rank=mr.count())

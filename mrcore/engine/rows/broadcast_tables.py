@@ -1,0 +1,68 @@
+"""Gives a task the tables of its broadcast hash joins: it maps their files, or builds small ones from column files."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.scan.column_rows import ColumnReader
+from mrcore.errors import BudgetError
+from mrcore.formats.row_form import TableFile
+from mrcore.kernels.lookup import build_table
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.row_spec import Lookup
+    from mrcore.engine.spec import RowSource
+    from mrcore.kernels.columns import Columns
+    from mrcore.kernels.lookup import LookupTable
+
+TABLES_SHARE = 2  # all tables together may take half of a task's memory
+
+
+def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int, env: TaskEnv) -> list[LookupTable]:
+    """Returns the tables of some joins, by the numbers of their sides.
+
+    Raises:
+        BudgetError: they do not fit into their share of ``memory``.
+    """
+    left, found = memory // TABLES_SHARE, dict[int, "LookupTable"]()
+    for join in joins:
+        side = sides[join.side]
+        table = _mapped(side, join, env) if isinstance(side.form, TableFile) else table_of(side, join, left, env)
+        if table is None or table.memory_bytes > memory:
+            raise too_large(left)
+        found[join.side], left = table, max(0, left - table.memory_bytes)
+    return [found[side] for side in sorted(found)]
+
+
+def table_of(side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> LookupTable | None:
+    """Builds the table of a join from column files; None if it needs more than ``memory``."""
+    known = {column.name: column for column in join.columns}
+    keys, values = [[name for _, name in pairs] for pairs in (join.on, join.taken)]
+    names = [*dict.fromkeys([*keys, *values])]
+
+    def read(with_values: bool) -> Iterator[Columns]:
+        columns = tuple([known[name] for name in (names if with_values else dict.fromkeys(keys))])
+        reader = ColumnReader(msgspec.structs.replace(side, columns=columns), lambda count: env.progress(0))
+        for span in side.spans:
+            yield from reader.batches(msgspec.structs.replace(span, path=env.file(span.path)))
+
+    types = [known[name].type for name in names]
+    return build_table(read, types, [*map(names.index, keys)], [*map(names.index, values)], join.how, memory)
+
+
+def too_large(memory: int) -> BudgetError:
+    """Returns the error for a table that had so many bytes."""
+    return BudgetError(f"the build side of a join needs more than {memory:,} bytes: raise --memory, or lower -j")
+
+
+def _mapped(side: RowSource, join: Lookup, env: TaskEnv) -> LookupTable:
+    from mrcore.storage.table_file import map_table
+
+    assert isinstance(side.form, TableFile)
+    types = {column.name: column.type for column in join.columns}
+    keys, values = [[types[name] for _, name in pairs] for pairs in (join.on, join.taken)]
+    return map_table(env.file(side.spans[0].path), keys, values, side.form.sharers)

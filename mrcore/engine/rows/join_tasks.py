@@ -1,0 +1,72 @@
+"""The tasks of joins that need no shuffle: one kind writes rows to a column file, and the other builds a table file."""
+
+from __future__ import annotations
+
+import msgspec
+
+from mrcore.engine.expr.failing_rows import SoundRows
+from mrcore.engine.rows.broadcast_tables import table_of, too_large
+from mrcore.engine.rows.column_part import ColumnPart
+from mrcore.engine.rows.row_pipeline import pipeline_of, tables_of
+from mrcore.engine.scan.row_reader import held_by_reader, reader_of
+from mrcore.engine.scan.unpacking import held_by_unpacking, plain
+from mrcore.engine.spec import NO_DOCUMENT, BuildTable, PartWrite, RowSource, TaskResult
+from mrcore.errors import MrcoreError, shown
+from mrcore.findings import now_reading
+from mrcore.formats.row_form import Parquet
+from mrcore.storage.table_file import write_table
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.spec import TaskSpec
+
+
+def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs a map task that writes its rows after their steps; see :func:`mrcore.engine.task.run_task`."""
+    source, target = spec.source, spec.target
+    assert isinstance(source, RowSource) and isinstance(target, PartWrite) and target.columns is not None
+    memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
+    tables = tables_of(source.steps, source.sides, memory - held_by_unpacking(source, spec.memory), env)
+    reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)
+    pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
+    if isinstance(source.form, Parquet):
+        pipeline.push_down(reader, None if source.skips else [column.name for column in target.columns])
+    sound, bytes_in = SoundRows(source, env.left_out), 0
+    with ColumnPart(env.output, target.columns, sync=spec.sync, disk=env.disk) as part:
+        for span in source.spans:
+            is_input = span.document != NO_DOCUMENT
+            now_reading(span.path if is_input else None)
+            if not is_input:
+                span = msgspec.structs.replace(span, path=env.file(span.path))
+            try:
+                with plain(span, source, env) as text:
+                    bytes_in += text.stop - text.start
+                    for columns in sound.of(reader, text, span.path):
+                        for made in pipeline.run(columns):
+                            part.add(made)
+            except OverflowError as error:
+                raise MrcoreError(f"{error}: {shown(span.path)}" if is_input else str(error)) from error
+        part.finish()
+    return TaskResult(
+        spec.task, env.output, bytes_in, part.size, reader.rows - sound.skipped, part.rows, part.check,
+        memory=sum(table.memory_bytes for table in tables), skipped=reader.skipped + sound.skipped,
+        pruned=reader.pruned, raw_bytes=part.raw_bytes,
+    )  # fmt: skip
+
+
+def run_build_table(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Runs the task that builds a table file. It leaves no file if the table is too large."""
+    source, operator = spec.source, spec.operator
+    assert isinstance(source, RowSource) and isinstance(operator, BuildTable)
+    env.drop()
+    table = table_of(source, operator.join, min(operator.bytes_max, spec.memory), env)
+    if table is None:
+        if operator.bytes_max > spec.memory:  # the limit is that of an earlier run, which had more memory
+            raise too_large(spec.memory)
+        return TaskResult(spec.task, env.output, 0, 0, 0, 0)
+    file = write_table(env.output, table, env.progress, sync=spec.sync, disk=env.disk)
+    bytes_in = sum(span.size for span in source.spans)
+    return TaskResult(
+        spec.task, env.output, bytes_in, file.size, table.rows, table.rows, file.check, memory=table.memory_bytes
+    )

@@ -1,0 +1,166 @@
+"""What the plan says about a join whose strategy is chosen at run time (:mod:`mrcore.runtime.stages.join_stages`).
+
+Such a join is planned as a stage that shuffles both inputs. The functions here say what else it may do, and express it
+as native steps on one of its inputs. Inputs are numbered as in :data:`mrcore.plan.joins.SOURCES`.
+"""
+
+from __future__ import annotations
+
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.row_spec import Lookup, Select, columns_after
+from mrcore.engine.udf.program import RowPairing
+from mrcore.formats.row_form import Column, JsonLines
+from mrcore.kernels.lookup import FILTER
+from mrcore.plan.joins import LEFT, RIGHT, SOURCES, SPARED
+from mrcore.plan.physical.native_rows import batches_of, columns_read, doing_of, merging_of
+from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Runs, Shuffled
+from mrcore.plan.physical.task_bounds import has_visible_parts
+from mrcore.plan.properties import can_be_left
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.row_spec import RowStep
+    from mrcore.plan.physical.operators import HashJoin
+    from mrcore.plan.physical.stages import Source, Stage, StageGraph
+
+BUILD_SIDES = {"inner": (RIGHT, LEFT), "left": (RIGHT,), "semi": (RIGHT,), "anti": (RIGHT,), "right": (LEFT,)}
+"""For each join, the inputs that a table can hold: their unmatched rows are not in the result."""
+_HELD = "\0"  # before the names of the left columns in a table, until the right ones have their new names
+
+
+class JoinInput(NamedTuple):
+    """An input of a join whose steps native code takes, and the columns that they make."""
+
+    steps: tuple[RowStep, ...]
+    columns: tuple[Column, ...]
+    is_native: bool  # no row needs a Python function, and column files can hold all
+
+
+class AdaptiveJoin(NamedTuple):
+    """The choices of a join stage.
+
+    Attributes:
+        after: the steps from the joined rows to the stage's output; None: no input may be broadcast.
+        filters: the input whose keys may filter the other one before a shuffle, if the plan has chosen one.
+    """
+
+    join: HashJoin
+    inputs: tuple[JoinInput, JoinInput]
+    after: tuple[RowStep, ...] | None
+    filters: int | None
+
+    @property
+    def build_sides(self) -> tuple[int, ...]:
+        """The inputs that may be broadcast."""
+        return () if self.after is None else BUILD_SIDES[self.join.how]
+
+    def can_filter(self, number: int) -> bool:
+        """Whether the keys of an input may filter the other one."""
+        names = {name for _, name in self._on(number)}
+        keys = [column for column in self.inputs[number].columns if column.name in names]
+        return can_be_left(keys) and SOURCES[1 - number] in SPARED[self.join.how]
+
+    def runtime_filter(self, number: int) -> Lookup:
+        """Returns the step that filters the other input by the keys of one. Its side is 0."""
+        return Lookup(0, self.inputs[number].columns, self._on(number), FILTER)
+
+    def broadcast(self, build: int) -> tuple[Lookup, tuple[RowStep, ...]]:
+        """Returns the lookup in a table of one input, whose side is 0, and the steps from there to the output."""
+        join, held = self.join, self.inputs[build].columns
+        assert self.after is not None
+        if build == RIGHT:
+            return join.broadcast(0, held), self.after
+        types = {column.name: column.type for column in held}
+        probed = {a: b for a, b in join.on if types[a] != "float"}  # equal floats may differ in the sign of a zero
+        taken = tuple([(_HELD + name, name) for name in types if name not in probed])
+        made = [(name, Col(probed.get(name, _HELD + name))) for name in types]
+        made += [(new, Col(old)) for new, old in join.taken]
+        how = "left" if join.how == "right" else "inner"
+        return Lookup(0, held, self._on(LEFT), how, taken), (Select(tuple(made)), *self.after)
+
+    def _on(self, held: int) -> tuple[tuple[str, str], ...]:
+        return self.join.on if held == RIGHT else tuple([(b, a) for a, b in self.join.on])
+
+
+def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
+    """Returns the choices of a stage; None if it is no join, or can only shuffle its inputs as they are."""
+    stage = graph.stages[index]
+    join = stage.join
+    if join is None or not (join.build or join.is_unordered) or len(stage.sources) != len(SOURCES):
+        return None
+    right, left = [join_input(stage, source) for source in stage.sources]
+    if right is None or left is None:
+        return None
+    types = [{column.name: column.type for column in one.columns} for one in (left, right)]
+    if any(types[0][a] != types[1][b] for a, b in join.on):
+        return None  # ints are compared with floats
+    has_floats = join.how == "right" and any(types[0][a] == "float" for a, _ in join.on)
+    is_free = join.is_unordered and join.how in BUILD_SIDES and left.is_native and right.is_native and not has_floats
+    made = AdaptiveJoin(join, (right, left), _steps_after(graph, index) if is_free else None, None)
+    is_shared = any(isinstance(source.read, Shuffled) for source in stage.sources)
+    if join.build and not is_shared and made.can_filter(SOURCES.index(join.build)):
+        made = made._replace(filters=SOURCES.index(join.build))
+    return None if made.after is None and made.filters is None else made
+
+
+def join_input(stage: Stage, source: Source) -> JoinInput | None:
+    """Returns an input of a join stage, or of a shuffle that joins share; None if only functions can make its rows."""
+    if isinstance(source.read, Shuffled) and source.read.source is not None:
+        source = source.read.source
+    read, doing = source.read, doing_of(stage, source)
+    if not isinstance(read, Rows | LeftRows) or batches_of(source) or not isinstance(doing, RowPairing):
+        return None
+    if read.steps or (isinstance(read, Rows) and read.sample is not None):
+        return None
+    made = columns_after(doing.columns, doing.steps)
+    columns, is_native = tuple([Column(one.name, one.type, unseen=one.unseen) for one in made]), can_be_left(made)
+    if isinstance(read.form, JsonLines) and not read.form.is_closed and columns_read(source)[1]:
+        is_native = False  # a row may have keys that no column has
+    return JoinInput(doing.steps, columns, is_native)
+
+
+def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:
+    stage = graph.stages[index]
+    emit = stage.emit
+    if not isinstance(emit, Lines) or emit.format != "rows" or stage.ordered or stage.kept or stage.limit is not None:
+        return None
+    if has_visible_parts(graph, index) or (merging := merging_of(stage)) is None:
+        return None
+    if emit.grouped is None:
+        return merging[1].steps
+    return (*merging[1].steps, selection_of(emit.grouped.columns), *emit.grouped.steps)
+
+
+def selection_of(columns: tuple[Column, ...]) -> Select:
+    """Returns the step that keeps these columns, in this order."""
+    return Select(tuple([(column.name, Col(column.name)) for column in columns]))
+
+
+def may_defer(graph: StageGraph, index: int) -> bool:
+    """Whether the readers of a broadcast join, or of a shuffle that joins share, can do its work in their tasks."""
+    stage, readers = graph.stages[index], graph.readers[index]
+    if isinstance(stage.emit, Runs):
+        return all((found := adaptive_join(graph, one)) is not None and found.after is not None for one in readers)
+    if len(readers) != 1 or index in graph.ends:
+        return False
+    reader = graph.stages[readers[0]]
+    if reader.reads.count(index) != 1 or any(side.stage == index for one in reader.sources for side in one.sides):
+        return False
+    if reader.grouping is not None:
+        return True
+    return (found := adaptive_join(graph, readers[0])) is not None and found.after is not None
+
+
+def show_choices(graph: StageGraph, index: int) -> list[tuple[str, str]]:
+    """Returns the lines of ``explain()`` about a join stage, each with its label."""
+    found, lines = adaptive_join(graph, index), []
+    if found is None:
+        return []
+    if found.filters is not None:
+        side = SOURCES[found.filters]
+        lines.append(("filter", f"the keys of the {side} input filter the other before its shuffle"))
+    if found.build_sides:
+        side = "smaller" if len(found.build_sides) > 1 else SOURCES[found.build_sides[0]]
+        lines.append(("or", f"broadcast hash join, chosen at run time if its build side, the {side} input, fits"))
+    return lines

@@ -1,0 +1,92 @@
+"""Rows that are not computed yet: a scan and the native steps on it, which a later stage runs in its own tasks."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from mrcore.engine.row_spec import Lookup, Where, columns_after
+from mrcore.engine.spec import RowSource
+from mrcore.formats.row_form import ColumnFiles
+from mrcore.plan.physical.input_splits import equal_count
+from mrcore.plan.rewrite.build_sides import selectivity
+from mrcore.runtime.stages.left_parts import spans_of
+from mrcore.runtime.stages.left_splits import divide_files
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.row_spec import RowStep
+    from mrcore.engine.spec import Span
+    from mrcore.formats.row_form import Column
+    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.table_steps import Table
+
+VALUE_BYTES = 8  # assumed of each value, as in LeftPart.raw_bytes
+
+
+class Pipeline(NamedTuple):
+    """See the module.
+
+    Attributes:
+        scan: what each task reads and does, without spans.
+        splits: the spans of each task in input files; of column files, each whole file.
+        rows: how many come out; an estimate, unless the pipeline :attr:`is_plain`.
+        raw_bytes: of the values that are read from column files.
+        fraction: an estimate of the share of the input files' rows that conditions and joins keep.
+        origin: the stage whose column files it reads; None: it reads others.
+        table_bytes: of the tables of its joins.
+    """
+
+    scan: RowSource
+    splits: tuple[tuple[Span, ...], ...]
+    rows: float
+    raw_bytes: int = 0
+    fraction: float = 1.0
+    origin: int | None = None
+    table_bytes: int = 0
+
+    @property
+    def columns(self) -> tuple[Column, ...]:
+        """The columns that come out."""
+        return columns_after(self.scan.columns, self.scan.steps)
+
+    @property
+    def reads_input(self) -> bool:
+        """Whether it reads the job's input."""
+        return not isinstance(self.scan.form, ColumnFiles)
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether its rows are in column files as they are."""
+        return not self.reads_input and not self.scan.steps
+
+    def then(self, steps: Sequence[RowStep], tables: Sequence[Table] = ()) -> Pipeline:
+        """Returns the pipeline with further steps, whose lookups have these tables by the numbers of their sides."""
+        first, kept, made = len(self.scan.sides), 1.0, [*self.scan.steps]
+        for step in steps:
+            if isinstance(step, Where):
+                kept *= selectivity(step.condition)
+            elif isinstance(step, Lookup):
+                kept *= 1.0 if step.how in ("left", "anti") else tables[step.side].fraction
+                step = replace(step, side=first + step.side)
+            made.append(step)
+        scan = replace(self.scan, steps=tuple(made), sides=(*self.scan.sides, *[table.source for table in tables]))
+        table_bytes = self.table_bytes + sum(table.size for table in tables)
+        return self._replace(scan=scan, rows=self.rows * kept, fraction=self.fraction * kept, table_bytes=table_bytes)
+
+    def sources(self, slots: int) -> list[RowSource]:
+        """Returns what each task reads and does, in the order of the rows. There is at least one task."""
+        splits = self.splits
+        if not self.reads_input:  # a large table means cache misses, or many partners
+            count = min(slots, equal_count(self.raw_bytes + self.table_bytes, slots, is_native=True))
+            splits = tuple([(span,) for span in divide_files([span for (span,) in splits], count)])
+        return [replace(self.scan, spans=spans) for spans in splits or ((),)]
+
+
+def stored_rows(parts: Sequence[LeftPart], columns: tuple[Column, ...], origin: int | None = None) -> Pipeline:
+    """Returns the pipeline that reads some columns of column files."""
+    splits = tuple([(span,) for span in spans_of(parts)])
+    rows, raw_bytes = sum(part.rows for part in parts), sum(part.raw_bytes for part in parts)
+    return Pipeline(RowSource((), ColumnFiles(), columns), splits, rows, raw_bytes, origin=origin)

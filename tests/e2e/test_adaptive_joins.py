@@ -1,0 +1,150 @@
+"""A join whose strategy is chosen at run time gives the same rows with each of them."""
+
+import random
+
+import pytest
+from each import thinned
+
+import mrcore as mr
+from mrcore.plan.rewrite import broadcast_joins
+from mrcore.runtime.stages import table_steps
+from mrcore.runtime.stages.stage_steps import StageSteps
+
+
+@pytest.fixture
+def tables(tmp_path, monkeypatch):
+    """Sales and customers: keys of two columns with nulls, in one that no other has, and several rows for some."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", 0)  # so that the plan leaves the choice to the run
+    rng = random.Random(3)
+    texts = ["", '""', '"a, b"', "é", "long " * 20]
+    sales = [f"{rng.randrange(60)},{rng.choice(texts)},{rng.random():.3f},2024-01-{n % 28 + 1:02}" for n in range(3000)]
+    customers = [f"{n % 50},{texts[n % 5]},{n / 4},{n}.{n % 10}0" for n in range(200)]
+    (tmp_path / "sales.csv").write_text("id,text,amount,day\n" + "\n".join(sales))
+    (tmp_path / "customers.csv").write_text("id,text,amount,paid\n" + "\n".join(customers))
+    return mr.read_csv("sales.csv"), mr.read_csv("customers.csv", types={"paid": "decimal(2)"})
+
+
+def by_day(rows):
+    return rows.group_by("day").agg(n=mr.count(), s=mr.sum("amount"), t=mr.max("text"))
+
+
+def by_paid(rows):
+    return rows.group_by("paid", "id").agg(n=mr.count(), s=mr.sum("amount"), t=mr.min("text"))
+
+
+def looped(sales, few):
+    def once(ranks):
+        sums = sales.join(ranks, on="id").group_by("id").agg(rank=mr.sum("rank"))
+        return few.select("id").join(sums, on="id", how="left").select("id", rank=mr.col("rank") % 97)
+
+    return few.select("id", rank=mr.col("id") + 1).iterate(once, 3).group_by("id").agg(rank=mr.sum("rank"))
+
+
+CASES = {  # with the number of joins that are broadcast
+    "right": (1, lambda sales, few: by_paid(sales.join(few, on=["id", "text"]))),
+    "left": (1, lambda sales, few: by_paid(few.join(sales, on="id").where(mr.col("amount_right") > 0.2))),
+    "floats": (1, lambda sales, few: by_paid(few.join(sales, on="amount"))),
+    "left join": (1, lambda sales, few: by_paid(sales.join(few, on="id", how="left"))),
+    "right join": (1, lambda sales, few: by_paid(few.join(sales, on="id", how="right"))),
+    "semi": (1, lambda sales, few: by_day(sales.join(few, on="text", how="semi"))),
+    "semi of few": (1, lambda sales, few: by_paid(few.join(sales, on=["id", "text"], how="semi"))),
+    "anti of few": (1, lambda sales, few: by_paid(few.join(sales.where(mr.col("id") > 9), on="id", how="anti"))),
+    "left join of few": (1, lambda sales, few: by_day(few.join(sales, on="id", how="left"))),
+    "chain": (2, lambda sales, few: by_day(sales.join(few, on="id").join(few, on=["id", "paid"], suffix="_too"))),
+    "behind a join": (2, lambda sales, few: by_day(sales.join(sales.join(few, on="id").select("amount"), "amount"))),
+    "no rows": (1, lambda sales, few: by_day(sales.join(few.where(mr.col("id") < 0), on="id", how="anti"))),
+    "sorted": (1, lambda sales, few: sales.join(few, on="id").select("day", "paid").sort_by("paid", "day")),
+    "loop": (6, looped),
+}  # fmt: skip
+LIMITS = {
+    "private": {}, "mapped": {"PRIVATE_BYTES": -1}, "shuffled": {"TABLE_BYTES": 0}, "tight": {"TABLE_BYTES": 4000},
+}  # fmt: skip
+
+
+def written(rows, monkeypatch, limits, name, **how):
+    """Returns the text of a result, and the counters of its job."""
+    with monkeypatch.context() as patch:
+        for constant, value in LIMITS[limits].items():
+            patch.setattr(table_steps, constant, value)
+        counters = rows.write_csv(f"{name}/", **{"executor": mr.Inline(), "reducers": 1, **how}).counters
+    with open(f"{name}/part-00000") as file:
+        return file.read(), counters
+
+
+@pytest.mark.sampled(4)
+@pytest.mark.parametrize(("case", "form"), thinned(CASES, ["csv", "parquet"]))
+def test_all_strategies_give_the_same(tables, monkeypatch, case, form):
+    sales, customers = tables
+    if form == "parquet":
+        sales.write_parquet("sales", executor=mr.Inline())
+        sales = mr.read_parquet("sales")
+    joins, query = CASES[case]
+    rows = query(sales, customers.where(mr.col("paid") < 60))
+    assert "broadcast hash join, chosen at run time" in rows.explain()
+    found = {limits: written(rows, monkeypatch, limits, limits) for limits in LIMITS}
+    assert len({text for text, _ in found.values()}) == 1 and found["private"][0].count("\n") > 1
+    assert [found[one][1].get("adaptive_broadcasts", 0) for one in ("private", "mapped")] == [joins] * 2
+    assert "adaptive_broadcasts" not in found["shuffled"][1]
+
+
+@pytest.mark.slow
+def test_workers_map_the_tables_of_a_chain(tables, monkeypatch):
+    rows = CASES["chain"][1](*tables)
+    text, counters = written(rows, monkeypatch, "mapped", "a", executor=mr.Local(workers=2))
+    assert (text, counters["adaptive_broadcasts"]) == (written(rows, monkeypatch, "shuffled", "b")[0], 2)
+
+
+@pytest.mark.parametrize("rows", [
+    lambda sales, few: sales.join(few, on="id"),
+    lambda sales, few: sales.join(few, on="id").sort_by("day"),
+    lambda sales, few: sales.join(few, on="id").group_by("day").agg(first=mr.first("amount")),
+    lambda sales, few: by_day(sales.join(few, on="id", how="outer")),
+    lambda sales, few: by_day(sales.join(few, left_on="id", right_on="amount")),
+], ids=["rows", "ties", "first", "outer", "ints with floats"])  # fmt: skip
+def test_joins_that_need_a_shuffle(tables, rows):
+    sales, customers = tables
+    assert "broadcast" not in rows(sales, customers.where(mr.col("paid") < 60)).explain()
+
+
+@pytest.mark.parametrize("limits", ["private", "mapped"])
+def test_a_runtime_filter_spares_the_shuffle_and_changes_no_byte(tables, monkeypatch, limits):
+    sales, customers = tables
+    monkeypatch.setattr(broadcast_joins, "WRITTEN_BYTES", 0)
+    rows = sales.join(customers.where(mr.col("paid") < 3), on="id")
+    text, counters = written(rows, monkeypatch, limits, "a")
+    monkeypatch.setattr("mrcore.plan.rewrite.build_sides.MOST", 0)
+    wanted, unfiltered = written(rows, monkeypatch, limits, "b")
+    assert text == wanted and counters["records_in"] == unfiltered["records_in"]
+    assert 10 * counters["map_bytes"] < unfiltered["map_bytes"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("case", "limits"), [("chain", "mapped"), ("loop", "shuffled")])
+def test_a_job_resumes_with_the_limit_of_its_first_run(tables, monkeypatch, case, limits):
+    rows, run, steps = CASES[case][1](tables[0], tables[1].where(mr.col("paid") < 60)), StageSteps.run, [0, -1]
+
+    def counted(*arguments, **options):
+        steps[0] += 1
+        if steps[0] == steps[1]:
+            raise KeyboardInterrupt
+        return run(*arguments, **options)
+
+    monkeypatch.setattr(StageSteps, "run", counted)
+    wanted, counters = written(rows, monkeypatch, limits, "whole")
+    workers = mr.Local(workers=1)
+    for stop in (steps[0] // 2 + 1, steps[0]):
+        steps[:] = 0, stop
+        with pytest.raises(KeyboardInterrupt):
+            written(rows, monkeypatch, limits, f"o{stop}", executor=workers)
+        steps[1] = -1
+        later = "mapped" if limits == "mapped" else "private"
+        text, resumed = written(rows, monkeypatch, later, f"o{stop}", executor=workers, resume=True)
+        assert (text, resumed.get("adaptive_broadcasts")) == (wanted, counters.get("adaptive_broadcasts"))
+
+
+def test_an_int_that_leaves_its_range_is_an_error(tables):
+    sales, customers = tables
+    rows = sales.join(customers.where(mr.col("paid") < 60), on="id").with_columns(x=(mr.col("id") + 1) * 2**62)
+    with pytest.raises(mr.MrcoreError, match="an int overflowed int64"):
+        rows.group_by("day").agg(x=mr.max("x")).collect(mr.Inline())
