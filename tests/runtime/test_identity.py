@@ -314,7 +314,7 @@ def test_every_change_of_an_expression_a_join_or_a_sort_changes_a_digest(tmp_pat
         return stage_digests(graph_of(joined.write_csv(tmp_path / "out", run=False).end, memory=memory))
 
     changes = {
-        "least": 1.5, "made": "e", "how": "right", "on": "b", "suffix": "_s", "by": "c", "descending": True, "limit": 6
+        "least": 2, "made": "e", "how": "right", "on": "b", "suffix": "_s", "by": "c", "descending": True, "limit": 6
     }  # fmt: skip
     assert len({digests()[-1], *[digests(**{name: value})[-1] for name, value in changes.items()]}) == 1 + len(changes)
     assert digests() == digests(memory=1 << 30)

@@ -68,7 +68,7 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[
         return
     with contextlib.ExitStack() as stack:
         found = None
-        if needs_unpacker(span):
+        if span.needs_unpacker:
             found = _wait(env, env.file(name_of(span, source)), span.path)
         if found is not None:
             stack.callback(os.close, found[0])
@@ -187,11 +187,6 @@ def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:
 def held(packing: str) -> int:
     """Returns the bytes of memory that it takes to decompress input of a format; 0 if that is none."""
     return memory_of("zstd" if packing == STREAM else packing) + _BUFFERS if packing else 0
-
-
-def needs_unpacker(span: Span) -> bool:
-    """Whether the text of a span is a piece of a file that only one process can decompress."""
-    return span.piece is not None and span.entry is None
 
 
 def name_of(span: Span, source: TextSource | RowSource) -> bytes:

@@ -13,7 +13,7 @@ import os
 import threading
 
 from mrcore.engine.scan.pieces import Piece, PieceCutter, borders_of
-from mrcore.engine.scan.unpacking import ASKED, LOCK, PREFIX, TEXT, name_of, needs_unpacker
+from mrcore.engine.scan.unpacking import ASKED, LOCK, PREFIX, TEXT, name_of
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import BudgetError, InputError
 from mrcore.formats.compressed import HEAD_BYTES, packing_of
@@ -215,4 +215,4 @@ def _put(path: bytes, data: bytes) -> None:
 
 def _is_piece(spec: TaskSpec) -> bool:
     source = spec.source
-    return isinstance(source, TextSource | RowSource) and bool(source.spans) and needs_unpacker(source.spans[0])
+    return isinstance(source, TextSource | RowSource) and bool(source.spans) and source.spans[0].needs_unpacker
