@@ -8,6 +8,7 @@
 
 #define STEP MR_GROUPING_STEP
 #define SERIES_STEP 128       /* rows whose keys of a series are written at a time                */
+#define AHEAD 32              /* rows by which prefetching is ahead                               */
 #define LINE_WORDS 8          /* of a cache line                                                  */
 #define PROBE_WORDS 4096      /* for the keys of a step; wide keys make it shorter                */
 #define INDEX_SHARE 12        /* the index may take this fraction of the memory                   */
@@ -17,7 +18,12 @@
 #define CAPACITY_SMALL 65536  /* arrays below this grow fourfold, others twofold                  */
 #define CAPACITY_MAX (1 << 29)
 #define CACHED_GROUPS 4096    /* beyond so many, slots, keys and rows of states are prefetched    */
+#define CACHED_POSITIONS 32768 /* the same for the index                                          */
 #define INLINE static inline __attribute__((always_inline))
+
+/* Returns the row for which to prefetch. Prefetches are spread over the loop that needs them, because a processor drops
+ * them when too many are outstanding. */
+INLINE size_t ahead_of(size_t i, size_t count) { return i + AHEAD < count ? i + AHEAD : i; }
 
 /* ---- memory ---------------------------------------------------------------------------- */
 
@@ -298,12 +304,6 @@ static uint32_t new_group(mr_grouping_table *table, const uint64_t *probe, int h
 
 INLINE size_t home_of(uint64_t hash, uint64_t slot_count) { return (size_t)((hash >> 32) * slot_count >> 32); }
 
-static void prefetch_slots(const mr_grouping_table *table, const uint64_t *hashes, size_t count)
-{
-    for (size_t i = 0; table->used > CACHED_GROUPS && i < count; i++)
-        __builtin_prefetch(&table->slots[home_of(hashes[i], table->slot_count)], 1);
-}
-
 /* Enters the groups that the slots do not have. */
 static void fill_slots(mr_grouping_table *table)
 {
@@ -314,9 +314,9 @@ static void fill_slots(mr_grouping_table *table)
     while (table->hashed < table->used) {
         size_t count = table->used - table->hashed < STEP ? (size_t)(table->used - table->hashed) : STEP;
         hash_keys(table, key_of(table, table->hashed + 1), count, hashes);
-        prefetch_slots(table, hashes, count);
         for (size_t i = 0; i < count; i++) {
             size_t at = home_of(hashes[i], slot_count);
+            __builtin_prefetch(&slots[home_of(hashes[ahead_of(i, count)], slot_count)], 1);
             while (slots[at])
                 at = at + 1 < slot_count ? at + 1 : 0;
             slots[at] = ((uint32_t)hashes[i] & tag_mask) | (uint32_t)++table->hashed;
@@ -326,25 +326,29 @@ static void fill_slots(mr_grouping_table *table)
 
 INLINE void drop_other_keys(const mr_grouping_table *table, size_t count, uint32_t *restrict found, size_t width)
 {
-    const uint64_t *keys = table->key_words, *probes = table->probes;
-    for (size_t i = 0; i < count; i++)
+    const uint64_t *keys = table->key_words, *probes = table->probes, ahead = table->used > CACHED_GROUPS;
+    for (size_t i = 0; i < count; i++) {
+        if (ahead)
+            __builtin_prefetch(keys + found[ahead_of(i, count)] * width);
         found[i] &= 0 - (uint32_t)have_same_words(keys + found[i] * width, probes + i * width, width);
+    }
 }
 
 static void drop_other_long_keys(const mr_grouping_table *table, size_t count, uint32_t *found)
 {
-    for (uint32_t k = 0; k < table->key_count; k++) {
-        const mr_group_column *column = &table->key_column[k];
-        for (size_t i = 0; mr_type_is_text(column->type) && i < count; i++) {
-            const uint64_t *words = key_of(table, found[i]) + column->at;
-            uintptr_t kept = key_is_long(words) ? (uintptr_t)key_long_string(words) : (uintptr_t)words;
-            __builtin_prefetch((const void *)kept);
-            __builtin_prefetch((const void *)(kept + 48));
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t *soon = key_of(table, found[i + AHEAD / 2 < count ? i + AHEAD / 2 : i]);
+        __builtin_prefetch(key_of(table, found[ahead_of(i, count)]));
+        for (uint32_t k = 0; k < table->key_count; k++) {
+            const uint64_t *words = soon + table->key_column[k].at;
+            if (mr_type_is_text(table->key_column[k].type) && key_is_long(words)) {
+                __builtin_prefetch(key_long_string(words));
+                __builtin_prefetch((const void *)((uintptr_t)key_long_string(words) + 48));
+            }
         }
-    }
-    for (size_t i = 0; i < count; i++)
         if (!are_same_keys(table, key_of(table, found[i]), table->probes + i * table->width))
             found[i] = 0;
+    }
 }
 
 /* Writes the group of each key that is in its first slot, and 0 for the others. */
@@ -353,13 +357,13 @@ static void find_at_home(const mr_grouping_table *table, const probe_rows *rows,
 {
     const size_t count = rows->count;
     const uint32_t *slots = table->slots, number_mask = table->number_mask;
-    const uint64_t slot_count = table->slot_count, *keys = table->key_words, width = table->width;
+    const uint64_t slot_count = table->slot_count, width = table->width, ahead = table->used > CACHED_GROUPS;
     for (size_t i = 0; i < count; i++) {
+        if (ahead)
+            __builtin_prefetch(&slots[home_of(hashes[ahead_of(i, count)], slot_count)]);
         uint32_t number = slots[home_of(hashes[i], slot_count)] ^ ((uint32_t)hashes[i] & ~number_mask);
         found[i] = number & (uint32_t)(((uint64_t)(number & ~number_mask) - 1) >> 32); /* 0 if the hashes differ */
     }
-    for (size_t i = 0; table->used > CACHED_GROUPS && i < count; i++)
-        __builtin_prefetch(keys + found[i] * width);
     switch (rows->long_words ? 0 : width) {
     case 0: drop_other_long_keys(table, count, found); break;
     case 2: drop_other_keys(table, count, found, 2); break;
@@ -438,8 +442,11 @@ static int find_by_index(mr_grouping_table *table, const mr_column *columns, siz
 {
     uint32_t *index = table->index.numbers, found[STEP];
     uint16_t missing[STEP];
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0, ahead = table->index.size > CACHED_POSITIONS; i < count; i++) {
+        if (ahead)
+            __builtin_prefetch(&index[positions[ahead_of(i, count)]]);
         numbers[i] = index[positions[i]];
+    }
     probe_rows rows = {find_missing(numbers, count, missing), missing, 0, 0};
     if (!rows.count)
         return reserve(table, 0, words);
