@@ -368,7 +368,7 @@ static void take(const mr_computer *computer, mr_column *column, const mr_room *
     else
         gather(computer, room->numbers, column->numbers, sizeof(uint64_t));
     if (column->dictionary)
-        gather(computer, room->codes, column->codes, sizeof(uint32_t));
+        computer->vector->take_codes(room->codes, column->codes, computer->kept, computer->rows);
     if (column->nulls) {
         gather(computer, room->null, column->null, 1);
         for (size_t i = 0; i < computer->rows; i++)

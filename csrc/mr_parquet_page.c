@@ -4,6 +4,7 @@
 
 #include "mr_bytes.h"
 #include "mr_thrift.h"
+#include "mr_vector.h"
 
 #define ROOM_MIN (1u << 20) /* for the strings of a DELTA_BYTE_ARRAY page, if they are larger than the page */
 #define MISSING UINT32_MAX  /* a required field of a header, until it is read */
@@ -490,8 +491,8 @@ mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection
     size_t nulls = fetch_nulls(page, selection, count, into, at);
     if (mr_parquet_page_has_codes(page)) {
         uint32_t *restrict selected = codes ? codes + at : indices;
-        for (size_t i = 0; selection && i < count; i++)
-            selected[i] = page->codes[selection[i]];
+        if (selection)
+            page->vector->take_codes(selected, page->codes, selection, count);
         if (!selection && codes)
             memcpy(selected, page->codes, count * sizeof *codes);
         look_up(&page->dictionary.entries, selection ? selected : page->codes, count, into, at);

@@ -55,6 +55,7 @@ typedef struct {
     /* Set by the caller. */
     mr_parquet_leaf leaf;
     mr_unpack_fn unpack;
+    const struct mr_vector *vector;
     mr_parquet_dictionary dictionary; /* before it begins a page of codes */
     int is_cut;                       /* becomes true when nanoseconds are dropped */
 

@@ -132,6 +132,13 @@ static size_t select_scalar(const uint64_t *wanted, size_t rows, uint16_t *selec
     return select_from(wanted, 0, rows, selection, 0);
 }
 
+static void take_codes_scalar(uint32_t *to, const uint32_t *codes, const uint16_t *selection, size_t count)
+{
+#pragma GCC unroll 8
+    for (size_t i = 0; i < count; i++)
+        to[i] = codes[selection[i]];
+}
+
 static size_t find_scalar(mr_string text, mr_string part)
 {
     const uint8_t *found = text.size < part.size ? NULL : memmem(text.at, text.size, part.at, part.size);
@@ -153,7 +160,8 @@ static size_t find_scalar(mr_string text, mr_string part)
     {                                                                                                                 \
         return unscale(to, x, unit, rows);                                                                            \
     }                                                                                                                 \
-    const mr_vector mr_vector_##level = {apply_##level, choose_##level, unscale_##level, select_##level, find_##level}
+    const mr_vector mr_vector_##level = {apply_##level, choose_##level, unscale_##level, select_##level,              \
+                                         take_codes_##level, find_##level}
 
 DEFINE_VECTOR(scalar, );
 
@@ -185,6 +193,33 @@ MR_TARGET_AVX2 static size_t select_avx2(const uint64_t *wanted, size_t rows, ui
         count += (size_t)__builtin_popcount(ones);
     }
     return select_from(wanted, i, rows, selection, count);
+}
+
+/* In a dense selection, the rows of one vector nearly always lie within two vectors of codes, which one permutation
+ * then takes. Returns the end of the rows from which such loads are safe; 0 if the selection is too sparse. */
+INLINE size_t dense_end(const uint16_t *selection, size_t count)
+{
+    size_t end = count ? selection[count - 1] + 1u : 0;
+    return 4 * count >= 3 * end ? end : 0;
+}
+
+MR_TARGET_AVX2 static void take_codes_avx2(uint32_t *to, const uint32_t *codes, const uint16_t *selection, size_t count)
+{
+    size_t i = 0, end = dense_end(selection, count);
+    for (; i + 8 <= count && selection[i] + 16u <= end; i += 8) {
+        const uint32_t *from = codes + selection[i];
+        if (selection[i + 7] - selection[i] >= 16) {
+            take_codes_scalar(to + i, codes, selection + i, 8);
+            continue;
+        }
+        __m256i rows = _mm256_cvtepu16_epi32(_mm_loadu_si128((const __m128i *)(selection + i)));
+        rows = _mm256_sub_epi32(rows, _mm256_set1_epi32(selection[i]));
+        __m256i low = _mm256_permutevar8x32_epi32(_mm256_loadu_si256((const __m256i *)from), rows);
+        __m256i high = _mm256_permutevar8x32_epi32(_mm256_loadu_si256((const __m256i *)(from + 8)), rows);
+        __m256i is_high = _mm256_cmpgt_epi32(rows, _mm256_set1_epi32(7));
+        _mm256_storeu_si256((__m256i *)(to + i), _mm256_blendv_epi8(low, high, is_high));
+    }
+    take_codes_scalar(to + i, codes, selection + i, count - i);
 }
 
 MR_TARGET_AVX2 static size_t find_avx2(mr_string text, mr_string part)
@@ -223,6 +258,24 @@ MR_TARGET_AVX512 static size_t select_avx512(const uint64_t *wanted, size_t rows
         numbers = _mm256_add_epi16(numbers, _mm256_set1_epi16(16));
     }
     return select_from(wanted, i, rows, selection, count);
+}
+
+MR_TARGET_AVX512 static void take_codes_avx512(uint32_t *to, const uint32_t *codes, const uint16_t *selection,
+                                               size_t count)
+{
+    size_t i = 0, end = dense_end(selection, count);
+    for (; i + 16 <= count && selection[i] + 32u <= end; i += 16) {
+        const uint32_t *from = codes + selection[i];
+        if (selection[i + 15] - selection[i] >= 32) {
+            take_codes_scalar(to + i, codes, selection + i, 16);
+            continue;
+        }
+        __m512i rows = _mm512_cvtepu16_epi32(_mm256_loadu_si256((const __m256i *)(selection + i)));
+        rows = _mm512_sub_epi32(rows, _mm512_set1_epi32(selection[i]));
+        __m512i low = _mm512_loadu_si512(from), high = _mm512_loadu_si512(from + 16);
+        _mm512_storeu_si512(to + i, _mm512_permutex2var_epi32(low, rows, high));
+    }
+    take_codes_scalar(to + i, codes, selection + i, count - i);
 }
 
 MR_TARGET_AVX512 static size_t find_avx512(mr_string text, mr_string part)

@@ -1,4 +1,4 @@
-/* The inner loops of mr_compute.h, compiled for each instruction set (mr_dispatch.h). They ignore nulls. */
+/* The inner loops of expressions and selections, compiled for each instruction set (mr_dispatch.h); without nulls. */
 #ifndef MR_VECTOR_H
 #define MR_VECTOR_H
 
@@ -18,6 +18,9 @@ typedef struct mr_vector {
 
     /* Lists the rows whose value is not 0, and returns how many. `selection` has room for MR_BATCH rows. */
     size_t (*select)(const uint64_t *wanted, size_t rows, uint16_t *selection);
+
+    /* Sets to[i] to codes[selection[i]]. The selection ascends, and `to` may be `codes`. */
+    void (*take_codes)(uint32_t *to, const uint32_t *codes, const uint16_t *selection, size_t count);
 
     /* Returns the offset of the first occurrence of a part, which is not empty, in a text; SIZE_MAX: there is none. */
     size_t (*find)(mr_string text, mr_string part);

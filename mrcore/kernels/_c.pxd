@@ -1329,6 +1329,7 @@ cdef extern from "mr_parquet_page.h" nogil:
     ctypedef struct mr_parquet_page:
         mr_parquet_leaf leaf
         mr_unpack_fn unpack
+        const void *vector
         mr_parquet_dictionary dictionary
         int is_cut
         const char *fault

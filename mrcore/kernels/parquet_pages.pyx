@@ -163,7 +163,7 @@ cdef class ColumnCursor:
         self.pool, self.index, self.name = pool, index, name
         self.state = new_buffer(self, sizeof(_c.mr_parquet_page) + _c.MR_BATCH * sizeof(uint32_t))
         self.page = <_c.mr_parquet_page *>memset(self.state.at, 0, sizeof(_c.mr_parquet_page))
-        self.page.leaf, self.page.unpack = leaf, dispatch().unpack
+        self.page.leaf, self.page.unpack, self.page.vector = leaf, dispatch().unpack, dispatch().vector
         self.batch_codes = <uint32_t *>(self.page + 1)
 
     @property

@@ -3,6 +3,7 @@
 
 #include "mr_compute.h"
 #include "mr_dispatch.h"
+#include "mr_selection.h"
 #include "mr_vector.h"
 
 #define ROWS 8
@@ -132,7 +133,7 @@ static void check_codes(const mr_vector *vector, dice *dice, size_t rows, uint32
         original[i] = codes[i] = (uint32_t)roll(dice, entries + 1);
         columns[0].nulls += columns[0].null[i] = codes[i] == entries;
         columns[0].strings[i] = codes[i] == entries ? (mr_string){0, 0} : dictionary.strings[codes[i]];
-        columns[1].numbers[i] = roll(dice, 64) < share;
+        columns[1].numbers[i] = roll(dice, 64) < share && (share == 64 || i / 20 != 9); /* with one long gap */
     }
     const mr_step steps[] = {{MR_LENGTH, 2, 0, 0, 0, 1}, {MR_KEEP, 1, 1, 1, 1, 0}, {MR_TAKE, 0, 0, 0, 0, 0},
                              {MR_TAKE, 2, 2, 2, 2, 0}};
@@ -157,6 +158,32 @@ static void check_codes(const mr_vector *vector, dice *dice, size_t rows, uint32
     free(room[2].codes);
 }
 
+/* Two conditions, by code and by value, in both orders. */
+static void check_selection(const mr_vector *vector, dice *dice, size_t rows)
+{
+    uint32_t *codes = fresh(rows * sizeof *codes);
+    uint16_t *selection = fresh(MR_BATCH * sizeof *selection);
+    uint8_t *passes = exact("\0\1\0\1", 4);
+    size_t count = rows, wanted = 0, by_code = roll(dice, 2);
+    for (size_t i = 0; i < rows; i++)
+        wanted += (codes[i] = (uint32_t)roll(dice, 4)) == 3;
+    for (int is_second = 0; is_second < 2; is_second++, by_code = !by_code) {
+        const uint16_t *from = is_second ? selection : NULL;
+        uint64_t *values = fresh(count * sizeof *values);
+        for (size_t i = 0; i < count; i++)
+            values[i] = codes[from ? from[i] : i] >> 1;
+        count = by_code ? mr_selection_by_code(codes, passes, from, count, selection)
+                        : mr_selection_by_value(vector, values, from, count, selection);
+        free(values);
+    }
+    CHECK(count == wanted);
+    for (size_t i = 0; i < count; i++)
+        CHECK(codes[selection[i]] == 3 && (!i || selection[i - 1] < selection[i]));
+    free(codes);
+    free(selection);
+    free(passes);
+}
+
 static void check_vector(const mr_vector *vector)
 {
     static const size_t sizes[] = {0, 1, 3, 4, 5, 7, 8, 9, 15, 16, 17, 100, MR_BATCH - 1, MR_BATCH};
@@ -165,8 +192,9 @@ static void check_vector(const mr_vector *vector)
         check_find(vector, &dice);
     for (size_t i = 0; i < 20 * sizeof sizes / sizeof *sizes; i++) {
         check_ints(vector, &dice, sizes[i / 20]);
+        check_selection(vector, &dice, sizes[i / 20]);
         check_codes(vector, &dice, sizes[i / 20], (uint32_t[]){0, 1, 20, MR_BATCH}[i % 4],
-                    (uint64_t[]){0, 1, 32, 63, 64}[i % 5]);
+                    (uint64_t[]){1, 32, 50, 63, 64}[i % 5]);
     }
 }
 

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.lookup import KeyFilter, LookupTable
 
 STEPS_MAX = 32  # that are searched for conditions
-PROOF_GAP_MAX = 16  # row groups between two attempts to prove conditions from statistics, when these keep failing
+PROOF_GAP_MAX = 64  # row groups between two attempts to prove conditions from statistics, when these keep failing
 Ends = tuple[int, int] | None  # the least and the largest value, if they are known
 
 
@@ -119,7 +119,7 @@ class Pushdown:
                 continue
             chosen.append(condition)
         if proves:  # an attempt takes as long as to test 100,000 rows
-            self._proof_gap = 0 if proven else min(2 * self._proof_gap + 1, PROOF_GAP_MAX)
+            self._proof_gap = 0 if proven else min(4 * self._proof_gap + 3, PROOF_GAP_MAX)
         self._proof_wait = self._proof_gap if proves else self._proof_wait - 1
         return Filter(chosen)
 
@@ -175,7 +175,7 @@ class Pushdown:
         types = {name: column.type for name, column in self._columns.items()}
         for term in _terms_of(step.condition):
             inlined = _inlined(term, known)
-            if inlined is None or not columns_in(typed(inlined, types)):
+            if inlined is None or _is_constant(inlined, types):
                 left.append(term)
             else:
                 terms.setdefault(frozenset(columns_in(inlined)), []).append(inlined)
@@ -209,6 +209,12 @@ def _terms_of(condition: Expression) -> list[Expression]:
     if isinstance(condition, Call) and condition.operation == "and":
         return [term for one in condition.arguments for term in _terms_of(one)]
     return [condition]
+
+
+def _is_constant(expression: Expression, types: Mapping[str, str]) -> bool:
+    """Whether an expression reads no column, or is null whatever they have."""
+    has_null = fold(expression, lambda leaf: leaf == Lit(None), lambda call, found: any(found))
+    return not columns_in(typed(expression, types) if has_null else expression)
 
 
 def _conjunction(terms: Sequence[Expression]) -> Expression:
