@@ -23,7 +23,7 @@ _DECOMPRESSORS = {
 """By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
 EVERY_JOB = ("executors.attempt_runner", "executors.worker_client", "engine.copy_task")
 ROWS = ("engine.rows.group_tasks", "engine.scan.boundary_task", "engine.aggregates.registry", "storage.run_index")
-COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.expr.expression_types")
+COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",

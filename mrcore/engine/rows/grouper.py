@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from mrcore.engine.row_spec import NUMBER, PIECE_KEY, Grouping
 from mrcore.engine.rows.group_layout import layout_of
-from mrcore.engine.text.combiner import BUFFER_BYTES, LEAST_BYTES
+from mrcore.engine.text.combiner import BUFFER_BYTES
 from mrcore.errors import BudgetError
 from mrcore.kernels.grouping import GroupTable, SeriesTable, States
 from mrcore.kernels.radix import SortBuffer, bytes_min
@@ -40,11 +40,6 @@ class GroupScheme(NamedTuple):
     splitters: tuple[bytes, ...] | None
     memory: int
     windows: tuple[int, int] = (0, 0)  # as of mrcore.kernels.grouping.GroupTable
-
-
-def least_memory(partitions: int) -> int:
-    """Returns the bytes of memory that a grouper needs at least."""
-    return max(2 * LEAST_BYTES, 3 * bytes_min(partitions))
 
 
 class SeriesTrial:
@@ -84,7 +79,7 @@ class Grouper:
     """Groups the rows of map tasks, one task after the other.
 
     Args:
-        scheme: the parameters; ``memory`` is at least :func:`least_memory`.
+        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.least_memory.grouper_least`.
     """
 
     def __init__(self, scheme: GroupScheme) -> None:

@@ -32,7 +32,6 @@ if TYPE_CHECKING:
 
 TABLE_BYTES = 32 << 20  # a larger table loses more by cache misses than it gains by combining
 BUFFER_BYTES = 144 << 20  # holds a default split of distinct tokens; a larger buffer would only touch more fresh memory
-LEAST_BYTES = 4 << 20
 KEYS_A_RANGE = 50_000  # distinct keys per range that a task chooses, if its first table holds all keys
 SAMPLE_KEYS = 8192
 RECORD_BYTES = 12  # approximate size of a token in the buffer

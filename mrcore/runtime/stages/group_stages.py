@@ -22,7 +22,7 @@ from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import LeftRows, Lines, Rows, Shuffled
-from mrcore.runtime.stages.left_parts import left_part, span_of
+from mrcore.runtime.stages.left_parts import left_part
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step, with_samples
 
 TYPE_CHECKING = False
@@ -130,11 +130,10 @@ class GroupStages:
         read = self._graph.stages[index].sources[0].read
         if not isinstance(read, LeftRows):
             return self._steps.sizing.splits[index, 0].tasks
-        from mrcore.runtime.stages.left_splits import split_left
+        from mrcore.runtime.stages.left_splits import split_rows
 
         parts, source = self._steps.left.read_by(index, read.stage), self._graph.stages[index].sources[0]
-        files, raw_bytes = [span_of(part) for part in parts], sum(part.raw_bytes for part in parts)
-        return [(span,) for span in split_left(files, self._graph, index, source, self._steps.sizing.slots, raw_bytes)]
+        return split_rows(parts, self._graph, index, source, self._steps.sizing.slots)
 
     def _partitions(self, index: int) -> tuple[int, tuple[bytes, ...] | None]:
         """Returns the number of partitions, and the keys at which they begin if they are ranges, else None."""

@@ -1,4 +1,4 @@
-"""Divides the output of an earlier stage among map tasks, if it has too few or too unequal files for the slots."""
+"""Divides the output of an earlier stage among map tasks, unless a result could show where their inputs end."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from mrcore.engine.row_spec import Clock
 from mrcore.plan.physical.input_splits import equal_count, is_read_natively
 from mrcore.plan.physical.stages import LeftRows
 from mrcore.plan.physical.task_bounds import has_visible_splits
+from mrcore.runtime.stages.joined_parts import ranges_of
+from mrcore.runtime.stages.left_parts import span_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -15,33 +17,50 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Span
     from mrcore.plan.physical.stages import Source, StageGraph
+    from mrcore.runtime.stages.left_parts import LeftPart
 
 
-def split_left(
-    files: Sequence[Span], graph: StageGraph, index: int, source: Source, slots: int, raw_bytes: int = 0
-) -> list[Span]:
+def split_left(files: Sequence[Span], graph: StageGraph, index: int, source: Source, slots: int) -> list[Span]:
     """Returns a span for each map task of a source, in order.
 
     Args:
-        files: whole files of lines, or column files.
+        files: whole files of lines.
         index: of the stage that reads them.
-        raw_bytes: of the values in column files, which is a better measure of the work than their size.
     """
     total = sum(file.size for file in files)
-    is_native = is_read_natively(graph.stages[index], source)
-    count = min(slots, equal_count(raw_bytes or total, slots, is_native=is_native))
-    steps = source.read.steps if isinstance(source.read, LeftRows) else ()
-    is_in_order = source.is_in_order or any(isinstance(step, Clock) for step in steps)
-    if count == 1 or is_in_order or has_visible_splits(graph, index):
+    count = min(slots, equal_count(total, slots, is_native=is_read_natively(graph.stages[index], source)))
+    if count == 1 or not _may_divide(graph, index, source):
         return list(files)
-    return divide_files(files, count)
-
-
-def divide_files(files: Sequence[Span], count: int) -> list[Span]:
-    """Returns about so many equal spans of whole files, and at least one of each."""
-    total, spans = sum(file.size for file in files), []
+    spans = []
     for file in files:
         pieces = max(1, round(file.size * count / total))
         ends = [file.size * piece // pieces for piece in range(pieces + 1)]
         spans += [replace(file, start=ends[piece], stop=ends[piece + 1]) for piece in range(pieces)]
     return spans
+
+
+def split_rows(
+    parts: Sequence[LeftPart], graph: StageGraph, index: int, source: Source, slots: int
+) -> list[tuple[Span, ...]]:
+    """Returns the spans of each map task of a source that reads column files, in order."""
+    files = [span_of(part) for part in parts]
+    if not _may_divide(graph, index, source):
+        return [(file,) for file in files]
+    is_native = is_read_natively(graph.stages[index], source)
+    return equal_splits(files, sum(part.raw_bytes for part in parts), slots, is_native=is_native)
+
+
+def equal_splits(files: Sequence[Span], work_bytes: int, slots: int, *, is_native: bool) -> list[tuple[Span, ...]]:
+    """Returns consecutive ranges of whole column files, with equal sizes. Small files share a task.
+
+    Args:
+        work_bytes: the measure of the work, which is more than the size of the files.
+    """
+    count = min(max(slots, len(files)), equal_count(work_bytes, slots, is_native=is_native))
+    return list(ranges_of(files, -(-sum(file.size for file in files) // count)))
+
+
+def _may_divide(graph: StageGraph, index: int, source: Source) -> bool:
+    steps = source.read.steps if isinstance(source.read, LeftRows) else ()
+    is_in_order = source.is_in_order or any(isinstance(step, Clock) for step in steps)
+    return not is_in_order and not has_visible_splits(graph, index)

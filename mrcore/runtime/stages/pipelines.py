@@ -7,10 +7,9 @@ from msgspec.structs import replace
 from mrcore.engine.row_spec import Lookup, Where, columns_after
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import ColumnFiles
-from mrcore.plan.physical.input_splits import equal_count
 from mrcore.plan.rewrite.build_sides import selectivity
 from mrcore.runtime.stages.left_parts import spans_of
-from mrcore.runtime.stages.left_splits import divide_files
+from mrcore.runtime.stages.left_splits import equal_splits
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -80,8 +79,8 @@ class Pipeline(NamedTuple):
         """Returns what each task reads and does, in the order of the rows. There is at least one task."""
         splits = self.splits
         if not self.reads_input:  # a large table means cache misses, or many partners
-            count = min(slots, equal_count(self.raw_bytes + self.table_bytes, slots, is_native=True))
-            splits = tuple([(span,) for span in divide_files([span for (span,) in splits], count)])
+            files = [span for (span,) in splits]
+            splits = tuple(equal_splits(files, self.raw_bytes + self.table_bytes, slots, is_native=True))
         return [replace(self.scan, spans=spans) for spans in splits or ((),)]
 
 

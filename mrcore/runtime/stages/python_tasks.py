@@ -47,8 +47,7 @@ from mrcore.plan.physical.stages import (
     Stored,
     Text,
 )
-from mrcore.runtime.stages.left_parts import span_of
-from mrcore.runtime.stages.left_splits import split_left
+from mrcore.runtime.stages.left_splits import split_left, split_rows
 from mrcore.runtime.stages.native_tasks import text_sources
 
 TYPE_CHECKING = False
@@ -311,10 +310,9 @@ class PythonTasks:
             columns, _ = columns_read(source)
             is_limited = self._graph.stages[source.read.stage].limit is not None  # it has a part file even if empty
             parts = [part for part in self._left.read_by(index, source.read.stage) if part.rows or is_limited]
-            files, raw_bytes = [span_of(part) for part in parts], sum(part.raw_bytes for part in parts)
             sides = self._left.sides(index, number)
-            for span in split_left(files, self._graph, index, source, self._sizing.slots, raw_bytes):
-                yield RowSource((span,), source.read.form, columns, sides=sides)
+            for spans in split_rows(parts, self._graph, index, source, self._sizing.slots):
+                yield RowSource(spans, source.read.form, columns, sides=sides)
         elif isinstance(source.read, Output):
             left = [(os.path.basename(part.path), part) for part in self._left.read_by(index, source.read.stage)]
             yield from self._elements(index, source, left, is_text=self._graph.stages[source.read.stage].is_native)
