@@ -3,20 +3,21 @@
 #include <string.h>
 
 #include "mr_base64.h"
-#include "mr_number.h"
+#include "mr_bytes.h"
+#include "mr_number_format.h"
 #include "mr_value.h"
 
 #define EACH(byte) (0x0101010101010101ull * (byte)) /* the same byte in all eight */
 #define VALUE_MAX (MR_FLOAT64_CHARS > MR_VALUE_CHARS ? MR_FLOAT64_CHARS : MR_VALUE_CHARS)
+#define CELLS 512   /* that are filled at a time, inside the L1 cache       */
+#define NO_CELL 255 /* as the size of a cell: the field is written directly */
 
-/* Returns the most bytes that a row takes without its texts. */
-static size_t size_without_text(const mr_lines_style *style, const mr_column *columns, uint32_t count)
+/* Returns the most bytes that a row takes without the texts that fit no cell. */
+static size_t size_without_text(const mr_lines_style *style, uint32_t count)
 {
-    size_t size = 2;
-    for (uint32_t c = 0; c < count; c++) {
-        size += mr_type_is_text(columns[c].type) ? 3 : VALUE_MAX + 5;
-        size += style->form == MR_LINES_JSON ? style->before[c].size : 0;
-    }
+    size_t size = 2 + (size_t)count * (VALUE_MAX + 5);
+    for (uint32_t c = 0; style->form == MR_LINES_JSON && c < count; c++)
+        size += style->before[c].size;
     return size;
 }
 
@@ -178,77 +179,127 @@ static uint8_t *put_field(uint8_t *out, const mr_lines_style *style, const mr_co
     return out + mr_float64_format(real, out);
 }
 
-/* Writes some columns of a row, with what stands before each. */
-static inline __attribute__((always_inline)) uint8_t *put_columns(uint8_t *out, const mr_lines_style *style, const mr_column *columns, uint32_t from,
-                            uint32_t to, size_t row)
+/* Copies short strings that need no quotes. They are searched afterwards, together, with vector instructions. */
+static void fill_csv_strings(const mr_string *strings, size_t n, const mr_lines_style *style, uint8_t *cells,
+                             uint8_t *restrict sizes)
 {
-    for (uint32_t c = from; c < to; c++) {
-        if (style->form == MR_LINES_JSON) {
-            memcpy(out, style->before[c].at, style->before[c].size);
-            out += style->before[c].size;
-        } else if (c) {
-            *out++ = style->form == MR_LINES_TSV ? '\t' : style->delimiter;
-        }
-        if (columns[c].type == MR_TYPE_INT && !columns[c].nulls)
-            out += mr_int64_format((int64_t)columns[c].numbers[row], out);
-        else
-            out = put_field(out, style, &columns[c], row);
+    const uint8_t delimiter = style->delimiter, quote = style->quote;
+    uint8_t found = 0;
+    memset(cells, 0, n * MR_CELL);
+    for (size_t i = 0; i < n; i++) {
+        const mr_string text = strings[i];
+        sizes[i] = text.size - 1 < MR_CELL - 1 ? (uint8_t)text.size : NO_CELL;
+        if (sizes[i] != NO_CELL)
+            mr_bytes_copy(cells + i * MR_CELL, text.at, text.size);
     }
-    return out;
+    for (size_t at = 0; at < n * MR_CELL; at++)
+        found |= (uint8_t)-((cells[at] == delimiter) | (cells[at] == quote) | (cells[at] == '\n') | (cells[at] == '\r'));
+    for (size_t i = 0; found && i < n; i++)
+        if (sizes[i] != NO_CELL && copy_plain(cells + i * MR_CELL, strings[i], style))
+            sizes[i] = NO_CELL;
 }
 
-/* Returns the number of leading columns that are dates or timestamps. The rows of a window all begin with its bounds, and
- * to copy their text takes a small part of the time to make it. */
-static uint32_t count_leading(const mr_column *columns, uint32_t count)
+/* Formats truth values, decimals or times. A repeated one is copied: the rows of a window all have its bounds. */
+static void fill_values(const mr_column *column, size_t first, size_t n, int is_json, uint8_t *cells, uint8_t *sizes)
 {
-    uint32_t leading = 0;
-    while (leading < count && (columns[leading].type == MR_TYPE_DATE || columns[leading].type == MR_TYPE_TIMESTAMP) &&
-           !columns[leading].nulls)
-        leading++;
-    return leading;
+    const uint64_t *numbers = column->numbers + first;
+    for (size_t i = 0; i < n; i++, cells += MR_CELL) {
+        if (i && numbers[i] == numbers[i - 1]) {
+            memcpy(cells, cells - MR_CELL, MR_CELL);
+            sizes[i] = sizes[i - 1];
+            continue;
+        }
+        const size_t size = (size_t)(mr_lines_put_value(cells, column->type, (int64_t)numbers[i], is_json) - cells);
+        sizes[i] = size < MR_CELL ? (uint8_t)size : NO_CELL;
+    }
 }
 
-static int begins_as_before(const mr_column *columns, uint32_t leading, size_t row)
+/* Writes the fields of some rows of a column to cells. It may overwrite one cell more. */
+static void fill_cells(const mr_lines_style *style, const mr_column *column, size_t first, size_t n, uint8_t *cells,
+                       uint8_t *sizes)
 {
-    for (uint32_t c = 0; c < leading; c++)
-        if (columns[c].numbers[row] != columns[c].numbers[row - 1])
-            return 0;
-    return leading != 0;
+    if (column->type == MR_TYPE_INT)
+        mr_int64_format_all(column->numbers + first, n, cells, sizes);
+    else if (column->type == MR_TYPE_FLOAT)
+        mr_float64_format_all(column->numbers + first, n, cells, sizes);
+    else if (!mr_type_is_text(column->type))
+        fill_values(column, first, n, style->form == MR_LINES_JSON, cells, sizes);
+    else if (style->form == MR_LINES_CSV)
+        fill_csv_strings(column->strings + first, n, style, cells, sizes);
+    else
+        memset(sizes, NO_CELL, n);
+    for (size_t i = 0; style->form == MR_LINES_JSON && column->type == MR_TYPE_FLOAT && i < n; i++)
+        sizes[i] = (column->numbers[first + i] >> 52 & 0x7FF) == 0x7FF ? NO_CELL : sizes[i];
+    const uint8_t null = style->form == MR_LINES_CSV ? 0 : NO_CELL;
+    for (size_t i = 0; column->nulls && i < n; i++)
+        sizes[i] = column->null[first + i] ? null : sizes[i];
 }
 
-static int has_text(const mr_column *columns, uint32_t count)
+/* The fields of some rows: those of a column are consecutive. Columns from `filled` on have no cells. */
+typedef struct {
+    size_t first, rows;
+    uint32_t filled;
+    uint8_t sizes[CELLS], cells[(CELLS + 1) * MR_CELL];
+} grid;
+
+/* Writes the rows of a grid that fit, and returns how many. `least` is the size of a row without its long texts. */
+static inline __attribute__((always_inline)) size_t put_rows(const mr_lines_style *style, const int is_json,
+                                                             const mr_column *columns, uint32_t count, const grid *fields,
+                                                             size_t least, uint8_t **out, const uint8_t *end)
 {
-    while (count && !mr_type_is_text(columns[count - 1].type))
-        count--;
-    return count != 0;
+    const uint8_t delimiter = style->form == MR_LINES_TSV ? '\t' : style->delimiter;
+    const size_t rows = fields->rows, filled = fields->filled;
+    size_t i = 0;
+    for (uint8_t *at = *out; i < rows && least <= (size_t)(end - at); i++, *out = at) {
+        for (size_t c = 0, cell = i; c < count; c++, cell += rows) {
+            const size_t size = c < filled ? fields->sizes[cell] : NO_CELL;
+            if (is_json) {
+                mr_bytes_copy(at, style->before[c].at, style->before[c].size);
+                at += style->before[c].size;
+            }
+            if (__builtin_expect(size != NO_CELL, 1)) {
+                memcpy(at, fields->cells + cell * MR_CELL, MR_CELL / 2);
+                if (size > MR_CELL / 2)
+                    memcpy(at + MR_CELL / 2, fields->cells + cell * MR_CELL + MR_CELL / 2, MR_CELL / 2);
+                at += size;
+            } else if (least + size_of_text(style, &columns[c], 1, fields->first + i) <= (size_t)(end - at)) {
+                at = put_field(at, style, &columns[c], fields->first + i);
+            } else {
+                return i;
+            }
+            if (!is_json)
+                *at++ = delimiter;
+        }
+        if (is_json)
+            *at++ = '}';
+        at += is_json || !count;
+        at[-1] = '\n';
+    }
+    return i;
 }
 
+/* Fields are formatted column by column, in loops without a dispatch on their type, and then copied row by row. */
 mr_status mr_lines_write(const mr_lines_style *style, const mr_column *columns, uint32_t count, size_t rows,
                          size_t *next, uint8_t *out, size_t room, size_t *written, size_t *want)
 {
-    uint8_t *at = out, *end = out + room, *before = 0;
-    size_t least = size_without_text(style, columns, count), before_size = 0;
-    uint32_t leading = count_leading(columns, count);
-    int is_long = has_text(columns, count);
-    for (; *next < rows; ++*next) {
-        *want = least + (is_long ? size_of_text(style, columns, count, *next) : 0);
-        if (*want > (size_t)(end - at)) {
+    const size_t least = size_without_text(style, count), fitting = count && count < CELLS ? CELLS / count : 1;
+    const size_t most = fitting < 32 ? fitting : fitting / 32 * 32; /* numbers are formatted in such groups */
+    uint8_t *at = out;
+    grid fields;
+    fields.filled = count < CELLS ? count : CELLS;
+    while (*next < rows) {
+        fields.first = *next;
+        fields.rows = rows - *next < most ? rows - *next : most;
+        for (size_t c = 0, cell = 0; c < fields.filled; c++, cell += fields.rows)
+            fill_cells(style, &columns[c], *next, fields.rows, fields.cells + cell * MR_CELL, fields.sizes + cell);
+        const size_t done = style->form == MR_LINES_JSON ? put_rows(style, 1, columns, count, &fields, least, &at, out + room)
+                                                         : put_rows(style, 0, columns, count, &fields, least, &at, out + room);
+        *next += done;
+        if (done < fields.rows) {
             *written = (size_t)(at - out);
+            *want = 2 * least + size_of_text(style, columns, count, *next);
             return MR_NEED_FLUSH;
         }
-        uint8_t *start = at;
-        if (before && begins_as_before(columns, leading, *next)) {
-            memcpy(at, before, before_size);
-            at += before_size;
-        } else {
-            at = put_columns(at, style, columns, 0, leading, *next);
-            before_size = (size_t)(at - start);
-            before = start;
-        }
-        at = put_columns(at, style, columns, leading, count, *next);
-        if (style->form == MR_LINES_JSON)
-            *at++ = '}';
-        *at++ = '\n';
     }
     *written = (size_t)(at - out);
     return MR_OK;

@@ -1,4 +1,5 @@
-#include "mr_number.h"
+#include "mr_number_format.h"
+
 #include "mr_powers.h"
 
 typedef unsigned __int128 uint128;
@@ -29,10 +30,9 @@ static void put(uint8_t *out, uint64_t digits)
     memcpy(out, &digits, 8);
 }
 
-/* Writes a number below 10^8 without leading zeros, and returns where it ends. Always stores eight bytes. */
-static uint8_t *put_first(uint8_t *out, uint64_t number)
+/* Writes eight digits without leading zeros, and returns where they end. Always stores eight bytes. */
+static uint8_t *put_first(uint8_t *out, uint64_t digits)
 {
-    uint64_t digits = split(number);
     int zeros = __builtin_ctzll(digits | (uint64_t)1 << 56) / 8;
     put(out, digits >> 8 * zeros);
     return out + 8 - zeros;
@@ -76,9 +76,9 @@ size_t mr_int64_format(int64_t value, uint8_t *out)
     if (size < TEN8)
         return (size_t)(out - start) + put_pairs(out, (uint32_t)size);
     if (size < TEN16) {
-        out = put_first(out, size / TEN8);
+        out = put_first(out, split(size / TEN8));
     } else {
-        out = put_first(out, size / TEN16);
+        out = put_first(out, split(size / TEN16));
         put(out, split(size / TEN8 % TEN8));
         out += 8;
     }
@@ -185,6 +185,15 @@ static uint8_t *put_decimal(uint8_t *out, uint64_t digits, int exponent)
     return out + (more > exponent ? 1 + more - exponent : 2);
 }
 
+/* Writes eight digits on each side of a point, without the zeros at both ends. Returns the length. */
+static size_t put_with_point(uint8_t *out, uint64_t whole, uint64_t places)
+{
+    uint8_t *point = put_first(out, whole);
+    *point = '.';
+    put(point + 1, places);
+    return (size_t)(point - out) + 9 - (unsigned)__builtin_clzll(places | 1) / 8;
+}
+
 /* Writes a number from 10^-4 to 10^7 that has at most eight places, as prices and percentages do. Returns its length, or
  * 0 if it has more. No two decimals of up to 15 digits are read as the same double, so this one is the shortest. */
 static size_t put_few_places(uint8_t *out, double size)
@@ -192,11 +201,7 @@ static size_t put_few_places(uint8_t *out, double size)
     uint64_t units = (uint64_t)(size * TEN8 + 0.5);
     if ((double)units / TEN8 != size)
         return 0;
-    uint8_t *point = put_first(out, units / TEN8);
-    uint64_t places = split(units % TEN8);
-    *point = '.';
-    put(point + 1, places);
-    return (size_t)(point - out) + 1 + (places ? 8 - (unsigned)__builtin_clzll(places) / 8 : 1);
+    return put_with_point(out, split(units / TEN8), split(units % TEN8));
 }
 
 static size_t put_word(uint8_t *out, const char *word)
@@ -205,7 +210,7 @@ static size_t put_word(uint8_t *out, const char *word)
     return 3;
 }
 
-size_t mr_float64_format(double value, uint8_t *out)
+static size_t format_float(double value, uint8_t *out, int may_be_short)
 {
     uint64_t bits;
     memcpy(&bits, &value, 8);
@@ -224,7 +229,7 @@ size_t mr_float64_format(double value, uint8_t *out)
         return len + 2;
     }
     double size = negative ? -value : value;
-    if (size >= 1e-4 && size < 1e7) {
+    if (may_be_short && size >= 1e-4 && size < 1e7) {
         size_t len = put_few_places(out + negative, size);
         if (len)
             return negative + len;
@@ -237,4 +242,79 @@ size_t mr_float64_format(double value, uint8_t *out)
     for (; digits < TEN16; exponent--)
         digits *= 10;
     return (size_t)(put_decimal(out + negative, digits, exponent + 16) - out);
+}
+
+size_t mr_float64_format(double value, uint8_t *out) { return format_float(value, out, 1); }
+
+/* ---- columns ----------------------------------------------------------------------------- */
+
+#define GROUP 32 /* numbers that are split at a time */
+
+/* Does what split() does, in steps of 16 bits for which the compiler uses vector instructions. */
+static void split_all(const uint32_t *restrict numbers, uint64_t *restrict digits)
+{
+    uint16_t fours[2 * GROUP], twos[4 * GROUP];
+    for (size_t i = 0; i < GROUP; i++) {
+        fours[2 * i] = (uint16_t)(numbers[i] / 10000);
+        fours[2 * i + 1] = (uint16_t)((uint16_t)numbers[i] - (uint16_t)(fours[2 * i] * 10000));
+    }
+    for (size_t i = 0; i < 2 * GROUP; i++) {
+        twos[2 * i] = fours[i] / 100;
+        twos[2 * i + 1] = (uint16_t)(fours[i] - twos[2 * i] * 100);
+    }
+    for (size_t i = 0; i < 4 * GROUP; i++) {
+        const uint16_t tens = twos[i] / 10, ones = (uint16_t)(twos[i] - tens * 10);
+        twos[i] = (uint16_t)(__BYTE_ORDER__ == __ORDER_BIG_ENDIAN__ ? tens << 8 | ones : ones << 8 | tens);
+    }
+    memcpy(digits, twos, sizeof twos);
+#if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
+    for (size_t i = 0; i < GROUP; i++)
+        digits[i] = __builtin_bswap64(digits[i]);
+#endif
+}
+
+void mr_int64_format_all(const uint64_t *numbers, size_t count, uint8_t *cells, uint8_t *sizes)
+{
+    uint32_t low[GROUP] = {0};
+    uint64_t digits[GROUP];
+    for (size_t n; (n = count < GROUP ? count : GROUP); count -= n, numbers += n, sizes += n) {
+        uint64_t all = 0;
+        for (size_t i = 0; i < n; i++)
+            all |= numbers[i], low[i] = (uint32_t)numbers[i];
+        if (all >> 26) { /* some may be negative, or have more than eight digits */
+            for (size_t i = 0; i < n; i++, cells += MR_CELL)
+                sizes[i] = (uint8_t)mr_int64_format((int64_t)numbers[i], cells);
+            continue;
+        }
+        split_all(low, digits);
+        for (size_t i = 0; i < n; i++, cells += MR_CELL)
+            sizes[i] = (uint8_t)(put_first(cells, digits[i]) - cells);
+    }
+}
+
+/* Numbers with few places are found as in put_few_places(). */
+void mr_float64_format_all(const uint64_t *bits, size_t count, uint8_t *cells, uint8_t *sizes)
+{
+    uint32_t parts[2][GROUP] = {{0}};
+    uint64_t digits[2][GROUP];
+    double values[GROUP];
+    uint8_t is_short[GROUP];
+    for (size_t n; (n = count < GROUP ? count : GROUP); count -= n, bits += n, sizes += n) {
+        unsigned any = 0;
+        memcpy(values, bits, n * sizeof *values);
+        for (size_t i = 0; i < n; i++) {
+            const double size = __builtin_fabs(values[i]), bounded = size >= 1e-4 && size < 1e7 ? size : 0;
+            const int64_t units = (int64_t)(bounded * TEN8 + 0.5);
+            any |= is_short[i] = (double)units / TEN8 == size;
+            parts[0][i] = (uint32_t)((uint64_t)units / TEN8), parts[1][i] = (uint32_t)((uint64_t)units % TEN8);
+        }
+        for (size_t part = 0; any && part < 2; part++)
+            split_all(parts[part], digits[part]);
+        for (size_t i = 0; i < n; i++, cells += MR_CELL) {
+            const size_t negative = bits[i] >> 63;
+            *cells = '-';
+            sizes[i] = (uint8_t)(is_short[i] ? negative + put_with_point(cells + negative, digits[0][i], digits[1][i])
+                                             : format_float(values[i], cells, 0));
+        }
+    }
 }

@@ -7,6 +7,7 @@ import functools
 import io
 import json
 import math
+import random
 from base64 import b64encode
 
 import pytest
@@ -99,6 +100,19 @@ def test_empty_string_and_null_differ_in_every_form():
 @given(ROWS)
 def test_python_writes_rows_as_native_code_does(rows):
     assert b"".join(map(encode_row, rows)) == lines_of(columns_of(rows))
+
+
+@pytest.mark.parametrize("room", [50, 1 << 18])
+@pytest.mark.parametrize("digits", [1, 7, 8, 9, 18])
+def test_columns_of_numbers_are_written_as_single_ones_are(room, digits):
+    rng, low = random.Random(digits), -(10**digits) * (digits > 8)
+    odd = [0.0, -0.0, 1e-4, 9.9e-5, 1e7, 9999999.99999999, 0.1 + 0.2, math.inf, None]
+    rows = [
+        (rng.randrange(low, 10**digits), round(rng.uniform(-1, 1) * 10 ** rng.randrange(9), rng.randrange(10)),
+         "x" * rng.randrange(40) + rng.choice(["", "", ",", '"']) * (at > 300), b"y")
+        for at in range(450)
+    ] + [(None, value, None, None) for value in odd]  # fmt: skip
+    assert lines_of(columns_of(rows), room=room) == b"".join(map(encode_row, rows))
 
 
 def rank(value: object) -> tuple:
