@@ -2,20 +2,33 @@
 
 Run: pytest -o addopts= --import-mode=importlib -s benchmarks/kernels/bench_rows.py
 """
-import pickle
-
 import pytest
 import xxhash
 
-from mrcore.kernels.codec import KeyCodec, ValueCodec
+from mrcore.kernels.buckets import BucketReader, BucketWriter
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.csv import CsvReader
-from mrcore.kernels.pairs import PairWriter
-from mrcore.kernels.radix import SortBuffer
-from mrcore.kernels.rows import RowGroups, RowPairs
+from mrcore.kernels.flat_rows import RowLayout, RowPacker, ShuffledRows
 
 TYPES = ("int", "float", "string")
 TIMES = 64
+
+
+class Run(list):
+    """The blocks of one run."""
+
+    def begin(self) -> None:
+        self.clear()
+
+    def block(self, block: memoryview) -> None:
+        self.append(bytes(block))
+
+    def end(self, partition: int, records: int) -> None:
+        self.records = records
+
+
+def layout(use: str) -> RowLayout:
+    return RowLayout(TYPES, use, [(0, False, False)])
 
 
 def shuffled(*uses: str) -> list[bytes]:
@@ -24,16 +37,14 @@ def shuffled(*uses: str) -> list[bytes]:
     reader = CsvReader(columns, 3, range(3), [False] * 3, delimiter=b",", quote=b'"', nulls=[])
     reader.begin(text)
     assert reader.read(len(text), len(text), True) == BATCH
-    buffer = SortBuffer(32 << 20, kind="values")
-    writer = PairWriter(None, KeyCodec(), ValueCodec(pickle.dumps, pickle.loads), buffer)
+    run, writer = Run(), BucketWriter((1, 32 << 20))
+    writer.begin(run)
     for use in uses:
-        pairs = RowPairs(writer, use, [(0, False, False)])
+        packer = RowPacker(writer, layout(use))
         for _ in range(1 if use == "right" else TIMES):
-            pairs.add(columns)
-    blocks = []
-    while buffer.begin_run():
-        blocks += [bytes(block) for block in buffer.blocks(0, 1 << 16)]
-    return blocks
+            packer.add(columns)
+    writer.finish()
+    return run
 
 
 @pytest.mark.parametrize("use", ["sorted", "left"])
@@ -49,7 +60,9 @@ def test_out_of_a_shuffle(benchmark, report, how: str) -> None:
     blocks = shuffled("right", "left") if how else shuffled("sorted")
 
     def read() -> int:
-        groups, rows = RowGroups(blocks, TYPES, TYPES, how, (1, 2) if how else ()), 0
+        reader = BucketReader([blocks], max(map(len, blocks)), 512 << 10, 0)
+        inputs = (layout("left"), layout("right"), how, (1, 2)) if how else (layout("sorted"),)
+        groups, rows = ShuffledRows(reader, *inputs), 0
         while found := groups.read():
             rows += found
         return rows

@@ -1,6 +1,6 @@
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Protocol
 
-from mrcore.engine.rows.spilled_rows import SpilledRows
 from mrcore.kernels.buckets import BucketReader, BucketWriter
 from mrcore.kernels.chain import Sink
 from mrcore.kernels.codec import ValueCodec
@@ -10,8 +10,6 @@ ROLES: tuple[str, ...]
 HOWS: tuple[str, ...]
 LAYOUTS_MAX: int
 SKIP: int
-
-class NotRows(Exception): ...
 
 class RowLayout:
     types: tuple[str, ...]
@@ -26,9 +24,14 @@ class RowPacker:
     def trim(self) -> None: ...
 
 class PairPacker(Sink):
-    def __init__(self, writer: BucketWriter, codec: ValueCodec) -> None: ...
+    def __init__(self, writer: BucketWriter, codec: ValueCodec, packer: RowPacker | None = None) -> None: ...
 
 def tagged_blocks(reader: BucketReader, layouts: Iterable[RowLayout]) -> Iterator[bytes]: ...
+
+class _Spill(Protocol):
+    def add(self, block: bytes, records: int) -> None: ...
+    def blocks(self) -> Iterator[bytes | memoryview]: ...
+    def clear(self) -> None: ...
 
 class ShuffledRows:
     columns: Columns
@@ -40,7 +43,7 @@ class ShuffledRows:
         how: str = "",
         taken: Sequence[int] = (),
         keys: Sequence[tuple[int, int]] = (),
-        spill: SpilledRows | None = None,
+        spill: _Spill | None = None,
         held_max: int = 0,
     ) -> None: ...
     def read(self) -> int: ...

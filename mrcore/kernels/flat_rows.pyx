@@ -1,7 +1,7 @@
 """The rows of a sort or a join in the distribution shuffle (``csrc/mr_flat.h``): from columns to records, and back.
 
 Python functions write the rows that native code cannot process, under the same keys. If a reduce task meets one,
-:class:`ShuffledRows` raises :class:`NotRows`, and functions read all rows through :func:`tagged_blocks`.
+:class:`ShuffledRows` raises ``NotRows``, and functions read all rows through :func:`tagged_blocks`.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -17,6 +17,8 @@ from mrcore.kernels.columns cimport Columns
 from mrcore.kernels.memory cimport Pages, Scratch, numbers_of, room_for
 from mrcore.kernels.value cimport number_of_type
 
+from mrcore.kernels.rows import NotRows, RowSink
+
 ROLES = ("right", "left", "sorted")  # by their number in mr_rows.h
 HOWS = ("", "inner", "left", "right", "outer", "semi", "anti")
 LAYOUTS_MAX = 32  # of each role in a shuffle
@@ -30,10 +32,6 @@ cdef enum:
 
 cdef enum need:  # why rows stopped coming
     ROOM, LOAD, RIGHT_BLOCK, NOTHING
-
-
-class NotRows(Exception):
-    """A value is no flat row: functions wrote it, and only they can read it."""
 
 
 cdef class RowLayout:
@@ -123,21 +121,43 @@ cdef class RowPacker:
 
 
 cdef class PairPacker(Sink):
-    """Adds the ``(key bytes, value)`` pairs that functions make of rows to a shuffle."""
+    """Adds the ``(key bytes, value)`` pairs that functions make of rows to a shuffle.
+
+    Args:
+        packer: takes the rows that fit its layout. So it does not depend on batches whether native code can read them.
+    """
 
     cdef BucketWriter writer
     cdef ValueCodec codec
     cdef Scratch value
+    cdef Sink rows
+    cdef bint has_side
 
-    def __init__(self, BucketWriter writer not None, ValueCodec codec not None):
+    def __init__(self, BucketWriter writer not None, ValueCodec codec not None, RowPacker packer=None):
         self.writer, self.codec, self.value = writer, codec, Scratch()
+        if packer is not None:
+            self.rows = RowSink(range(packer.layout.layout.count), packer.layout.types, refuse, packer.add)
+            self.has_side = packer.layout.role != "sorted"
 
     cdef int take(self, object element) except -1:
         cdef bytes key
         key, value = element
+        row = value[1] if self.has_side else value
+        if self.rows is not None and type(row) is tuple:
+            try:
+                self.rows.take(row)
+            except (NotRows, UnicodeEncodeError):
+                pass
+            else:
+                self.rows.finish()
+                return 0
         self.value.used = 0
         self.codec.encode(value, self.value)
         return self.writer.add(key, len(key), self.value.bytes, self.value.used)
+
+
+def refuse(column, value):
+    raise NotRows
 
 
 cdef int put_record(Scratch to, const uint8_t *key, size_t key_size, const uint8_t *value, size_t size) except -1:

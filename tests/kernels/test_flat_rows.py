@@ -18,8 +18,9 @@ from mrcore.kernels.buckets import BucketReader, BucketWriter
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.codec import ValueCodec
 from mrcore.kernels.columns import Columns
-from mrcore.kernels.flat_rows import HOWS, NotRows, PairPacker, RowLayout, RowPacker, ShuffledRows, tagged_blocks
+from mrcore.kernels.flat_rows import HOWS, PairPacker, RowLayout, RowPacker, ShuffledRows, tagged_blocks
 from mrcore.kernels.groups import read_groups
+from mrcore.kernels.rows import NotRows
 from mrcore.plan.functions.operator_functions import join_record, sort_record
 from mrcore.plan.functions.row_functions import Packed
 
@@ -168,6 +169,22 @@ def test_what_functions_wrote_is_no_row():
         read(ShuffledRows(runs.reader(), sort_layout([(0, False)])))
     with pytest.raises(NotRows):
         read(ShuffledRows(runs.reader(), *join_layouts((0,)), "left"))
+
+
+@pytest.mark.parametrize("odd", [2**63, 1.0, True, "a"])
+def test_rows_of_functions_become_flat_if_they_fit_the_layout(odd):
+    def written(row):
+        runs, writer = Runs(), BucketWriter((1, 1 << 20))
+        writer.begin(runs)
+        sink = PairPacker(writer, ValueCodec(None, None), RowPacker(writer, layout))
+        Chain((), sink, None).push_all([(b"key", row)], "map")
+        writer.finish()
+        return ShuffledRows(runs.reader(), layout)
+
+    layout = sort_layout([(2, False)])
+    assert read(written((1, 2.0, "a", None, b""))) == [(1, 2.0, "a", None, b"")]
+    with pytest.raises(NotRows):
+        read(written((odd, 2.0, "a", None, b"")))
 
 
 def test_damaged_records_are_refused_or_read():

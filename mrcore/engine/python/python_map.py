@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import os
+import sys
 from typing import cast
 
 import msgspec
@@ -24,10 +26,10 @@ from mrcore.engine.spec import (
 )
 from mrcore.engine.text.combiner import WINDOW
 from mrcore.engine.text.keys import KeyFeed, is_plain, table_keys
-from mrcore.engine.udf.pickling import loads
-from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowPairing, RowWriting, read_program
+from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowPairing, RowShuffle, RowWriting, read_program
 from mrcore.engine.udf.record_page import RecordPage, offsets_of
-from mrcore.engine.udf.user_code import Enough, UserCode, UserErrors, raised_by_us, set_up
+from mrcore.engine.udf.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.encodings import BOM, is_signed
 from mrcore.formats.row_form import Csv, Parquet
@@ -89,6 +91,16 @@ class RecordSink:
         return fed
 
 
+class _OwnRunWriter(RunWriter):
+    """Ends a process that a function has forked, before it writes into the task's file."""
+
+    pid: int
+
+    def begin(self) -> None:
+        leave_if_forked(self.pid)
+        super().begin()
+
+
 class _Task:
     """One map task while it runs."""
 
@@ -144,6 +156,8 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task with users' functions; see :func:`mrcore.engine.task.run_task`."""
     task = _Task(spec, env)
     if isinstance(spec.target, ShuffleWrite):
+        if isinstance(task.program.shuffle, RowShuffle):
+            return _run_flat(task, spec.target, task.program.shuffle)
         return _run_pairs(task, spec.target)
     target = spec.target
     assert isinstance(target, PartWrite)
@@ -204,6 +218,40 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
         collector.spills, memory=collector.memory_peak, key_type=collector.keys.type,
         counters=task.ctx.counts(), skipped=task.skipped, pruned=task.pruned, raw_bytes=run.raw_bytes,
         samples=run.samples,
+    )  # fmt: skip
+
+
+def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
+    """Distributes the rows of a sort or a join to buckets."""
+    from mrcore.engine.rows.row_output import RowTaker
+    from mrcore.kernels.buckets import BucketWriter
+    from mrcore.kernels.codec import ValueCodec
+    from mrcore.kernels.flat_rows import PairPacker, RowLayout, RowPacker
+
+    spec, env, pairing, packer = task.spec, task.env, task.program.rows, None
+    held = 0 if isinstance(spec.source, ElementSource | RunSource) else held_by_unpacking(spec.source, spec.memory)
+    tables = _tables(task, pairing) if isinstance(pairing, RowPairing) else ()
+    memory = spec.memory - held - sum(table.memory_bytes for table in tables)
+    writer = env.take(BucketWriter, (target.partitions, memory - memory // 16))
+    with _OwnRunWriter(
+        env.output, target.partitions, kind="buckets", sync=spec.sync, disk=env.disk, samples=target.samples,
+        seed=spec.task, compress=target.compress,
+    ) as run:  # fmt: skip
+        run.pid = os.getpid()
+        writer.begin(run)
+        if isinstance(pairing, RowPairing) and (rows := task.native_rows()):
+            packer = RowPacker(writer, RowLayout(*shuffle.layouts[shuffle.own]), min(pairing.first, sys.maxsize))
+            task.rows = RowTaker(pairing, rows, packer.add, env, tables)
+        bytes_in, records_in = _run_source(task, PairPacker(writer, ValueCodec(dumps, loads), packer))
+        if packer is not None:
+            packer.trim()
+        leave_if_forked(run.pid)
+        writer.finish()
+    env.give(writer)
+    return TaskResult(
+        spec.task, env.output, bytes_in, run.size, records_in, run.records, run.check, run.records, writer.spills,
+        memory=writer.memory_peak, key_type="b" if run.records else "", counters=task.ctx.counts(),
+        skipped=task.skipped, pruned=task.pruned, raw_bytes=run.raw_bytes, samples=run.samples,
     )  # fmt: skip
 
 

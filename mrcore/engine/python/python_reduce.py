@@ -8,13 +8,14 @@ from typing import Any, cast
 from mrcore.engine.aggregates import folder_of
 from mrcore.engine.aggregates.verification import is_tried, tried_again
 from mrcore.engine.context import Context
+from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.rows.row_output import write_merged
-from mrcore.engine.shuffle.reduce_input import open_merge
+from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
 from mrcore.engine.udf.pickling import dumps, loads
-from mrcore.engine.udf.program import read_program
+from mrcore.engine.udf.program import Shuffle, read_program
 from mrcore.engine.udf.record_page import RecordPage
 from mrcore.engine.udf.user_code import Enough, UserCode, set_up, shown_value
 from mrcore.kernels.chain import Chain
@@ -28,9 +29,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.python.program_input import ProgramInput
     from mrcore.engine.spec import TaskSpec
-    from mrcore.engine.udf.program import Program, Shuffle
-    from mrcore.kernels.merge import Merge
+    from mrcore.engine.udf.program import Program
 
 GROUPS_A_CALL = 1000
 
@@ -60,7 +61,7 @@ def write_rows(
     """
     ctx = Context(spec.task, "reduce", env.note, env.traceparent)
     with (
-        open_merge(spec, env, spec.memory, "values") as merging,
+        open_input(spec, env, spec.memory, program) as records,
         PythonOutput(
             path or env.output, columns=0 if target.form == "elements" else program.columns,
             keyed=target.form != "lines", sync=spec.sync,
@@ -69,16 +70,16 @@ def write_rows(
             text=target.text, samples=target.samples, seed=spec.task, left=target.columns,
         ) as output,
     ):  # fmt: skip
-        merge = merging.final("records", None)
         skipped = 0
         if program.merging is None:
-            skipped = _reduce(spec, program, ctx, env, merge, output)
+            skipped = _reduce(spec, program, ctx, env, records, output)
         else:
             with contextlib.suppress(Enough):
-                write_merged(merge, *program.merging, output, env.progress, target.folders)
+                write_merged(records.rows(program.merging[0]), program.merging[1], output, env.progress, target.folders)
         output.finish()
+    merging = records.merging
     return TaskResult(
-        spec.task, path or env.output, merging.bytes_in, output.size, merge.records_in, output.records, output.check,
+        spec.task, path or env.output, merging.bytes_in, output.size, records.records, output.records, output.check,
         passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
         counters=ctx.counts(), types=output.sink.types, payload=output.sink.payload_bytes,
         skipped=skipped, samples=output.samples, raw_bytes=output.raw_bytes,
@@ -86,13 +87,16 @@ def write_rows(
 
 
 def _reduce(
-    spec: TaskSpec, program: Program, ctx: Context, env: TaskEnv, merge: Merge, output: PythonOutput
+    spec: TaskSpec, program: Program, ctx: Context, env: TaskEnv, records: ProgramInput, output: PythonOutput
 ) -> int:
     """Reduces the partition's groups, and returns how many it skipped."""
-    shuffle = program.shuffle
-    assert shuffle is not None and isinstance(spec.source, RunSource)
+    shuffle = program.shuffle if isinstance(program.shuffle, Shuffle) else Shuffle()
+    assert isinstance(spec.source, RunSource)
     values = ValueCodec(dumps, loads)
     chain = Chain(program.after, output.sink, ctx)
+    for _, code in program.after:
+        if isinstance(code, HoldsRows):
+            code.held = HeldRows(records.spill, records.held_max)
     fold = None
     if shuffle.aggregate is not None:
         aggregate: Any = shuffle.aggregate
@@ -103,7 +107,7 @@ def _reduce(
     page = env.page or RecordPage.private()
     skip = frozenset(name for name, partition in env.skip if partition == spec.task) or None
     reducer = Reducer(
-        merge, KeyCodec(spec.source.key_type), values, chain, output.sink,
+        records.pairs(), KeyCodec(spec.source.key_type), values, chain, output.sink,
         prefix=PREFIX_BYTES if shuffle.place is not None else 0, fold=fold, reduce=reduce, ctx=ctx,
         each=shuffle.each, skip=skip, page=page.name,
     )  # fmt: skip

@@ -11,22 +11,22 @@ import msgspec
 
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.least_memory import GROUPS_SHARE
+from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_reduce import write_rows
 from mrcore.engine.row_spec import Select, columns_after
 from mrcore.engine.rows.group_tasks import open_runs, run_group_map, take_grouper
 from mrcore.engine.rows.grouper import GroupScheme
 from mrcore.engine.rows.row_steps import RowProgram
-from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
 from mrcore.engine.udf.program import read_program
 from mrcore.formats.row_form import ColumnFiles
-from mrcore.kernels.rows import NotRows, RowGroups
+from mrcore.kernels.rows import NotRows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskSpec
-    from mrcore.engine.udf.program import RowMerging, RowWriting
+    from mrcore.engine.udf.program import Program
 
 _ROWS = b".merge-999999999"  # the name of the file with rows, behind that of the attempt
 
@@ -40,7 +40,7 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     assert program.merging is not None
     writing = program.merging[1]
     try:
-        return _group(spec, groups, target, program.merging, env)
+        return _group(spec, groups, target, program, env)
     except (NotRows, OverflowError):  # functions make the rows, or the better error
         env.drop()
     path = env.output + _ROWS
@@ -58,23 +58,23 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _group(
-    spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, made: tuple[RowMerging, RowWriting], env: TaskEnv
+    spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, made: Program, env: TaskEnv
 ) -> TaskResult:  # fmt: skip
-    rows, writing = made
+    assert made.merging is not None
+    rows, writing = made.merging
     taken = Select(tuple([(column.name, Col(column.name)) for column in groups.columns]))
     program = RowProgram(writing.columns, (*writing.steps, taken, *groups.steps))
     memory = spec.memory // GROUPS_SHARE
     groups_of = take_grouper(env, GroupScheme(groups.grouping, target.partitions, target.splitters, memory))
-    with open_merge(spec, env, spec.memory - memory, "values") as merged, open_runs(spec, env, groups_of.scheme) as run:
+    with open_input(spec, env, spec.memory - memory, made) as records, open_runs(spec, env, groups_of.scheme) as run:
         groups_of.begin(run, spec.task)
-        merge = merged.final("records", None)
-        read = RowGroups(merge, *rows)
+        read, merged = records.rows(rows), records.merging
         while read.read():
             groups_of.add(program.run(read.columns))
             env.progress(0)
         groups_of.finish()
     result = TaskResult(
-        spec.task, env.output, merged.bytes_in, run.size, merge.records_in, run.records,
+        spec.task, env.output, merged.bytes_in, run.size, records.records, run.records,
         run.check, spills=groups_of.spills, passes=merged.passes, merged_bytes=merged.merged_bytes,
         memory=merged.memory_peak + groups_of.memory_peak, samples=run.samples,
     )  # fmt: skip

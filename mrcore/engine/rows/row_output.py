@@ -12,7 +12,6 @@ from mrcore.engine.expr.expressions import Call, Col, literal_of
 from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import pipeline_of
 from mrcore.engine.rows.row_steps import RowProgram
-from mrcore.engine.shuffle.least_keys import LeastKeys
 from mrcore.engine.udf.program import RowWriting
 from mrcore.errors import MrcoreError
 from mrcore.formats.folders import folder_of
@@ -20,11 +19,11 @@ from mrcore.formats.row_form import Column, JsonLines
 from mrcore.kernels.best import BOUNDS_LIMIT_MAX, BestBounds
 from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.lookup import FILTER
-from mrcore.kernels.rows import NotRows, RowGroups, RowPairs
+from mrcore.kernels.rows import NotRows, RowPairs
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Sequence
 
     from mrcore.engine.context import Context
     from mrcore.engine.environment import TaskEnv
@@ -32,10 +31,12 @@ if TYPE_CHECKING:
     from mrcore.engine.python.python_output import PythonOutput
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
-    from mrcore.engine.udf.program import RowMerging, RowPairing
+    from mrcore.engine.udf.program import RowPairing
     from mrcore.kernels.columns import Columns
+    from mrcore.kernels.flat_rows import ShuffledRows
     from mrcore.kernels.lookup import LookupTable
     from mrcore.kernels.pairs import PairWriter
+    from mrcore.kernels.rows import RowGroups
 
 BOUNDS_BYTES = 8 << 20  # for 260,000 groups of which two rows are wanted
 BOUNDS_SHARE = 16  # a task has bounds if its memory is so many times as large
@@ -99,13 +100,12 @@ def writer_to(writing: RowWriting, output: PythonOutput) -> Callable[[Columns], 
 
 
 def pairs_to(pairing: RowPairing, writer: PairWriter, bounds: BestBounds | None = None) -> Callable[[Columns], None]:
-    """Returns a function that sends batches, after the steps, into a shuffle.
+    """Returns a function that sends batches, after the steps, into the shuffle of a top-N.
 
     Args:
         bounds: as of :func:`bounds_of`.
     """
-    least = LeastKeys(pairing.first) if pairing.first and pairing.use == "sorted" else None
-    return RowPairs(writer, pairing.use, pairing.keys, pairing.order, least, bounds=bounds).add
+    return RowPairs(writer, pairing.use, pairing.keys, pairing.order, bounds=bounds).add
 
 
 def bounds_of(pairing: RowPairing, memory: int) -> BestBounds | None:
@@ -115,7 +115,7 @@ def bounds_of(pairing: RowPairing, memory: int) -> BestBounds | None:
 
 
 def write_merged(
-    merge: Iterable[memoryview], merging: RowMerging, writing: RowWriting, output: PythonOutput,
+    groups: ShuffledRows | RowGroups, writing: RowWriting, output: PythonOutput,
     progress: Callable[[int], None], folders: tuple[str, ...] = (),
 ) -> None:  # fmt: skip
     """Writes the rows that a shuffle gives.
@@ -126,7 +126,7 @@ def write_merged(
     Raises:
         NotRows: the functions must do that, from the first row on.
     """
-    groups, write = RowGroups(merge, *merging), writer_to(writing, output)
+    write = writer_to(writing, output)
     program = RowProgram(writing.columns, writing.steps) if writing.steps else None
     try:
         if folders:
@@ -140,7 +140,7 @@ def write_merged(
 
 
 def _write_folders(
-    groups: RowGroups, writing: RowWriting, write: Callable[[Columns], None], output: PythonOutput,
+    groups: ShuffledRows | RowGroups, writing: RowWriting, write: Callable[[Columns], None], output: PythonOutput,
     progress: Callable[[int], None], by: tuple[str, ...],
 ) -> None:  # fmt: skip
     program, at_work = RowProgram(writing.columns, writing.steps), ""

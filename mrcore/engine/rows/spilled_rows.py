@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import os
+from typing import Any
 
+from mrcore.engine.udf.pickling import dumps, loads
 from mrcore.storage.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
@@ -14,6 +16,8 @@ if TYPE_CHECKING:
     from mrcore.storage.budget import DiskBudget
 
 HELD_SHARE = 16  # of a reduce task's memory, for the right rows of a key
+BLOCK_ROWS = 16  # of Python rows
+OBJECT_FACTOR, ROW_BYTES = 3, 512  # objects take about so many times their pickle, and so much more for each row
 
 
 class SpilledRows:
@@ -60,3 +64,38 @@ class SpilledRows:
 
     def __exit__(self, *error: object) -> None:
         self.clear()
+
+
+class HeldRows:
+    """The same for the rows of Python functions. It measures a list of them as it grows, and spills it if necessary."""
+
+    def __init__(self, spill: SpilledRows, bytes_max: int) -> None:
+        self._spill, self._bytes_max = spill, bytes_max
+        self._bytes, self.is_spilled = 0, False
+
+    def measure(self, rows: list[Any]) -> None:
+        """Takes a list that has grown by ``BLOCK_ROWS`` rows. It may move all of them to the file."""
+        if not self.is_spilled:
+            self._bytes += OBJECT_FACTOR * len(dumps(rows[-BLOCK_ROWS:])) + ROW_BYTES * BLOCK_ROWS
+            self.is_spilled = self._bytes > self._bytes_max
+        if self.is_spilled:
+            for first in range(0, len(rows), BLOCK_ROWS):
+                self._spill.add(dumps(rows[first : first + BLOCK_ROWS]), 1)
+            rows.clear()
+
+    def before(self, rows: list[Any]) -> Iterator[Any]:
+        """Yields the rows in the file, and then those of the list."""
+        for block in self._spill.blocks():
+            yield from loads(bytes(block))
+        yield from rows
+
+    def clear(self) -> None:
+        """Forgets the rows."""
+        self._spill.clear()
+        self._bytes, self.is_spilled = 0, False
+
+
+class HoldsRows:
+    """A step of a program that holds rows. A reduce task sets ``held``; otherwise all rows stay in memory."""
+
+    held: HeldRows | None = None

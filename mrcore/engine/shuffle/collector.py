@@ -18,6 +18,7 @@ from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.aggregates.verification import is_tried, tried
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
 from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.engine.udf.program import Shuffle
 from mrcore.engine.udf.user_code import UserErrors, leave_if_forked, shown_value
 from mrcore.errors import UserCodeError
 from mrcore.kernels.accumulate import AccumulatorTable
@@ -86,7 +87,7 @@ class PairStore:
 def scheme_of(program: Program, partitions: int, memory: int) -> StoreScheme:
     """Returns the parameters of the store that a stage's pairs need."""
     shuffle = program.shuffle
-    assert shuffle is not None
+    assert isinstance(shuffle, Shuffle)
     aggregate = shuffle.aggregate
     native = None if aggregate is None else aggregate.native
     floats = None
@@ -110,7 +111,7 @@ class Collector:
         self, store: PairStore, program: Program, ctx: Context, run: Runs, where: Callable[[], str],
         key_type: str = "",
     ) -> None:  # fmt: skip
-        assert program.shuffle is not None
+        assert isinstance(program.shuffle, Shuffle)
         self.store, self.shuffle, self.ctx, self.run = store, program.shuffle, ctx, run
         self._where, self._pid = where, os.getpid()
         self.keys, self.values = KeyCodec(key_type), ValueCodec(dumps, loads)

@@ -39,6 +39,18 @@ class Shuffle(NamedTuple):
     place: Callable[[Any, int], int] | None = None  # place(key, partitions): the partition, modulo their number
 
 
+class RowShuffle(NamedTuple):
+    """The shuffle of a sort or a join that gets rows from native code: see :mod:`mrcore.kernels.flat_rows`.
+
+    Attributes:
+        layouts: the arguments of each different ``RowLayout`` of the sources, the right ones first.
+        own: the index of that of the program's source; -1: functions write all its rows.
+    """
+
+    layouts: tuple[tuple[tuple[str, ...], str, tuple[tuple[int, bool, bool], ...], int], ...]
+    own: int = -1
+
+
 class BatchFunction(NamedTuple):
     """A user's function that gets rows in record batches of pyarrow, and returns such.
 
@@ -119,7 +131,7 @@ class Program(NamedTuple):
 
     steps: tuple[Step, ...] = ()
     batches: Callable[..., Any] | BatchFunction | None = None  # batches(data, offsets): called before the steps
-    shuffle: Shuffle | None = None
+    shuffle: Shuffle | RowShuffle | None = None
     after: tuple[Step, ...] = ()  # steps after the shuffle
     setup: Callable[[Any], Any] | None = None  # setup(ctx), teardown(ctx): called once per task
     teardown: Callable[[Any], Any] | None = None

@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 
 from mrcore.engine.aggregates import Several
 from mrcore.engine.expr.wide_values import key_of
+from mrcore.engine.rows.spilled_rows import BLOCK_ROWS, HoldsRows
 from mrcore.plan.functions.row_functions import Packed, value_of_column
 from mrcore.plan.joins import RIGHT
 
@@ -100,8 +101,8 @@ def join_record(side: int, on: list[str], floats: list[int], packed: Packed, row
     return b"k" + key_of(values), value
 
 
-class JoinedRows:
-    """Yields the joined rows of one key. The key's right rows arrive first, and are held in memory."""
+class JoinedRows(HoldsRows):
+    """Yields the joined rows of one key. The key's right rows arrive first, and are held or spilled."""
 
     def __init__(self, join: HashJoin) -> None:
         self.how, self.on, self.taken, self.suffix = join.how, join.on, join.taken, join.suffix
@@ -110,33 +111,37 @@ class JoinedRows:
         self.floats = [one.name for one in join.left.by if one.as_float and join.how in ("right", "outer")]
 
     def __call__(self, group: tuple[bytes, Iterable[tuple[int, Any]]]) -> Iterator[Row]:
-        others: list[Row] = []  # the output columns of the right rows
-        rows: list[Row] = []
-        is_matched, has_more, keeps_left = False, False, self.how in ("left", "outer")
+        rights: list[tuple[Row, Row]] = []  # each right row, and its output columns
+        held, count, is_filter = self.held, 0, self.how in ("semi", "anti")
+        is_matched = has_more = is_spilled = False
         for side, packed in group[1]:
             row = self.packed[side].unpack(packed)
             if side == RIGHT:
-                rows.append(row)
-                others.append({new: row.get(old) for new, old in self.taken})
+                count += 1
+                if is_filter:
+                    continue
+                rights.append((row, {new: row.get(old) for new, old in self.taken}))
                 has_more |= len(row) > len(self.packed[RIGHT].names)
+                if count % BLOCK_ROWS == 0 and held is not None:
+                    if count == BLOCK_ROWS:
+                        held.clear()
+                    held.measure(rights)
+                    is_spilled = held.is_spilled
                 continue
             is_matched = True
             for name in self.floats:
                 if row.get(name) is not None:
                     row[name] = float(row[name])
-            if self.how in ("semi", "anti"):
-                if bool(rows) == (self.how == "semi"):
+            if is_filter:
+                if bool(count) == (self.how == "semi"):
                     yield row
-            elif has_more:
-                for right, other in zip(rows, others, strict=True):
-                    yield self._with_other_keys({**row, **other}, right)
-            elif others:
-                for other in others:
-                    yield {**row, **other}
-            elif keeps_left:
+            elif count:
+                for right, other in held.before(rights) if held and is_spilled else rights:
+                    yield self._with_other_keys({**row, **other}, right) if has_more else {**row, **other}
+            elif self.how in ("left", "outer"):
                 yield {**row, **{new: None for new, _ in self.taken}}
         if not is_matched and self.how in ("right", "outer"):
-            for row, other in zip(rows, others, strict=True):
+            for row, other in held.before(rights) if held and is_spilled else rights:
                 keys = {a: value_of_column(row, b) for a, b in self.on}
                 floats = {name: float(keys[name]) for name in self.floats if keys[name] is not None}
                 made = {**dict.fromkeys(self.left), **keys, **floats, **other}

@@ -3,11 +3,11 @@
 
 from __future__ import annotations
 
-from mrcore.engine.udf.program import Program, Shuffle
+from mrcore.engine.udf.program import Program, RowPairing, RowShuffle, Shuffle
 from mrcore.plan.functions import is_ours
 from mrcore.plan.functions.native_lines import reader_of
 from mrcore.plan.nodes import Hooks
-from mrcore.plan.physical.stages import LeftRows, Lines, Objects, Output, Rows, Shuffled, Stored, Text
+from mrcore.plan.physical.stages import LeftRows, Lines, Objects, Output, Rows, Runs, Shuffled, Stored, Text
 from mrcore.plan.properties import ROW_FORMATS
 
 TYPE_CHECKING = False
@@ -33,22 +33,63 @@ def programs_of(graph: StageGraph, index: int) -> tuple[Program, ...]:
         shuffle = Shuffle(fold.aggregate, fold.combine, fold.reduce, fold.each, stage.exchange.partitioner)
     after, hooks = stage.after.steps, stage.after.hooks
     found = []
-    for source in stage.sources:
+    shuffles = _row_shuffles(graph, index)
+    for number, source in enumerate(stage.sources):
         rows = merging = None
         calls, around = source.chain.calls, source.chain.hooks
         if isinstance(source.read, Rows | LeftRows | Shuffled) or (calls and calls[0].kind == "batches"):
             from mrcore.plan.physical.native_rows import doing_of, feeding_of, merging_of
 
             rows, merging = doing_of(stage, source) or feeding_of(source), merging_of(stage)
+        if shuffles and shuffles[number].own < 0 and isinstance(rows, RowPairing):
+            rows = None
         batches = calls[0].code if calls and calls[0].kind == "batches" else None
         steps = source.chain.steps[batches is not None :]
         found.append(Program(
-            _first(graph, source) + steps, batches, shuffle, after,
+            _first(graph, source) + steps, batches, shuffles[number] if shuffles else shuffle, after,
             setup=around.setup or hooks.setup, teardown=around.teardown or hooks.teardown,
             encoding=source.read.encoding if isinstance(source.read, Text) else None, verify=graph.verify,
             columns=_COLUMNS[stage.emit.format] if isinstance(stage.emit, Lines) else 2, rows=rows, merging=merging,
         ))  # fmt: skip
     return tuple(found)
+
+
+def _row_shuffles(graph: StageGraph, index: int) -> list[RowShuffle]:
+    """Returns the shuffle of each source if the stage has flat rows, or shares run files with one that has."""
+    stage = graph.stages[index]
+    shared = next((one.read.stage for one in stage.sources if isinstance(one.read, Shuffled)), index)
+    sharing = graph.readers[shared] if isinstance(graph.stages[shared].emit, Runs) else ()
+    pairings = _pairings(stage)
+    if not any(pairings) and not any(any(_pairings(graph.stages[other])) for other in sharing):
+        return []
+    from mrcore.engine.row_spec import columns_after
+    from mrcore.kernels.flat_rows import LAYOUTS_MAX, ROLES
+
+    shapes = [
+        one and (tuple([column.type for column in columns_after(one.columns, one.steps)]), one.use, one.keys)
+        for one in pairings
+    ]
+    # A source that another stage has shuffled is the first or the last one. It has the number 0 there, and so here.
+    numbers = {}
+    for role in ROLES:
+        found = [shape for shape in shapes if shape and shape[1] == role]
+        different = dict.fromkeys(found[::-1] if role == "left" else found)
+        numbers |= dict(zip(different, range(LAYOUTS_MAX), strict=False))
+    layouts, places = tuple([(*shape, number) for shape, number in numbers.items()]), list(numbers)
+    return [RowShuffle(layouts, places.index(shape) if shape in numbers else -1) for shape in shapes]
+
+
+def _pairings(stage: Stage) -> list[RowPairing | None]:
+    """Returns for each source how native code makes the rows of a sort or a join; None if it does not."""
+    found: list[RowPairing | None] = []
+    for source in stage.sources:
+        source, doing = (isinstance(source.read, Shuffled) and source.read.source) or source, None
+        if stage.exchange is not None and source.chain.key is not None and source.chain.key.role != "grouped":
+            from mrcore.plan.physical.native_rows import doing_of
+
+            doing = doing_of(stage, source)
+        found.append(doing if isinstance(doing, RowPairing) else None)
+    return found
 
 
 def calls_users_code(graph: StageGraph) -> bool:

@@ -99,6 +99,11 @@ class Sizing(NamedTuple):
         """Whether any input is a stream, whose size is unknown."""
         return not all(splits.is_known for splits in self.splits.values())
 
+    def compresses_buckets(self, options: Options) -> bool:
+        """Whether the runs of a distribution shuffle are compressed. Those that stay in the page cache are not."""
+        size = sum(splits.text_bytes for splits in self.splits.values())
+        return options.cluster is not None or options.tmp_limit is not None or 2 * size > resources.available_memory()
+
 
 def size_graph(
     graph: StageGraph, options: Options, snapshots: Snapshots | None = None, slots: int | None = None

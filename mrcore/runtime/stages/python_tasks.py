@@ -86,6 +86,7 @@ class PythonTasks:
     ) -> None:  # fmt: skip
         self._graph, self._sizing, self._grant, self._work, self._disk = graph, sizing, grant, work, disk
         self._left, self._skips = left, options.retries.skip_bad
+        self._compresses = sizing.compresses_buckets(options)
         self._files: dict[tuple[int, int], Sequence[TextSource | RowSource]] = {}
         self._codes: dict[tuple[int, int], Code] = {}
         self._items: dict[tuple[int, int], list[Elements]] = {}
@@ -126,7 +127,8 @@ class PythonTasks:
             graph = self._graph
             if index in self._sources:
                 stage = msgspec.structs.replace(graph.stages[index], sources=self._sources[index])
-                graph = msgspec.structs.replace(graph, stages=(*graph.stages[:index], stage))
+                stages = (*graph.stages[:index], stage, *graph.stages[index + 1 :])
+                graph = msgspec.structs.replace(graph, stages=stages)
             self._codes |= {(index, at): self._write(program) for at, program in enumerate(programs_of(graph, index))}
         return self._codes[index, number]
 
@@ -222,7 +224,7 @@ class PythonTasks:
             text=stage.part_options, columns=stage.left_columns,
         )  # fmt: skip
         if stage.exchange is not None:
-            target = ShuffleWrite(partitions)
+            target = ShuffleWrite(partitions, compress=self._compresses)
         reads = [
             (self._code(index, number), read)
             for number, source in enumerate(self.sources(index)) for read in self._reads(index, number, source)

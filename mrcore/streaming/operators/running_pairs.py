@@ -18,6 +18,7 @@ from mrcore.engine.context import Context
 from mrcore.engine.python.literals import literal
 from mrcore.engine.shuffle.collector import Collector, PairStore, scheme_of
 from mrcore.engine.udf.pickling import dumps, loads
+from mrcore.engine.udf.program import Shuffle
 from mrcore.engine.udf.user_code import UserCode, shown_value
 from mrcore.errors import UserCodeError
 from mrcore.kernels.chain import Chain
@@ -78,7 +79,7 @@ class RunningPairs(Timeless):
         self._store = PairStore(scheme_of(self._program, 1, self._memory))
         self._store.has_ranges = True  # the sample from which they would be chosen is outside of the budget
         self._values, self._stored = ValueCodec(dumps, loads), RunningValues(memory * 3 // 8, folder)
-        assert self._program.shuffle is not None
+        assert isinstance(self._program.shuffle, Shuffle)
         self._shuffle, self._aggregate = self._program.shuffle, cast("Any", self._program.shuffle.aggregate)
         self._folder = None if self._aggregate is None else folder_of(self._aggregate, self._values)
         # The order of values means nothing to sums. To others it may, so those of several files stay apart.

@@ -1,0 +1,66 @@
+"""The input of a reduce task with a program: sorted runs of pairs, or buckets of flat rows."""
+
+from __future__ import annotations
+
+import contextlib
+
+from mrcore.engine.rows.spilled_rows import HELD_SHARE, SpilledRows
+from mrcore.engine.shuffle.reduce_input import open_merge
+from mrcore.engine.udf.program import RowShuffle
+from mrcore.kernels.flat_rows import RowLayout, ShuffledRows, tagged_blocks
+from mrcore.kernels.rows import RowGroups
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.shuffle.merging import Merging
+    from mrcore.engine.spec import TaskSpec
+    from mrcore.engine.udf.program import Program, RowMerging
+
+
+class ProgramInput:
+    """The sorted records of a reduce task, which are read once: as rows by native code, or as pairs by functions.
+
+    Attributes:
+        merging: has the figures of the runs.
+        spill, held_max: for the right rows of a join's key, beyond so many bytes.
+    """
+
+    def __init__(self, merging: Merging, program: Program, held_max: int) -> None:
+        shuffle = program.shuffle
+        self._layouts = [RowLayout(*one) for one in shuffle.layouts] if isinstance(shuffle, RowShuffle) else []
+        self._buckets = merging.sorted_buckets() if merging.kind == "buckets" else None
+        self._records = self._buckets or merging.final("records", None)
+        self.merging, self.spill, self.held_max = merging, SpilledRows(merging.next_path(), merging.disk), held_max
+
+    @property
+    def records(self) -> int:
+        """How many were read."""
+        return self._records.records_in
+
+    def pairs(self) -> Iterable[bytes | memoryview]:
+        """Returns blocks of records with the values of :mod:`mrcore.kernels.codec`."""
+        return self._records if self._buckets is None else tagged_blocks(self._buckets, self._layouts)
+
+    def rows(self, merging: RowMerging) -> ShuffledRows | RowGroups:
+        """Returns the rows that the operator makes."""
+        if self._buckets is None:
+            return RowGroups(self._records, *merging)
+        if not merging.how:
+            return ShuffledRows(self._buckets, *self._layouts)
+        right, left = self._layouts
+        return ShuffledRows(
+            self._buckets, left, right, merging.how, merging.taken, merging.keys, self.spill, self.held_max
+        )
+
+
+@contextlib.contextmanager
+def open_input(spec: TaskSpec, env: TaskEnv, memory: int, program: Program) -> Iterator[ProgramInput]:
+    """Returns the input of a reduce task that runs a program. It holds at most ``memory`` bytes."""
+    is_of_rows, held_max = isinstance(program.shuffle, RowShuffle), memory // HELD_SHARE
+    with open_merge(spec, env, memory - held_max * is_of_rows, "buckets" if is_of_rows else "values") as merging:
+        opened = ProgramInput(merging, program, held_max)
+        with opened.spill:
+            yield opened
