@@ -36,7 +36,7 @@ class RunningCounts(Timeless):
 
     def __init__(self, keys: KeyExtraction, least: int, memory: int, folder: bytes) -> None:
         super().__init__()
-        share = max(memory // 4, least_memory(1))
+        share = max(memory // 4, grouper_least(1))
         combiner = Combiner(Scheme(*table_keys(keys), 1, None, share))
         self._changes = Changes(memory // 8, folder)
         combiner.begin(self._changes, keeps_ranges=True)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from mrcore.engine.least_memory import grouper_least
 from mrcore.engine.row_spec import NUMBER, columns_after
 from mrcore.engine.rows.group_layout import layout_of
-from mrcore.engine.rows.grouper import Grouper, GroupScheme, least_memory
+from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
 from mrcore.kernels.columns import LineWriter
@@ -48,7 +49,7 @@ class RunningGroups(Timeless):
         self._numbers = None
         if any(column.name == NUMBER for column in grouping.columns):
             self._numbers = Numbers([column.type for column in columns_after(source.columns, source.steps)])
-        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory // 4, least_memory(1))))
+        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory // 4, grouper_least(1))))
         self._changes = Changes(memory // 8, folder, states)
         self._grouper.begin(self._changes, 0)
         self._totals = RunningTotals(memory * 5 // 8, folder, states=states)

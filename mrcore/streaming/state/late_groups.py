@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Call, Col
+from mrcore.engine.least_memory import grouper_least
 from mrcore.engine.row_spec import TIMES, Where
-from mrcore.engine.rows.grouper import Grouper, GroupScheme, least_memory
+from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.streaming.state.sorted_runs import RunsInMemory
 from mrcore.windowing.times import TIME_MAX
@@ -36,7 +37,7 @@ class LateGroups:
         self, columns: tuple[Column, ...], step: Windows, grouping: Grouping, groups: KeptGroups, memory: int
     ) -> None:
         self._pipeline = RowPipeline(columns, (MAYBE_LATE, step), closed=True)
-        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory, least_memory(1))))
+        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory, grouper_least(1))))
         self._groups, self._runs, self._is_clean = groups, RunsInMemory(), True
         self._grouper.begin(self._runs, 0)
         self.due = TIME_MAX

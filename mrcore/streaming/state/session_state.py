@@ -10,9 +10,10 @@ from __future__ import annotations
 import functools
 import os
 
+from mrcore.engine.least_memory import grouper_least
 from mrcore.engine.row_spec import PIECE_KEY
 from mrcore.engine.rows.group_layout import Result, layout_of
-from mrcore.engine.rows.grouper import Grouper, GroupScheme, least_memory
+from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.errors import BudgetError
 from mrcore.kernels.gather import GroupReader
 from mrcore.kernels.grouping import States
@@ -50,7 +51,7 @@ class SessionState:
     def __init__(self, program: SessionProgram, memory: int, spill: bytes) -> None:
         layout, share = layout_of(program.pieces), max(memory // SHARES, bytes_min(1))
         self._states, self._spill, self._runs_max = States(layout.states), spill, share
-        self._grouper = Grouper(GroupScheme(program.pieces, 1, None, max(share, least_memory(1))))
+        self._grouper = Grouper(GroupScheme(program.pieces, 1, None, max(share, grouper_least(1))))
         self._due, self._staying = SortBuffer(share, kind="values"), SortBuffer(share, kind="values")
         self._writer = KeptSessions(
             len(program.pieces.by) - len(PIECE_KEY), self._states, program.gap, share, self._staying,

@@ -8,8 +8,9 @@ others by window, as a map task does it. In between are sorted runs: what had no
 from __future__ import annotations
 
 from mrcore.engine.expr.time_zones import days_of
+from mrcore.engine.least_memory import grouper_least
 from mrcore.engine.rows.group_layout import layout_of
-from mrcore.engine.rows.grouper import Grouper, GroupScheme, least_memory
+from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.kernels.gather import GroupReader
 from mrcore.kernels.grouping import States
 from mrcore.kernels.merge import Merge
@@ -78,7 +79,7 @@ class WindowState:
             is_counted = len(by) == 1 and grouping.type_of(grouping.by[2]) not in UNCOUNTED
             self.panes = PaneTables(by, self.states, lattice, memory * 3 // 4, is_counted=is_counted)
         tables = memory * 5 // 8 if self.panes is None else memory // 4
-        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(tables, least_memory(1)), overlap))
+        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(tables, grouper_least(1)), overlap))
         keys = [grouping.type_of(name) for name in grouping.by]
         self._reader = GroupReader(keys, self.states, layout.results, apart=has_series)
         self._runs: list[SortedRun] = []
