@@ -181,6 +181,7 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
         where: only rows for which these are true are needed, so the reader may leave out others.
         sample: which rows are wanted; None: all.
         as_batches: a function gets the rows as record batches, so whole rows of Parquet are read by pyarrow.
+        to_table: the task writes Parquet or Arrow, whose bytes depend on where the batches of a scan end.
     """
 
     spans: tuple[Span, ...]
@@ -196,6 +197,7 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
     where: tuple[Expression, ...] = ()
     sample: Sampling | None = None
     as_batches: bool = False
+    to_table: bool = False
 
 
 # ---- what it computes -------------------------------------------------------------------------

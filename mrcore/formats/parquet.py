@@ -10,8 +10,8 @@ from mrcore.formats.arrow_arrays import addresses_of, decoded, is_as_stated, nat
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import STORED, field_types, output_type, schema_of, type_of_array, without_views
 from mrcore.formats.column_notes import report_missing, report_truncated
+from mrcore.formats.parquet_footer import RECORD_BATCH_ROWS, open_footer
 from mrcore.formats.parquet_footer import RowGroup as RowGroup
-from mrcore.formats.parquet_footer import open_footer
 from mrcore.formats.parquet_schema import BYTE_ARRAY, INT96
 from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
@@ -29,8 +29,7 @@ if TYPE_CHECKING:
     Path = tuple[str, ...]
 
 SIZE_BYTES = 4  # of the size before each string
-BATCH_ROWS = 1 << 16
-BATCH_BYTES = 32 << 20  # of rows that are so long that fewer of them make a batch
+BATCH_ROWS = RECORD_BATCH_ROWS
 INT96_ROWS = 1 << 10  # of a row group, in which nanoseconds are looked for
 _DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
 _BECOMES = {
@@ -314,7 +313,7 @@ class ParquetFile(TableFile):
                 self._coded[names] = self._open(read_dictionary=list(names), metadata=file.metadata)
             file = self._coded[names]
         self._check_int96(group, columns)
-        rows = self._batch_rows(group, columns)
+        rows = min(BATCH_ROWS, self._footer.record_batch_rows(group, columns))
         batches = file.iter_batches(rows, row_groups=[group.number], columns=columns, use_threads=False)
         while (batch := self._try(lambda: next(batches, None))) is not None:
             yield batch
@@ -339,15 +338,6 @@ class ParquetFile(TableFile):
         for name in names if coarse is not None else ():
             if not compute.multiply(coarse[name].cast(int64), 1000).equals(fine[name].cast(int64)):  # both wrap around
                 report_truncated(name, self._path, is_int96=True)
-
-    def _batch_rows(self, group: RowGroup, columns: Sequence[str]) -> int:
-        """Returns how many rows of a row group a batch may have, so that long texts do not leave the memory."""
-        if group.size * BATCH_ROWS <= BATCH_BYTES * group.rows:
-            return BATCH_ROWS
-        wanted = dict.fromkeys(name.partition(".")[0] for name in columns)
-        read = [leaf for leaf in self._leaves if leaf.path[0].partition(".")[0] in wanted]
-        size = sum([self._footer.chunk(group, leaf).uncompressed_size for leaf in read])
-        return max(1, min(BATCH_ROWS, BATCH_BYTES * group.rows // max(1, size)))
 
     def _repeated(self, group: RowGroup, columns: Sequence[str]) -> tuple[str, ...]:
         """Returns the columns whose strings a row group has once, with a number for each row."""

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 MAGIC, ENCRYPTED = b"PAR1", b"PARE"
 TAIL_BYTES = 64 << 10  # the first read, which contains most footers
+RECORD_BATCH_ROWS, RECORD_BATCH_BYTES = 1 << 16, 32 << 20  # these decide the bytes of Parquet and Arrow output
 _OLD_HEADER_BYTES = 100  # parquet-mr before 1.2.9 left the dictionary's page header out of a chunk's size (PARQUET-816)
 
 # The fields of structs, from id 1 on; None: not needed.
@@ -174,9 +175,17 @@ class Footer:
         return Chunk(start, size, uncompressed, decoded, values, codec, encodings, bool(dictionary), bool(other_file))
 
     def size_of(self, group: RowGroup, leaves: Sequence[Leaf]) -> int:
-        """Returns the uncompressed bytes of some chunks, as an estimate of work."""
+        """Returns the uncompressed bytes of some chunks."""
         chunks = self._chunks[group.number]
         return sum([max(0, (self._struct(chunks[leaf.number], _SIZE)[2] or _NO_PLACE)[5] or 0) for leaf in leaves])
+
+    def record_batch_rows(self, group: RowGroup, names: Sequence[str]) -> int:
+        """Returns how many rows of some columns make a record batch, so that long texts fit the memory."""
+        if group.size * RECORD_BATCH_ROWS <= RECORD_BATCH_BYTES * group.rows:
+            return RECORD_BATCH_ROWS
+        wanted = {name.partition(".")[0] for name in names}
+        size = self.size_of(group, [leaf for leaf in self.schema.leaves if leaf.path[0].partition(".")[0] in wanted])
+        return max(1, min(RECORD_BATCH_ROWS, RECORD_BATCH_BYTES * group.rows // max(1, size)))
 
     def _bad_chunk(self, group: RowGroup, leaf: Leaf, what: str) -> InputError:
         return self.damaged(f"column {'.'.join(leaf.path)!r} of row group {group.number} {what}")

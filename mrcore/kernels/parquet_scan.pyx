@@ -1,8 +1,9 @@
 """Fills batches of columns from the cursors over the column chunks of a Parquet row group."""
-from libc.string cimport memset
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from libc.string cimport memcpy, memset
 
 from mrcore.kernels cimport _c
-from mrcore.kernels._c cimport mr_column, uint16_t, uint64_t
+from mrcore.kernels._c cimport mr_column, mr_string, uint8_t, uint16_t, uint64_t
 from mrcore.kernels.columns cimport Columns
 from mrcore.kernels.parquet_pages cimport ColumnCursor
 from mrcore.kernels.scan_filter cimport Filter
@@ -42,6 +43,8 @@ cdef class Scan:
     cdef Filter filter
     cdef object draw
     cdef uint64_t next, stop  # numbers of rows in the file
+    cdef uint64_t period, origin  # runs of rows are counted from the row `origin`
+    cdef list copies  # of the batch's strings, by column, once their page has ended
     cdef size_t batch_rows
     cdef bint is_selective  # rows may be left out, so `numbers` has those of the batch
     cdef uint16_t selection[BATCH]
@@ -52,7 +55,7 @@ cdef class Scan:
         self.fetched = [index not in unused for index in range(columns.count)]
 
     def begin(self, cursors, uint64_t first_row, uint64_t start, uint64_t stop, draw=None, size_t batch_rows=BATCH,
-              Filter conditions=None):
+              Filter conditions=None, uint64_t period=0):
         """Begins the rows ``[start, stop)`` of a row group, whose first row has a number in its file.
 
         Args:
@@ -60,15 +63,19 @@ cdef class Scan:
             draw: takes a range of row numbers, and returns the ascending indices of those that are wanted.
             conditions: on the rows that are drawn.
             batch_rows: most rows of a batch.
+            period: if not 0, batches are full, except the last one within each run of so many rows. So they end where
+                those of a reader with record batches of this size do, whatever the file's pages are.
         """
         cdef ColumnCursor cursor
         self.cursors = list(cursors)
         if len(self.cursors) != self.columns.count or start > stop:
             raise ValueError(f"{len(self.cursors)} cursors for {self.columns.count} columns, rows {start} to {stop}")
         self.batch_rows = max(<size_t>1, min(batch_rows, <size_t>BATCH))
-        self.columns.rows, self.columns.owner = 0, self.cursors
+        self.columns.rows = 0
         self.next, self.stop, self.draw, self.rejected = first_row + start, first_row + stop, draw, 0
         self.filter = conditions if conditions is not None and conditions.conditions else None
+        self.period, self.origin, self.copies = period, first_row, [None] * self.columns.count
+        self.columns.owner = self.cursors, self.copies
         self.is_selective = draw is not None or self.filter is not None
         for cursor in self.cursors:
             if cursor is not None and start:
@@ -100,15 +107,44 @@ cdef class Scan:
         """Moves all cursors to the next window of rows. Returns its size; 0: the batch is complete."""
         cdef ColumnCursor cursor
         cdef size_t window = min(<uint64_t>(self.batch_rows - filled), self.stop - self.next)
-        for cursor in self.cursors:
+        cdef size_t index, available
+        if self.period:
+            if filled and not (self.next - self.origin) % self.period:
+                return 0
+            window = min(<uint64_t>window, self.period - (self.next - self.origin) % self.period)
+        for index in range(self.columns.count):
+            cursor = self.cursors[index]
             if cursor is not None and window:
-                window = min(window, <size_t>cursor.available(filled))
+                available = cursor.available(filled)
+                if not available and filled and self.period:
+                    self.copy_strings(index, filled)
+                    available = cursor.available(0)
+                window = min(window, available)
         if not window and not filled and self.next < self.stop:
             raise ValueError(f"a cursor ends at row {self.next}, before row {self.stop}")
         for cursor in self.cursors:
             if cursor is not None and window:
                 cursor.advance(window)
         return window
+
+    cdef int copy_strings(self, size_t index, size_t rows) except -1:
+        """Moves the strings that a column of the batch has got since the last copy out of their page."""
+        cdef mr_string *strings = self.columns.column[index].strings
+        cdef size_t row, start, size = 0
+        first_row, start, held = self.copies[index] or (None, 0, None)
+        if first_row != self.first_row:
+            start, held = 0, []
+        for row in range(start, rows):
+            size += strings[row].size
+        held.append(PyBytes_FromStringAndSize(NULL, size))
+        cdef uint8_t *at = <uint8_t *>PyBytes_AS_STRING(held[-1])
+        for row in range(start, rows):
+            if strings[row].size:
+                memcpy(at, strings[row].at, strings[row].size)
+            strings[row].at = at
+            at += strings[row].size
+        self.copies[index] = self.first_row, rows, held
+        return 0
 
     cdef Py_ssize_t select(self, size_t window, size_t filled) except -1:
         """Puts the wanted rows of the window into the selection, and returns how many they are."""

@@ -361,14 +361,15 @@ def _run_rows(task: _Task, source: RowSource, chain: Chain, sink: Sink) -> tuple
     from mrcore.engine.scan.row_reader import reader_of
 
     feed = _feed_behind(task, source, chain, sink) or _row_feed(task, chain)
+    if isinstance(task.spec.target, PartWrite) and task.spec.target.table:
+        source = msgspec.structs.replace(source, to_table=True)
     reader = reader_of(source, task.spec.memory, task.env.progress, task.env.left_out, task.env.folder)
     task.ctx.open(None, lambda: feed.offset)
     bytes_in, errors = 0, UserErrors(task.where, task.spec.memory, task.page.read)
     native = task.rows if isinstance(feed, ElementFeed) else None
     is_feeding = isinstance(task.program.rows, RowFeeding)
-    target, taker = task.spec.target, native or (cast("RowFeed", feed) if is_feeding else None)
-    # The bytes of a Parquet or Arrow file depend on where its batches end.
-    is_filtered = isinstance(source.form, Parquet) and not (isinstance(target, PartWrite) and target.table)
+    taker = native or (cast("RowFeed", feed) if is_feeding else None)
+    is_filtered = isinstance(source.form, Parquet) and not source.to_table
     if is_filtered and taker is not None:
         taker.push_down(reader)
     try:
