@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong, least_memory
+from mrcore.engine.least_memory import combiner_least
+from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import BudgetError
 from mrcore.streaming.operators.event_clock import Timeless
@@ -36,7 +37,7 @@ class RunningCounts(Timeless):
 
     def __init__(self, keys: KeyExtraction, least: int, memory: int, folder: bytes) -> None:
         super().__init__()
-        share = max(memory // 4, grouper_least(1))
+        share = max(memory // 4, combiner_least(1))
         combiner = Combiner(Scheme(*table_keys(keys), 1, None, share))
         self._changes = Changes(memory // 8, folder)
         combiner.begin(self._changes, keeps_ranges=True)
