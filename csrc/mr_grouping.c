@@ -470,11 +470,31 @@ static int find_by_index(mr_grouping_table *table, const mr_column *columns, siz
     return 1;
 }
 
+/* Whether a table with one group has the key of all these rows, as it has for an aggregate of a whole table. */
+static int has_only_key(const mr_grouping_table *table, const mr_column *columns, size_t from, size_t count)
+{
+    uint64_t differences = 0;
+    for (uint32_t k = 0; k < table->by_count; k++) {
+        const mr_column *column = &columns[table->by[k]];
+        uint64_t key = key_of(table, 1)[k];
+        if (column->type == MR_TYPE_FLOAT || mr_type_is_text(column->type) || column->nulls || key == KEY_NULL)
+            return 0;
+        for (size_t i = from; i < from + count; i++)
+            differences |= column->numbers[i] ^ key;
+    }
+    return !differences;
+}
+
 static int find_groups(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count, size_t words,
                        uint32_t *numbers)
 {
     uint32_t positions[STEP];
     probe_rows rows = {count, 0, 0, 0};
+    if (table->used == 1 && has_only_key(table, columns, from, count)) {
+        for (size_t i = 0; i < count; i++)
+            numbers[i] = 1;
+        return reserve(table, 0, words);
+    }
     if (mr_group_index_locate(table, columns, from, count, positions))
         return find_by_index(table, columns, from, count, words, positions, numbers);
     make_keys(table, columns, table->by, from, &rows);

@@ -6,6 +6,7 @@
 
 #define ROWS MR_PARTIALS_ROWS
 #define ADDEND_BITS 48
+#define ADDEND_MASK (((uint64_t)1 << ADDEND_BITS) - 1)
 #define HEADROOM 6       /* bits by which floats may exceed those that decide the anchor                    */
 #define ANCHOR_MIN 64    /* with anchors between these, the constants that split doubles are normal numbers */
 #define ANCHOR_MAX 1900
@@ -13,7 +14,8 @@
 #define CACHED_WORDS 4096 /* of cells that stay in the L1 cache, and need no prefetching                    */
 #define INLINE static inline __attribute__((always_inline))
 
-enum { NONE, COUNT, NULLS, INTS, PRODUCTS, FLOATS, EXTREME };
+enum { NONE, COUNT, NULLS, INTS, PRODUCTS, FLOATS, FLOAT_PRODUCTS, EXTREME };
+static const uint8_t addend_counts[] = {[INTS] = 1, [PRODUCTS] = 1, [FLOATS] = 2, [FLOAT_PRODUCTS] = 4, [EXTREME] = 0};
 
 static const uint64_t ones[ROWS] = {[0 ... ROWS - 1] = 1}, zeros[ROWS];
 
@@ -27,7 +29,7 @@ static uint32_t kind_of(const mr_state *state)
     case MR_STATE_MIN:
     case MR_STATE_MAX: return mr_type_is_text(state->type) ? NONE : EXTREME;
     case MR_STATE_SQUARES:
-    case MR_STATE_PRODUCTS: return has_floats ? NONE : PRODUCTS;
+    case MR_STATE_PRODUCTS: return has_floats ? FLOAT_PRODUCTS : PRODUCTS;
     default: return NONE;
     }
 }
@@ -43,8 +45,8 @@ void mr_partials_place(mr_partials *partials)
             partial->at = bit, bit += 16;
         else if (partial->kind == NULLS || (partial->kind == COUNT && s))
             partial->kind = NONE;
-        else if (partial->kind >= INTS && partial->kind <= FLOATS)
-            partial->at = words, words += partial->kind == FLOATS ? 2 : 1;
+        else if (addend_counts[partial->kind])
+            partial->at = words, words += addend_counts[partial->kind];
     }
     for (uint32_t s = 0; s < states->count; s++)
         if (partials->partial[s].kind == EXTREME)
@@ -165,7 +167,54 @@ static int split(const uint64_t *numbers, size_t count, uint32_t anchor, uint64_
     return range < 2 * bias && !(lost << 1); /* -0.0 comes back as 0.0 */
 }
 
-/* Sets the one or two addends of a sum, for which there is `room`. Returns 0 if a value does not fit. */
+/* Does the same for numbers of any type, and sets an anchor that is 0. */
+static int split_numbers(mr_type type, const uint64_t *numbers, size_t count, uint32_t *anchor, uint64_t (*parts)[ROWS])
+{
+    if (type == MR_TYPE_FLOAT) {
+        *anchor = *anchor ? *anchor : anchor_of(numbers, count);
+        return *anchor && split(numbers, count, *anchor, parts[0], parts[1]);
+    }
+    *anchor = MR_PRODUCTS_ONE / 2;
+    for (size_t i = 0; i < count; i++)
+        parts[0][i] = (uint64_t)((int64_t)numbers[i] >> ADDEND_BITS), parts[1][i] = numbers[i] & ADDEND_MASK;
+    return 1;
+}
+
+/* Multiplies numbers that are split. Writes four digits of 48 bits, from the lowest to the one with the sign. */
+INLINE void multiply_parts(uint64_t (*a)[ROWS], uint64_t (*b)[ROWS], size_t count, uint64_t (*restrict digits)[ROWS])
+{
+    for (size_t i = 0; i < count; i++) {
+        int64_t a_high = (int64_t)a[0][i], a_low = (int64_t)a[1][i], b_high = (int64_t)b[0][i], b_low = (int64_t)b[1][i];
+        __int128 sum = (__int128)a_low * b_low;
+        digits[0][i] = (uint64_t)sum & ADDEND_MASK;
+        sum >>= ADDEND_BITS;
+        sum += a == b ? (__int128)a_high * (2 * a_low) : (__int128)a_high * b_low + (__int128)a_low * b_high;
+        digits[1][i] = (uint64_t)sum & ADDEND_MASK;
+        sum = (sum >> ADDEND_BITS) + (__int128)a_high * b_high;
+        digits[2][i] = (uint64_t)sum & ADDEND_MASK;
+        digits[3][i] = (uint64_t)(sum >> ADDEND_BITS);
+    }
+}
+
+static int multiply_floats(mr_partial *partial, const mr_state *state, const row_range *rows, const uint64_t *numbers,
+                           uint64_t (*digits)[ROWS])
+{
+    const mr_column *other = &rows->columns[state->other];
+    uint64_t a[2][ROWS], b[2][ROWS];
+    if (!split_numbers(MR_TYPE_FLOAT, numbers, rows->count, &partial->anchor[0], a))
+        return 0;
+    if (state->kind == MR_STATE_SQUARES) {
+        partial->anchor[1] = partial->anchor[0];
+        multiply_parts(a, a, rows->count, digits);
+        return 1;
+    }
+    if (!split_numbers(other->type, other->numbers + rows->from, rows->count, &partial->anchor[1], b))
+        return 0;
+    multiply_parts(a, b, rows->count, digits);
+    return 1;
+}
+
+/* Sets the addends of a sum, for which there is `room`. Returns 0 if a value does not fit. */
 static int addends_of(mr_partial *partial, const mr_state *state, const row_range *rows, const uint64_t **addends,
                       uint64_t (*room)[ROWS])
 {
@@ -177,17 +226,16 @@ static int addends_of(mr_partial *partial, const mr_state *state, const row_rang
         addends[0] = numbers;
         return are_narrow(numbers, rows->count, ADDEND_BITS);
     }
-    addends[0] = room[0];
+    for (unsigned w = 0; w < addend_counts[partial->kind]; w++)
+        addends[w] = room[w];
     if (partial->kind == PRODUCTS) {
         const mr_column *other = &rows->columns[state->other];
         if (state->kind == MR_STATE_SQUARES)
             return multiply(numbers, numbers, rows->count, room[0]);
         return other->type != MR_TYPE_FLOAT && multiply(numbers, other->numbers + rows->from, rows->count, room[0]);
     }
-    addends[1] = room[1];
-    if (!partial->anchor)
-        partial->anchor = anchor_of(numbers, rows->count);
-    return partial->anchor && split(numbers, rows->count, partial->anchor, room[0], room[1]);
+    return partial->kind == FLOATS ? split_numbers(MR_TYPE_FLOAT, numbers, rows->count, partial->anchor, room)
+                                   : multiply_floats(partial, state, rows, numbers, room);
 }
 
 /* Returns the mask that turns an int, or a float of mr_ordered.h, into the word of a min or max, and back. */
@@ -304,7 +352,7 @@ int mr_partials_add(mr_partials *partials, const mr_column *columns, size_t from
     for (uint32_t s = 0; s <= states->count; s++) {
         mr_partial *partial = &partials->partial[s];
         int is_end = s == states->count;
-        unsigned more = is_end ? 0 : partial->kind == FLOATS ? 2 : partial->kind == INTS || partial->kind == PRODUCTS;
+        unsigned more = is_end ? 0 : addend_counts[partial->kind];
         if (is_end || width + more > PASS_WORDS) {
             uint64_t firsts = add_words(&to, at, addends, width);
             counts = at ? counts : firsts;
@@ -317,7 +365,8 @@ int mr_partials_add(mr_partials *partials, const mr_column *columns, size_t from
         partial->is_left = partial->kind == NONE && (state->kind != MR_STATE_NULLS || has_nulls);
         if (more && !addends_of(partial, state, &rows, addends + width, room + width)) {
             partial->is_left = 1;
-            addends[width] = addends[width + more - 1] = zeros;
+            for (unsigned w = 0; w < more; w++)
+                addends[width + w] = zeros;
         }
         width += more;
     }
@@ -337,6 +386,12 @@ static uint64_t *take_limbs(mr_state_arena *arena, size_t words)
     return arena->at - words;
 }
 
+/* Replaces the address of limbs by that of a copy. */
+static void copy_limbs(uint64_t *address, size_t words, mr_state_arena *arena)
+{
+    *address = (uint64_t)(uintptr_t)memcpy(take_limbs(arena, words), (const void *)(uintptr_t)*address, 8 * words);
+}
+
 static void merge_floats(const uint64_t *parts, uint32_t anchor, mr_sum *sum, mr_state_arena *arena, int is_copy)
 {
     unsigned __int128 window = ((unsigned __int128)(int64_t)parts[0] << ADDEND_BITS) + (unsigned __int128)(int64_t)parts[1];
@@ -346,11 +401,31 @@ static void merge_floats(const uint64_t *parts, uint32_t anchor, mr_sum *sum, mr
         return;
     }
     if (sum->anchor == MR_SUM_WIDE && is_copy)
-        sum->low = (uint64_t)(uintptr_t)memcpy(take_limbs(arena, MR_SUM_LIMBS), (const void *)(uintptr_t)sum->low,
-                                               MR_SUM_LIMBS * sizeof(uint64_t));
+        copy_limbs(&sum->low, MR_SUM_LIMBS, arena);
     if (mr_sum_merge(sum, &more) != MR_OK) {
         mr_sum_widen(sum, take_limbs(arena, MR_SUM_LIMBS));
         mr_sum_merge(sum, &more);
+    }
+}
+
+static void merge_products(const uint64_t *digits, uint32_t anchor, mr_products *sum, mr_state_arena *arena, int is_copy)
+{
+    if (!(sum->window[0] | sum->window[1] | sum->window[2] | sum->window[3])) {
+        __int128 rest = (int64_t)digits[0];
+        for (unsigned w = 0; w < 3; w++) { /* digit w + 1 begins in word w of the window */
+            rest += (__int128)(int64_t)digits[w + 1] * ((int64_t)1 << (ADDEND_BITS * (w + 1) - 64 * w));
+            sum->window[w] = (uint64_t)rest;
+            rest >>= 64;
+        }
+        sum->window[3] = (uint64_t)rest, sum->anchor = anchor;
+        return;
+    }
+    if (sum->anchor == MR_PRODUCTS_WIDE && is_copy)
+        copy_limbs(sum->window, MR_PRODUCTS_LIMBS, arena);
+    for (unsigned w = 0; w < 4; w++) {
+        mr_factor digit = mr_factor_of_int((int64_t)digits[w]);
+        while (mr_products_add_any(sum, digit.size, anchor + ADDEND_BITS * w, digit.negative) != MR_OK)
+            mr_products_widen(sum, take_limbs(arena, MR_PRODUCTS_LIMBS));
     }
 }
 
@@ -380,7 +455,10 @@ void mr_partials_merge(const mr_partials *partials, const uint64_t *cell, uint64
             words[0] += word;
             words[1] += (words[0] < word) - (word >> 63);
         } else if (partial->kind == FLOATS) {
-            merge_floats(cell + partial->at, partial->anchor, (mr_sum *)(void *)words, arena, is_copy);
+            merge_floats(cell + partial->at, *partial->anchor, (mr_sum *)(void *)words, arena, is_copy);
+        } else if (partial->kind == FLOAT_PRODUCTS) {
+            merge_products(cell + partial->at, partial->anchor[0] + partial->anchor[1], (mr_products *)(void *)words,
+                           arena, is_copy);
         } else if (partial->kind == PRODUCTS && word) { /* sums of products of ints never become wide */
             mr_products_add_ints((mr_products *)(void *)words, (int64_t)word, 1);
         } else if (partial->kind == EXTREME && word) {

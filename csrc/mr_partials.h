@@ -4,8 +4,8 @@
  *
  *   rows, nulls         the first word: the number of rows and the first three numbers of nulls, 16 bits each
  *   sum of ints         1 word
- *   squares, products   1 word, if both factors are ints
  *   sum of floats       2 words: the upper and the lower 48 bits of a fixed-point number, whose unit all groups share
+ *   squares, products   of ints 1 word; of floats 4 words, the product of two such numbers
  *   min, max            1 word, for numbers: the greatest unsigned number in an order in which 0 stands for no value
  *
  * Nothing is rounded and no word overflows: an addend has at most 48 bits, and the owner moves a cell to the row of
@@ -27,7 +27,7 @@
 typedef struct {
     uint32_t kind;   /* private                                                                  */
     uint32_t at;     /* index of its first word in a cell; of a number of nulls, its lowest bit  */
-    uint32_t anchor; /* of a sum of floats, as in mr_sum; 0: no value has decided it yet         */
+    uint32_t anchor[2]; /* of the floats in each column, as in mr_sum; 0: no value has decided it yet */
     int is_left;     /* mr_partials_add() has left its rows to the caller                        */
 } mr_partial;
 
