@@ -48,7 +48,9 @@ def split_size(input_bytes: int) -> int:
     return min(SPLIT_MAX, max(SPLIT_MIN, -(-input_bytes // SPLITS_AIM)))
 
 
-def split_count(input_bytes: int, slots: int, least: int = EQUAL_SPLIT_MIN, most: int = SPLIT_MAX) -> int:
+def split_count(
+    input_bytes: int, slots: int, least: int = EQUAL_SPLIT_MIN, most: int = SPLIT_MAX, *, is_grouped: bool = False
+) -> int:
     """Returns into how many splits an input is divided: two for each slot, if the sizes allow it.
 
     The number is a multiple of the slots, unless there is less than a smallest split for each.
@@ -56,8 +58,9 @@ def split_count(input_bytes: int, slots: int, least: int = EQUAL_SPLIT_MIN, most
     Args:
         slots: how many tasks run at a time.
         least, most: bytes of a split.
+        is_grouped: the tasks aggregate rows. Each of them may write every group, so a slot gets one split if it can.
     """
-    if input_bytes < 2 * slots * SECOND_WAVE * least:
+    if input_bytes < slots * (most if is_grouped else 2 * SECOND_WAVE * least):
         return max(1, min(slots, input_bytes // least))
     return slots * max(2, 1 - (slots * most - TAPER * input_bytes) // (TAPER * slots * most))
 

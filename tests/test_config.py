@@ -49,6 +49,11 @@ def test_equal_splits_are_a_multiple_of_the_slots_between_4_and_512_mib(input_by
     assert config.split_count(input_bytes, slots) == count
 
 
+@each(("input_bytes", "slots", "count"), [(7 * MIB, 8, 1), (512 * MIB, 8, 8), (GIB - 1, 2, 2), (GIB, 2, 4)])
+def test_an_aggregation_has_one_split_for_each_slot_up_to_the_largest_size(input_bytes, slots, count):
+    assert config.split_count(input_bytes, slots, is_grouped=True) == count
+
+
 @each(("input_bytes", "reducers"), [
     (0, 1), (1, 1), (256 * MIB, 1), (256 * MIB + 1, 2), (GIB, 4), (64 * GIB, 256), (1 << 50, 256),
 ])  # fmt: skip

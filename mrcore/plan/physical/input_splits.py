@@ -80,10 +80,10 @@ def python_split(input_bytes: int) -> int:
     return min(PYTHON_SPLIT_MAX, max(PYTHON_SPLIT_MIN, -(-input_bytes // config.SPLITS_AIM)))
 
 
-def equal_count(input_bytes: int, slots: int, *, is_native: bool) -> int:
+def equal_count(input_bytes: int, slots: int, *, is_native: bool, is_grouped: bool = False) -> int:
     """Returns into how many equal splits so many bytes of text are divided."""
     if is_native:
-        return config.split_count(input_bytes, slots)
+        return config.split_count(input_bytes, slots, is_grouped=is_grouped)
     return config.split_count(input_bytes, slots, PYTHON_EQUAL_MIN, PYTHON_SPLIT_MAX)
 
 
@@ -171,7 +171,7 @@ def with_scan_memory(found: Splits, most: int) -> Splits:
 
 def split_inputs(
     found: Splits, files: Text | Rows, split: int | None, slots: int | None, *, is_native: bool, is_index: bool,
-    in_order: bool = False, order: LineOrder | None = None,
+    in_order: bool = False, order: LineOrder | None = None, is_grouped: bool = False,
 ) -> Splits:  # fmt: skip
     """Divides the inputs that :func:`find_source` found among map tasks.
 
@@ -181,6 +181,7 @@ def split_inputs(
         is_native: native code reads them, so the splits are large.
         in_order: one task reads each file, because rows depend on those before them.
         order: by which the lines are sorted, if they are.
+        is_grouped: the map tasks aggregate rows natively.
 
     Raises:
         UsageError: the splits would be too many.
@@ -211,7 +212,8 @@ def split_inputs(
             continuing=continuing, uncut=uncut,
         )  # fmt: skip
     else:
-        count = equal_count((total + FILE_COST * len(inputs)) * density, slots, is_native=is_native)
+        work = (total + FILE_COST * len(inputs)) * density
+        count = equal_count(work, slots, is_native=is_native, is_grouped=is_grouped)
         equal = max(1, -(-total // count))
         tapered = slots if count >= 2 * slots > 2 else 0
         tasks = plan_equal_splits(

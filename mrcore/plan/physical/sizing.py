@@ -124,7 +124,7 @@ def size_graph(
     splits = {
         at: with_scan(find_source(
             read, options, is_index=is_index(stage), where=conditions_on(source), snapshots=snapshots,
-            order=stage.line_order,
+            order=stage.line_order, is_grouped=stage.grouping is not None,
         ), source)
         for at, stage, source, read in _file_sources(graph)
     }  # fmt: skip
@@ -146,7 +146,7 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
         splits[at] = split_inputs(
             splits[at], read, options.split, None if slots == LEGACY or _has_visible_splits(graph, at[0]) else slots,
             is_native=is_read_natively(stage, source), is_index=is_index(stage), in_order=source.is_in_order,
-            order=stage.line_order,
+            order=stage.line_order, is_grouped=stage.grouping is not None,
         )  # fmt: skip
     workers = _workers(graph, splits, options)
     partitions: dict[int, int] = {}
