@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     import mmap
     from collections.abc import Iterator, Sequence
     from types import TracebackType
+    from typing import Self
 
     from typing_extensions import Buffer
 
@@ -107,7 +108,7 @@ class ColumnWriter:
         full, self._buffer = self._buffer, bytearray()
         self._file.write(memoryview(full))
 
-    def __enter__(self) -> ColumnWriter:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
