@@ -124,7 +124,7 @@ def size_graph(
     splits = {
         at: with_scan(find_source(
             read, options, is_index=is_index(stage), where=conditions_on(source), snapshots=snapshots,
-            order=stage.line_order, is_grouped=stage.grouping is not None,
+            order=stage.line_order,
         ), source)
         for at, stage, source, read in _file_sources(graph)
     }  # fmt: skip
