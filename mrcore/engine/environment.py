@@ -83,6 +83,10 @@ class TaskEnv:
         """Keeps an object from :meth:`take`, which must be empty, for the next task."""
         self._kept = sink
 
+    def free_kept(self) -> None:
+        """Frees the object that :meth:`give` has kept, but not those of :meth:`share`."""
+        self._kept = None
+
     def share(self, kind: str, scheme: object, make: Callable[[], T]) -> T:
         """Returns what ``make`` returned for this scheme, which several tasks read. There is one of each kind."""
         if kind not in self._shared or self._shared[kind][0] != scheme:

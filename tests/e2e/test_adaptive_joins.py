@@ -81,7 +81,7 @@ def test_all_strategies_give_the_same(tables, monkeypatch, case, form):
         sales = mr.read_parquet("sales")
     joins, query = CASES[case]
     rows = query(sales, customers.where(mr.col("paid") < 60))
-    assert "broadcast hash join, chosen at run time" in rows.explain()
+    assert "broadcast hash join if its build side" in rows.explain()
     found = {limits: written(rows, monkeypatch, limits, limits) for limits in LIMITS}
     assert len({text for text, _ in found.values()}) == 1 and found["private"][0].count("\n") > 1
     assert [found[one][1].get("adaptive_broadcasts", 0) for one in ("private", "mapped")] == [joins] * 2

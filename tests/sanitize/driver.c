@@ -30,6 +30,7 @@ int main(void)
         {"compute", check_compute},
         {"convert", check_convert},
         {"windows", check_windows},
+        {"lookup", check_lookup},
         {"seen", check_seen},
         {"sessions", check_sessions},
         {"line_key", check_line_key},

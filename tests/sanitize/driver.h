@@ -111,6 +111,7 @@ void check_readers(void);
 void check_compute(void);
 void check_convert(void);
 void check_windows(void);
+void check_lookup(void);
 void check_seen(void);
 void check_sessions(void);
 void check_line_key(void);

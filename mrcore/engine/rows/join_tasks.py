@@ -13,7 +13,7 @@ from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.spec import NO_DOCUMENT, BuildTable, PartWrite, RowSource, TaskResult
 from mrcore.errors import MrcoreError, shown
 from mrcore.findings import now_reading
-from mrcore.formats.row_form import Parquet
+from mrcore.formats.row_form import Parquet, TableFile
 from mrcore.storage.table_file import write_table
 
 TYPE_CHECKING = False
@@ -26,6 +26,8 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task that writes its rows after their steps; see :func:`mrcore.engine.task.run_task`."""
     source, target = spec.source, spec.target
     assert isinstance(source, RowSource) and isinstance(target, PartWrite) and target.columns is not None
+    if any(not isinstance(side.form, TableFile) for side in source.sides):  # this process builds tables
+        env.free_kept()
     memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
     tables = tables_of(source.steps, source.sides, memory - held_by_unpacking(source, spec.memory), env)
     reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)

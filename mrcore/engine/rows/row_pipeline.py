@@ -254,7 +254,7 @@ def tables_of(
     """
     wanted = [step for step in steps if isinstance(step, Lookup)]
     if not wanted:
-        return []
+        return env.share("tables", None, list)  # which frees those of an earlier stage
 
     def make() -> list[LookupTable]:
         from mrcore.engine.rows.broadcast_tables import open_tables

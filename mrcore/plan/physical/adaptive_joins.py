@@ -162,5 +162,6 @@ def show_choices(graph: StageGraph, index: int) -> list[tuple[str, str]]:
         lines.append(("filter", f"the keys of the {side} input filter the other before its shuffle"))
     if found.build_sides:
         side = "smaller" if len(found.build_sides) > 1 else SOURCES[found.build_sides[0]]
-        lines.append(("or", f"broadcast hash join, chosen at run time if its build side, the {side} input, fits"))
+        text = f"broadcast hash join if its build side, the {side} input, fits in memory at run time"
+        lines.append(("or", text + (f"; stage {graph.readers[index][0]} probes" if may_defer(graph, index) else "")))
     return lines

@@ -37,12 +37,14 @@ class ParquetScan(NamedTuple):
         reason: why it reads the first of these.
         bytes: the most that the native scan would hold, if each column chunk were a single page.
         footer_bytes: of the largest footer, which a task holds besides.
+        rows: of all files; 0 if they are not counted.
     """
 
     by_pyarrow: int
     reason: str
     bytes: int
     footer_bytes: int = 0
+    rows: int = 0
 
 
 def plan_scan(source: Source, inputs: Sequence[Input]) -> ParquetScan:
@@ -60,17 +62,18 @@ def plan_scan(source: Source, inputs: Sequence[Input]) -> ParquetScan:
     else:
         columns = read.columns
     columns, reasons = [column for column in columns if not column.in_path], []
-    most = footer_bytes = 0
+    most = footer_bytes = rows = 0
     for one in inputs:
         with contextlib.suppress(InputError), open_input(one.path) as fd, reading(one.path):  # a task reports errors
             footer = open_footer(fd, one.path)
             found, footer_bytes = _bytes_of(footer, columns), max(footer_bytes, footer.size)
+            rows += sum(group.rows for group in footer.row_groups)
             if isinstance(found, str):
                 reasons.append(found)
             else:
                 most = max(most, found)
     most += COLUMN_BYTES * (len(columns) + 1)
-    return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes)
+    return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows)
 
 
 def _bytes_of(footer: Footer, columns: Sequence[Column]) -> int | str:

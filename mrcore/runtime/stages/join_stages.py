@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.row_spec import Lookup, RowStep
     from mrcore.plan.physical.adaptive_joins import AdaptiveJoin, JoinInput
+    from mrcore.plan.physical.input_splits import Splits
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.runtime.stages.python_tasks import PythonTasks
     from mrcore.runtime.stages.stage_steps import StageSteps
@@ -156,8 +157,7 @@ class JoinStages:
             return left.deferred(read.stage)
         if isinstance(read, Rows):
             reads = self._tasks.rows_read(index, number)
-            splits = self._steps.sizing.splits[index, number]
-            count = splits.text_bytes / (VALUE_BYTES * max(1, len(read.columns))) if splits.is_known else STREAM_ROWS
+            count = _rows_in(self._steps.sizing.splits[index, number], read)
             scan = replace(reads[0], spans=(), sides=()) if reads else RowSource((), read.form, columns_read(source)[0])
             rows = Pipeline(scan, tuple([one.spans for one in reads]), count)
         else:
@@ -177,7 +177,8 @@ class JoinStages:
             return rows
         parts = self._write(index, rows, is_counted=is_counted)
         self._steps.left.hold(index, [part.path for part in parts])
-        return stored_rows(parts, rows.columns)._replace(fraction=rows.fraction)
+        made = stored_rows(parts, rows.columns)
+        return made._replace(fraction=min(1.0, rows.fraction * made.rows / max(1.0, rows.rows)))
 
     def _write(self, index: int, rows: Pipeline, *, is_counted: bool = True) -> list[LeftPart]:
         steps, target = self._steps, PartWrite(columns=rows.columns)
@@ -189,6 +190,13 @@ class JoinStages:
         if is_counted:
             steps.counters.add_maps(maps, native=False, reads_input=rows.reads_input)
         return [left_part(result) for result in maps]
+
+
+def _rows_in(splits: Splits, read: Rows) -> float:
+    """Returns the number of rows in input files, or an estimate."""
+    if splits.scan is not None and splits.scan.rows:
+        return splits.scan.rows
+    return splits.text_bytes / (VALUE_BYTES * max(1, len(read.columns))) if splits.is_known else STREAM_ROWS
 
 
 def _is_selection(step: RowStep) -> bool:

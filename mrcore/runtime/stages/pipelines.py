@@ -65,8 +65,8 @@ class Pipeline(NamedTuple):
         """Returns the pipeline with further steps, whose lookups have these tables by the numbers of their sides."""
         first, kept, made = len(self.scan.sides), 1.0, [*self.scan.steps]
         for step in steps:
-            if isinstance(step, Where):
-                kept *= selectivity(step.condition)
+            if isinstance(step, Where):  # a guess must not outweigh the known sizes of the inputs
+                kept *= selectivity(step.condition) ** 0.5
             elif isinstance(step, Lookup):
                 kept *= 1.0 if step.how in ("left", "anti") else tables[step.side].fraction
                 step = replace(step, side=first + step.side)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 TABLE_BYTES = 512 << 20  # one task builds a table, so beyond this size a shuffle on all workers is faster
-PRIVATE_BYTES = 2 << 20  # of the values of a build side whose table each process builds
+PRIVATE_BYTES = 16 << 20  # each process builds a table itself if all of them together read at most so many bytes
 GROWTH = 8  # a table takes at most so many times the bytes of its values, besides its header
 HEADER_BYTES = 4096
 
@@ -65,7 +65,7 @@ def build_table(
     """
     source = RowSource(tuple([span for spans in rows.splits for span in spans]), rows.scan.form, join.columns)
     size = GROWTH * rows.raw_bytes + HEADER_BYTES
-    if rows.raw_bytes <= PRIVATE_BYTES and (is_planned or size <= limit):
+    if rows.raw_bytes * max(2, steps.sizing.slots) <= PRIVATE_BYTES and (is_planned or size <= limit):
         return Table(source, size, rows.fraction)
     spec = TaskSpec(0, source, (BuildTable(join, limit),), PartWrite(), steps.grant.memory, steps.grant.survives)
     (result,), _ = steps.run(index, Step("build", [spec], stays=True))
