@@ -6,6 +6,7 @@
 
 #define SLACK 32       /* bytes behind a record that may be written or read          */
 #define STATE_BYTES 48 /* most that the state of one row takes, besides a string     */
+#define AHEAD 8        /* rows ahead whose strings are prefetched: a dictionary may be large */
 #define COUNT_BYTES 11 /* most bytes of the value of a record in a series            */
 
 static uint8_t *begin(mr_group_records *records)
@@ -149,17 +150,22 @@ void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table
         if (mr_type_is_text(column->type))
             texts[text_count++] = column->strings;
     }
+    mr_column keys[by_count + 1]; /* copies, which the bytes that are written cannot alias */
+    for (uint32_t b = 0; b < by_count; b++)
+        keys[b] = columns[by[b]];
     for (uint8_t *out = begin(records); row < rows; row++) {
         size_t most = (size_t)(read + 1) * STATE_BYTES;
-        for (size_t i = 0; i < text_count; i++)
+        for (size_t i = 0; i < text_count; i++) {
             most += 2 * texts[i][row].size;
+            __builtin_prefetch(texts[i][row + AHEAD < rows ? row + AHEAD : row].at);
+        }
         if (!has_room(records, out, most))
             break;
         if (series && mr_is_null(&columns[series->column], row))
             continue;
         uint8_t *key = out;
         for (uint32_t b = 0; b < by_count; b++)
-            out = mr_ordered_put(&columns[by[b]], row, b == last, out);
+            out = mr_ordered_put(&keys[b], row, b == last, out);
         uint8_t *value = series ? mr_series_put(series, &columns[series->column], row, out) : out;
         out = add(records, key, (size_t)(out - key), value,
                   series ? put_count(value, 1) : put_states(&states, columns, row, value));

@@ -41,30 +41,9 @@ static int is_after(const mr_splitter *splitter, const mr_splitter *key)
     return splitter->document != key->document ? splitter->document > key->document : splitter->offset > key->offset;
 }
 
-/* Compares a key with the common prefix of a group: 0 if the key begins with it. */
-static int against_prefix(const uint8_t *key, size_t len, const uint8_t *prefix, size_t depth)
+/* Returns the range of a key among the splitters [low, high), by whole comparisons. */
+static uint32_t find_in(const mr_splitters *splitters, uint32_t low, uint32_t high, const mr_splitter *key)
 {
-    return mr_bytes_compare(key, len < depth ? len : depth, prefix, depth);
-}
-
-/* Continues the search in the group of splitters [low, high) of a level. */
-static uint32_t find_in(const mr_splitters *splitters, uint32_t level, uint32_t low, uint32_t high,
-                        const mr_splitter *key)
-{
-    for (; level < MR_SPLITTER_LEVELS && high - low > 1; level++) {
-        const mr_splitter_word *words = splitters->words + (size_t)level * splitters->count;
-        int order = against_prefix(key->key, key->len, splitters->keys[low].key, words[low].depth);
-        if (order)
-            return order < 0 ? low : high;
-        uint64_t word = mr_word_at(key->key, key->len, words[low].depth);
-        for (uint32_t left = high - low; left > 1; left -= left / 2)
-            low += left / 2 & -(uint32_t)(words[low + left / 2 - 1].word < word);
-        if (words[low].word != word)
-            return low + (words[low].word < word);
-        high = words[low].end;
-        if (mr_word_is_whole(word))
-            break;
-    }
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
         if (is_after(&splitters->keys[middle], key))
@@ -77,41 +56,100 @@ static uint32_t find_in(const mr_splitters *splitters, uint32_t level, uint32_t 
 
 uint32_t mr_splitters_find(const mr_splitters *splitters, const mr_splitter *key)
 {
-    return find_in(splitters, 0, 0, splitters->count, key);
+    return find_in(splitters, 0, splitters->count, key);
 }
 
-/* Returns the word of a key at the first level. A key without the common prefix gets a word below or above all. */
-static inline uint64_t first_word(const uint8_t *key, size_t len, const uint8_t *prefix, size_t depth)
+/* Does what mr_word_at() does for a key of a batch, without a branch. */
+static inline uint64_t word_at(const uint8_t *key, size_t len, size_t depth)
 {
-    if (!depth)
-        return mr_word_padded(key, len);
-    int order = against_prefix(key, len, prefix, depth);
-    return order ? (order < 0 ? 0 : UINT64_MAX) : mr_word_at(key, len, depth);
+    const size_t last = len > 8 ? len - 8 : 0, at = depth < last ? depth : last, most = len - depth < 8 ? len - depth : 8;
+    const uint64_t bytes = mr_load64_be(key + at) << 4 * (depth - at) << 4 * (depth - at);
+    return (bytes & ~(UINT64_MAX >> 8 * (most - most / 8))) | (most + 1);
 }
 
-void mr_splitters_find_all(const mr_splitters *splitters, mr_key_batch *batch)
+/* Returns the word of a key behind the common prefix of a group, whose first `known` bytes it is known to have. A key
+ * without that prefix gets a word below or above all. */
+static inline uint64_t word_behind(const uint8_t *key, size_t len, const mr_splitter *first, size_t known, size_t depth)
 {
-    const size_t count = splitters->count, n = batch->count;
-    if (!count) {
-        memset(batch->range, 0, n * sizeof *batch->range);
-        return;
+    int order;
+    if (depth >= 8 && depth - known <= 8 && len >= depth) {
+        const uint64_t own = mr_load64_be(key + depth - 8), common = mr_load64_be(first->key + depth - 8);
+        order = (own > common) - (own < common);
+    } else {
+        order = mr_bytes_compare(key + known, (len < depth ? len : depth) - known, first->key + known, depth - known);
     }
+    return order ? (order < 0 ? 0 : UINT64_MAX) : word_at(key, len, depth);
+}
+
+/* Searches the first level, and lists the keys that have the word of the splitter at their range. Returns how many. */
+static size_t search_top(const mr_splitters *splitters, mr_key_batch *batch, uint16_t *tied)
+{
     const uint64_t *top = splitters->top;
     const uint16_t *below = splitters->below;
-    const uint8_t *prefix = splitters->keys[0].key;
-    const size_t depth = splitters->words[0].depth;
+    const size_t count = splitters->count, depth = splitters->words[0].depth, n = batch->count;
+    const uint64_t mask = depth < 8 ? ~(UINT64_MAX >> 8 * depth) : 0;
+    const uint64_t common = mr_word_at(splitters->keys[0].key, splitters->keys[0].len, 0) & mask;
+    size_t ties = 0;
     for (size_t i = 0; i < n; i++) {
-        uint64_t word = first_word(batch->key[i], batch->len[i], prefix, depth);
+        const uint8_t *key = batch->key[i];
+        const size_t len = batch->len[i];
+        const uint64_t word = !depth ? mr_word_padded(key, len)
+                              : mask && len >= depth && (mr_load64_be(key) & mask) == common
+                                  ? word_at(key, len, depth)
+                                  : word_behind(key, len, splitters->keys, 0, depth);
         size_t low = below[word >> 48];
         for (size_t left = below[(word >> 48) + 1] - low; left >= MR_SPLITTER_PAD; left /= 2)
             low += (left - left / 2) & -(size_t)(top[low + (left - 1) / 2] < word);
         low += 4 * (size_t)(top[low + 3] < word);
         low += 2 * (size_t)(top[low + 1] < word);
         low += top[low] < word;
-        if (top[low] == word && low < count) {
-            mr_splitter key = {batch->key[i], batch->len[i], batch->document, batch->offset[i]};
-            low = find_in(splitters, 1, (uint32_t)low, splitters->words[low].end, &key);
-        }
         batch->range[i] = (uint32_t)low;
+        tied[ties] = (uint16_t)i;
+        ties += (top[low] == word) & (low < count);
     }
+    return ties;
+}
+
+/* Searches a further level for the listed keys, and keeps those that tie again. Behind the last level none does. Taking
+ * a level for all keys lets their searches overlap. */
+static size_t search_level(const mr_splitters *splitters, uint32_t level, mr_key_batch *batch, uint16_t *tied, size_t n)
+{
+    const mr_splitter_word *above = splitters->words + (size_t)(level - 1) * splitters->count;
+    const mr_splitter_word *words = above + splitters->count;
+    uint32_t widest = 0;
+    size_t ties = 0;
+    for (size_t t = 0; t < n; t++)
+        widest |= above[batch->range[tied[t]]].end - batch->range[tied[t]];
+    for (size_t t = 0; t < n; t++) {
+        const size_t i = tied[t];
+        uint32_t low = batch->range[i];
+        const mr_splitter_word group = above[low];
+        if (level == MR_SPLITTER_LEVELS || mr_word_is_whole(group.word)) {
+            const mr_splitter key = {batch->key[i], batch->len[i], batch->document, batch->offset[i]};
+            batch->range[i] = find_in(splitters, low, group.end, &key);
+            continue;
+        }
+        const uint64_t word =
+            word_behind(batch->key[i], batch->len[i], &splitters->keys[low], group.depth + MR_WORD_BYTES, words[low].depth);
+        for (uint32_t left = group.end - low, steps = widest; steps; steps /= 2, left -= left / 2)
+            low += left / 2 & -(uint32_t)(words[low + left / 2].word < word);
+        const uint32_t last = low;
+        low += words[last].word < word;
+        batch->range[i] = low;
+        tied[ties] = (uint16_t)i;
+        ties += words[low < group.end ? low : last].word == word;
+    }
+    return ties;
+}
+
+void mr_splitters_find_all(const mr_splitters *splitters, mr_key_batch *batch)
+{
+    uint16_t tied[MR_KEY_BATCH];
+    if (!splitters->count) {
+        memset(batch->range, 0, batch->count * sizeof *batch->range);
+        return;
+    }
+    size_t ties = search_top(splitters, batch, tied);
+    for (uint32_t level = 1; ties; level++)
+        ties = search_level(splitters, level, batch, tied, ties);
 }
