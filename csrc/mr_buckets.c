@@ -1,7 +1,7 @@
 #include "mr_buckets.h"
 
 #define OVERSAMPLING 4
-#define AHEAD 16    /* records ahead that are prefetched                          */
+#define AHEAD 40    /* records ahead that are prefetched                          */
 #define HEAD_MAX 32 /* bytes of a chunk besides its bound and its records         */
 #define COPY 64     /* bytes of a record that are copied at once, if it is no longer */
 
@@ -163,6 +163,7 @@ static void find_buckets(const mr_buckets_buffer *buffer, mr_buckets_start *star
         for (size_t i = 0; i < n; i++) {
             batch.key[i] = mr_buckets_value(data + (starts - first - i)->at, &batch.len[i]);
             batch.offset[i] = (uint64_t)(batch.key[i] - data);
+            __builtin_prefetch(batch.key[i] + 4096);
         }
         mr_splitters_find_all(&buffer->splitters, &batch);
         for (size_t i = 0; i < n; i++) {
@@ -193,6 +194,7 @@ void mr_buckets_distribute(mr_buckets_buffer *buffer)
     for (size_t i = 0; i < count; i++) {
         const uint32_t at = (starts - i)->at, size = (starts - i - 1)->at - at;
         mr_buckets_total *total = &totals[(starts - i)->bucket];
+        mr_bytes_prefetch(places + totals[(starts - (i + AHEAD < count ? i + AHEAD : i))->bucket].end);
         places[total->end++] = (mr_buckets_place){at, size};
         total->bytes += size;
     }
@@ -218,7 +220,7 @@ static uint8_t *gather(uint8_t *out, const mr_buckets_buffer *buffer, size_t fro
     for (size_t i = from; i < to; i++) {
         const mr_buckets_place place = places[i], ahead = places[i + AHEAD < last ? i + AHEAD : last];
         __builtin_prefetch(data + ahead.at);
-        __builtin_prefetch(data + ahead.at + ahead.size - 1);
+        __builtin_prefetch(data + ahead.at + (ahead.size < COPY / 2 ? COPY / 2 : ahead.size) - 1);
         if (place.size <= COPY / 2)
             memcpy(out, data + place.at, COPY / 2);
         else
