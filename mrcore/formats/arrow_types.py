@@ -67,8 +67,8 @@ def field_types(fields: Any, above: tuple[str, ...] = ()) -> Iterator[tuple[tupl
 def field_type(found: Any) -> FieldType:
     """Describes a type of pyarrow."""
     types = import_pyarrow().types
-    digits = (found.precision, found.scale) if types.is_decimal(found) else (0, 0)
-    return FieldType(type_of_array(types, found), found, *digits, types.is_uint64(found), types.is_null(found))
+    precision, scale = (found.precision, found.scale) if types.is_decimal(found) else (0, 0)
+    return FieldType(type_of_array(types, found), found, precision, scale, types.is_uint64(found), types.is_null(found))
 
 
 def type_of_array(types: Any, kind: Any) -> str:

@@ -210,7 +210,7 @@ class _Original(NamedTuple):
     code: int  # of its type
     size: int  # bits of a decimal, or the index of the unit of a duration
     zone: bytes
-    index: tuple[int, int] | None  # bits and signedness of the indices, if it is a dictionary
+    indices: tuple[int, int] | None  # their bits and signedness, if it is a dictionary
 
 
 def _originals(stored: bytes, count: int) -> Sequence[_Original | None]:
@@ -248,9 +248,9 @@ def _restored(found: FieldType, annotation: tuple[Any, ...], original: _Original
     if original is None:
         return None
     code = original.code
-    if original.index is not None:
-        is_known = found.arrow in ("string", "binary") and original.index[0] in (8, 16, 32, 64)
-        return found._replace(arrow=_dictionary_name(found.kind, *original.index)) if is_known else None
+    if original.indices is not None:
+        is_known = found.arrow in ("string", "binary") and original.indices[0] in (8, 16, 32, 64)
+        return found._replace(arrow=_dictionary_name(found.kind, *original.indices)) if is_known else None
     if code == _TIMESTAMP and found.kind == "timestamp":
         if annotation[:2] != ("timestamp", True) or not original.zone:
             return found

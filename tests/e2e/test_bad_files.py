@@ -113,7 +113,7 @@ def test_parquet_of_later_versions(shell):
     assert shell.run(*WHAT, "x.parquet").out == ANSWER
     whole = (shell.folder / "x.parquet").read_bytes()
     shell.write("y.parquet", whole[:-4] + b"PARE")  # its footer is encrypted
-    assert shell.run(*WHAT, "y.parquet").failed(3, "not Parquet, or damaged: y.parquet")
+    assert shell.run(*WHAT, "y.parquet").failed(3, "encrypted Parquet is not supported: y.parquet")
 
 
 @pytest.mark.slow

@@ -267,7 +267,7 @@ worker_process.WorkerProcess.__init__ = fails
 @pytest.mark.slow
 def test_a_folder_may_have_thousands_of_files(tmp_path):
     """Their names are more than a socket takes at once."""
-    pq.write_table(pa.table({"k": ["a"]}), tmp_path / "first.parquet")
+    pq.write_table(pa.table({"k": [["a"]]}), tmp_path / "first.parquet")
     file = (tmp_path / "first.parquet").read_bytes()
     folder = tmp_path / ("long" * 50)
     folder.mkdir()
@@ -275,7 +275,7 @@ def test_a_folder_may_have_thousands_of_files(tmp_path):
         (folder / f"{number}.parquet").write_bytes(file)
     program = f"import mrcore as mr; print(mr.read_parquet({str(folder)!r}).take(1))"
     said = subprocess.run([sys.executable, "-P", "-c", program], capture_output=True, text=True, timeout=60, check=True)
-    assert said.stdout == "[{'k': 'a'}]\n"
+    assert said.stdout == "[{'k': ['a']}]\n"
 
 
 @pytest.mark.sampled(3)
@@ -283,7 +283,7 @@ def test_a_folder_may_have_thousands_of_files(tmp_path):
     ("", "mr.Local(2)", False), ("", "", False), (NO_PROCESS, "mr.Inline()", True),
 ], ids=["workers", "a small job", "no process can be started"])  # fmt: skip
 def test_a_worker_finds_the_columns(tmp_path, before, executor, loads):
-    pq.write_table(pa.table({"k": ["a", "b", "a"]}), tmp_path / "x.parquet")
+    pq.write_table(pa.table({"k": ["a", "b", "a"]}).append_column("nested", [[[1]] * 3]), tmp_path / "x.parquet")
     (tmp_path / "bad.parquet").write_bytes(b"PAR1 and nothing else PAR1")
     program = [sys.executable, "-P", "-c", PROGRAM.format(before=before, executor=executor)]
     said = subprocess.run(program, cwd=tmp_path, capture_output=True, text=True, check=True).stdout.splitlines()

@@ -163,7 +163,7 @@ def _feed_lines(feed: KeyFeed, columns: Columns, buffer: bytearray) -> None:
         if row == start:
             with columns.view(0, row) as value:
                 _feed_all(feed, value, len(value))
-                if value[-1:] == b"\n":  # the line's own end follows
+                if value[-1] == ord("\n"):  # the line's own end follows
                     _feed_all(feed, b"\n", 1)
             row += 1
 

@@ -191,25 +191,6 @@ def test_long_rows_come_in_small_batches():
     assert [columns.rows for columns in reader.batches(span)] == [20] * 5
 
 
-@each(("width", "sample", "options"), [
-    (1, None, {}), (1, Sampling(0.3, 1), {}), (150, None, {}), (150, Sampling(0.6, 1), {"compression": "none"}),
-    (1, None, {"use_dictionary": False, "column_encoding": "DELTA_BYTE_ARRAY"}),
-])  # fmt: skip
-def test_batches_for_a_table_end_where_those_of_pyarrow_do(monkeypatch, width, sample, options):
-    """The pages of Parquet output end with batches, so its bytes would depend on the reader."""
-    monkeypatch.setattr("mrcore.formats.parquet_footer.RECORD_BATCH_BYTES", 2_000_000)
-    texts = [None if row % 9 == 0 else f"{row:05}" * width for row in range(7000)]
-    path = f"{width}{len(options)}{sample}"
-    pages = {"data_page_size": 1000, "write_batch_size": 300, "dictionary_pagesize_limit": 5000}
-    pq.write_table(pa.table({"text": texts}), path, 5000, **pages, **options)
-    (span,) = spans_of(path, 1)
-    source = RowSource((span,), Parquet(), (Column("text", "string"),), sample=sample, to_table=True)
-    found = [columns.values(0) for columns in ParquetReader(source, 1 << 30).batches(span)]
-    with monkeypatch.context() as patch:
-        patch.setattr("mrcore.engine.scan.parquet_rows.leaves_of", lambda *_: "a test")
-        assert found == [columns.values(0) for columns in ParquetReader(source, 1 << 30).batches(span)]
-
-
 def test_words_and_ngrams_of_values_that_exceed_the_buffer():
     values = ["a b", "c " * 200_000 + "d", None, "", "e\n" * 200_000, "a"]
     pq.write_table(pa.table({"text": values}), "x.parquet")

@@ -12,7 +12,7 @@ from mrcore.engine.spec import RowSource
 from mrcore.executors.local import asking
 from mrcore.formats.row_form import Column, Parquet
 
-COLUMNS = (Column("k", "int"),)
+COLUMNS = (Column("k", "float"),)
 PROGRAM = """
 import sys
 import mrcore as mr
@@ -22,7 +22,7 @@ if __name__ == "__main__":
     partitions.RANGE_BYTES = 1000
     groups = mr.read_parquet(sys.argv[1]).group_by("k").agg(n=mr.count())
     assert "by key range" in groups.explain()
-    assert groups.collect(mr.Local(2)) == [{"k": key, "n": 1} for key in range(5000)]
+    assert groups.collect(mr.Local(2)) == [{"k": key, "n": 1} for key in range(2000)]
     assert "pyarrow" not in sys.modules
 """
 
@@ -30,7 +30,8 @@ if __name__ == "__main__":
 @pytest.fixture
 def path(tmp_path):
     arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
-    parquet.write_table(arrow.table({"k": list(range(5000))}), tmp_path / "a.parquet", row_group_size=500)
+    keys = arrow.array(range(2000), arrow.int16()).cast(arrow.float32()).cast(arrow.float16())  # which needs pyarrow
+    parquet.write_table(arrow.table({"k": keys}), tmp_path / "a.parquet", row_group_size=200)
     return tmp_path / "a.parquet"
 
 
