@@ -240,7 +240,8 @@ def send_to_cluster(place: str) -> None:
     def executor(scope: JobScope, workers: int, tasks: int, *, streams: bool = False, **how: Any) -> Any:
         if streams or scope._options.cluster is not None:
             return choose(scope, workers, tasks, streams=streams, **how)
-        return scope.cluster_executor(cluster, streams=False)
+        scope._options = scope._options._replace(cluster=cluster)
+        return scope.cluster_executor(streams=False)
 
     JobScope.executor = executor  # type: ignore[method-assign]
 
