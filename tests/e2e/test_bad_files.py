@@ -118,14 +118,14 @@ def test_parquet_of_later_versions(shell):
 
 @pytest.mark.slow
 def test_a_row_group_of_many_times_the_share(shell, watch):
-    """It has 160 MB of values, which are read in batches: beside the 96 MiB of pyarrow, the task has few."""
+    """It has 160 MB of values, which are read page by page."""
     count = 10_000_000
     table = pa.table({"k": np.arange(count) % 7, "v": np.arange(count, dtype="f8")})
     pq.write_table(table, shell.folder / "x.parquet", row_group_size=count, use_dictionary=False)
     del table
-    watched = watch("aggregate", "--by", "k", "--agg", "sum:v", "--memory", "220MiB", "-j", "1", "-q", "x.parquet")
+    watched = watch("aggregate", "--by", "k", "--agg", "sum:v", "--memory", "40MiB", "-j", "1", "-q", "x.parquet")
     assert (watched.status, watched.err) == (0, b"")
-    assert watched.memory < 1.1 * 220 * MIB + 2 * 32 * MIB, watched.memory / MIB
+    assert watched.memory < 1.1 * 40 * MIB + 2 * 32 * MIB, watched.memory / MIB
 
 
 @pytest.mark.slow
