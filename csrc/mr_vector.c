@@ -139,7 +139,7 @@ static void take_codes_scalar(uint32_t *to, const uint32_t *codes, const uint16_
         to[i] = codes[selection[i]];
 }
 
-static size_t find_scalar(mr_string text, mr_string part)
+__attribute__((noinline)) static size_t find_scalar(mr_string text, mr_string part)
 {
     const uint8_t *found = text.size < part.size ? NULL : memmem(text.at, text.size, part.at, part.size);
     return found ? (size_t)(found - text.at) : SIZE_MAX;
@@ -167,8 +167,7 @@ DEFINE_VECTOR(scalar, );
 
 #if defined(__x86_64__)
 
-/* Returns the first offset at which a part is, of those that have a bit in `candidates`, counted from `base`. Both
- * versions of find() take as candidates the offsets at which the first and the last byte match. */
+/* Returns the first offset at which a part is, of those that have a bit in `candidates`, counted from `base`. */
 INLINE size_t first_match(mr_string text, mr_string part, size_t base, uint64_t candidates)
 {
     for (; candidates; candidates &= candidates - 1) {
@@ -222,6 +221,7 @@ MR_TARGET_AVX2 static void take_codes_avx2(uint32_t *to, const uint32_t *codes, 
     take_codes_scalar(to + i, codes, selection + i, count - i);
 }
 
+/* Candidates are the offsets at which the first and the last byte match. */
 MR_TARGET_AVX2 static size_t find_avx2(mr_string text, mr_string part)
 {
     if (text.size < part.size || part.size > PART_MAX)
@@ -278,22 +278,35 @@ MR_TARGET_AVX512 static void take_codes_avx512(uint32_t *to, const uint32_t *cod
     take_codes_scalar(to + i, codes, selection + i, count - i);
 }
 
+/* Returns a bit for each of up to 64 offsets from `base` on at which the first, middle and last byte of a part are. */
+MR_TARGET_AVX512 INLINE uint64_t candidates_avx512(mr_string text, mr_string part, size_t base)
+{
+    size_t offsets = text.size - part.size + 1 - base, places[] = {0, part.size / 2, part.size - 1};
+    uint64_t inside = _bzhi_u64(~UINT64_C(0), offsets < 64 ? (unsigned)offsets : 64);
+    __m512i differences = _mm512_setzero_si512();
+    for (size_t i = 0; i < 3; i++) {
+        __m512i bytes = _mm512_maskz_loadu_epi8(inside, text.at + base + places[i]);
+        differences = _mm512_or_si512(differences, _mm512_xor_si512(bytes, _mm512_set1_epi8((char)part.at[places[i]])));
+    }
+    return _mm512_testn_epi8_mask(differences, differences) & inside;
+}
+
+MR_TARGET_AVX512 __attribute__((noinline)) static size_t search_avx512(mr_string text, mr_string part)
+{
+    size_t found = SIZE_MAX;
+    for (size_t base = 0; found == SIZE_MAX && base + part.size <= text.size; base += 64)
+        found = first_match(text, part, base, candidates_avx512(text, part, base));
+    return found;
+}
+
+/* Most texts are short and have no candidate; this function then needs no stack frame. */
 MR_TARGET_AVX512 static size_t find_avx512(mr_string text, mr_string part)
 {
     if (text.size < part.size || part.size > PART_MAX)
         return find_scalar(text, part);
-    size_t offsets = text.size - part.size + 1;
-    __m512i first = _mm512_set1_epi8((char)part.at[0]), last = _mm512_set1_epi8((char)part.at[part.size - 1]);
-    for (size_t base = 0; base < offsets; base += 64) {
-        __mmask64 inside = _bzhi_u64(~UINT64_C(0), offsets - base < 64 ? (unsigned)(offsets - base) : 64);
-        const uint8_t *at = text.at + base;
-        __mmask64 begins = _mm512_mask_cmpeq_epi8_mask(inside, _mm512_maskz_loadu_epi8(inside, at), first);
-        __mmask64 both = _mm512_mask_cmpeq_epi8_mask(begins, _mm512_maskz_loadu_epi8(inside, at + part.size - 1), last);
-        size_t found = first_match(text, part, base, both);
-        if (found != SIZE_MAX)
-            return found;
-    }
-    return SIZE_MAX;
+    if (text.size - part.size < 64 && !candidates_avx512(text, part, 0))
+        return SIZE_MAX;
+    return search_avx512(text, part);
 }
 
 DEFINE_VECTOR(avx2, MR_TARGET_AVX2);

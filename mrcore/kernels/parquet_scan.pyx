@@ -13,6 +13,12 @@ cdef enum:
 assert BATCH == _c.MR_BATCH
 
 
+cdef struct Window:
+    uint64_t first_row
+    size_t count  # of its rows in the batch
+    bint is_whole  # no selection was written
+
+
 cdef void fill_nulls(mr_column *column, size_t rows) noexcept nogil:
     cdef size_t row
     column.nulls, column.dictionary = <unsigned>rows, NULL
@@ -46,9 +52,11 @@ cdef class Scan:
     cdef uint64_t period, origin  # runs of rows are counted from the row `origin`
     cdef list copies  # of the batch's strings, by column, once their page has ended
     cdef size_t batch_rows
-    cdef bint is_selective  # rows may be left out, so `numbers` has those of the batch
+    cdef bint is_selective  # rows may be left out, so the batch has those that were selected of some windows
     cdef uint16_t selection[BATCH]
-    cdef uint64_t numbers[BATCH]
+    cdef uint16_t selected[BATCH]  # the selections of these windows, one after the other
+    cdef Window windows[BATCH]
+    cdef size_t window_count
 
     def __init__(self, Columns columns not None, unused=()):
         self.columns, self.cursors = columns, []
@@ -86,7 +94,7 @@ cdef class Scan:
         cdef ColumnCursor cursor
         cdef mr_column *into = self.columns.column
         cdef size_t filled = 0, window, count, index
-        self.first_row, self.columns.rows = self.next, 0
+        self.first_row, self.columns.rows, self.window_count = self.next, 0, 0
         while window := self.advance(filled):
             count = self.select(window, filled) if self.is_selective else window
             self.next += window
@@ -148,19 +156,14 @@ cdef class Scan:
 
     cdef Py_ssize_t select(self, size_t window, size_t filled) except -1:
         """Puts the wanted rows of the window into the selection, and returns how many they are."""
-        cdef size_t count = window if self.draw is None else self.drawn(window), kept = count, row
-        cdef const uint16_t *selection = self.selection
-        cdef uint64_t first = self.next
-        cdef uint64_t *numbers = self.numbers + filled
+        cdef size_t count = window if self.draw is None else self.drawn(window), kept = count
         if self.filter is not None:
-            kept = self.filter.narrow(self.cursors, window, self.stop - first, self.selection, count)
+            kept = self.filter.narrow(self.cursors, window, self.stop - self.next, self.selection, count)
             self.rejected += count - kept
-        if kept == window:
-            for row in range(kept):
-                numbers[row] = first + row
-        else:
-            for row in range(kept):
-                numbers[row] = first + selection[row]
+        if kept:
+            self.windows[self.window_count] = Window(self.next, kept, kept == window)
+            self.window_count += 1
+            memcpy(self.selected + filled, self.selection, kept * sizeof(uint16_t))
         return kept
 
     cdef Py_ssize_t drawn(self, size_t window) except -1:
@@ -174,6 +177,14 @@ cdef class Scan:
 
     def places(self):
         """Returns the number of each row of the last batch in its file."""
-        if self.is_selective:
-            return [self.numbers[row] for row in range(self.columns.rows)]
-        return list(range(self.first_row, self.first_row + self.columns.rows))
+        cdef const Window *window
+        cdef size_t index, row, at = 0
+        cdef list found = []
+        if not self.is_selective:
+            return list(range(self.first_row, self.first_row + self.columns.rows))
+        for index in range(self.window_count):
+            window = &self.windows[index]
+            for row in range(window.count):
+                found.append(window.first_row + (row if window.is_whole else self.selected[at + row]))
+            at += window.count
+        return found

@@ -203,8 +203,8 @@ class ParquetReader:
     def _read_native(self, piece: Piece, footer: Footer, batch_rows: int) -> Iterator[Columns]:
         path, sample, draw, conditions = footer.path, self._source.sample, None, None
         pushdown, cursors = self._pushdown, zip(self._wanted, self._cursors, strict=True)
-        if pushdown and not any(cursor is None and column.name in pushdown.names for column, cursor in cursors):
-            conditions = pushdown.filter_for(functools.partial(footer.ranges, piece.group))
+        if pushdown and pushdown.names.isdisjoint([column.name for column, cursor in cursors if cursor is None]):
+            conditions = pushdown.filter_for(footer, piece.group)
             if conditions is None:
                 self.pruned += not piece.start
                 return

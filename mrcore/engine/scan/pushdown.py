@@ -9,27 +9,30 @@ overflow before them. Nothing moves before a step that reports values, or that k
 from __future__ import annotations
 
 import functools
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import LET, Call, Col, Expression, Lit, columns_in, compact, fold
 from mrcore.engine.expr.pruning import is_always_true, renamed
 from mrcore.engine.row_spec import Lookup, Select, Where, prune, take_step
 from mrcore.engine.rows.row_steps import CompiledSteps, RowProgram
+from mrcore.formats.parquet_statistics import counts_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column
+from mrcore.kernels.lookup import KeyFilter
 from mrcore.kernels.scan_filter import Condition, Filter
-from mrcore.kernels.value import counted
+from mrcore.kernels.value import DECIMALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from mrcore.engine.row_spec import RowStep
-    from mrcore.formats.column_ranges import Range
-    from mrcore.kernels.lookup import KeyFilter, LookupTable
+    from mrcore.formats.parquet_footer import Footer, RowGroup
+    from mrcore.kernels.lookup import LookupTable
 
 STEPS_MAX = 32  # that are searched for conditions
 PROOF_GAP_MAX = 64  # row groups between two attempts to prove conditions from statistics, when these keep failing
+_COUNTED = frozenset(("int", "date", *DECIMALS))
 Ends = tuple[int, int] | None  # the least and the largest value, if they are known
 
 
@@ -58,6 +61,7 @@ class Pushdown:
 
     Attributes:
         steps: what is left to do with the rows that the scan has filtered.
+        names: of the columns that the conditions read.
     """
 
     def __init__(
@@ -66,6 +70,8 @@ class Pushdown:
         self._columns = {one.name: one for one in columns if one.type in PLAIN_TYPES and not one.in_path}
         self._tests, self._guards = list[_Test](), list[tuple[tuple[str, ...], CompiledSteps]]()
         self.steps = tuple(self._analyze(columns, steps, tables))
+        self.names = frozenset([name for one in self._tests for name in one.names])
+        self._verdicts: dict[tuple[int, ...], bool] = {}  # of a guard, by the bits of its columns' largest values
         self._conditions: list[Condition] = []
         self._indices: dict[str, int] = {}
         self._proof_gap = self._proof_wait = 0
@@ -93,39 +99,43 @@ class Pushdown:
             self._indices, self._conditions = indices, []
         self._proof_gap = self._proof_wait = 0
 
-    @property
-    def names(self) -> set[str]:
-        """The columns that the conditions read."""
-        return {name for one in self._tests for name in one.names}
-
-    def filter_for(self, ranges_of: Callable[[Sequence[Column]], dict[str, Range]]) -> Filter | None:
-        """Returns the filter for a row group, given its statistics; None if no row can match the keys of a join."""
+    def filter_for(self, footer: Footer, group: RowGroup) -> Filter | None:
+        """Returns the filter for a row group; None if none of its rows can match the keys of a join."""
         self._conditions = self._conditions or [self._condition_of(one) for one in self._tests]
-        proves, chosen, proven = not self._proof_wait, [], 0
-        names = {name for one in self._tests if proves or one.guards >= 0 for name in one.names}
-        guards = self._guards[: max(0, self._tests[-1].guards)]
-        names.update([name for read, _ in guards for name in read])
-        ranges = ranges_of([self._columns[name] for name in names]) if names else {}
-        ends = {name: _ends(known, self._columns[name].type) for name, known in ranges.items()}
-        safe = next((at for at, guard in enumerate(guards) if _may_overflow(*guard, ends)), len(guards))
-        for (test, (name, *_), before, folded), condition in zip(self._tests, self._conditions, strict=True):
-            if before > safe:
+        proven, chosen, safe = self._proven(footer, group), [], 0
+        for at, (test, names, guards, _) in enumerate(self._tests):
+            while safe < guards and not self._may_overflow(safe, footer, group):
+                safe += 1
+            if safe < guards:
                 break
-            if not isinstance(test, Col | Lit | Call):
-                if _are_disjoint(test, ends.get(name)):
-                    return None
-            elif proves and folded is not None and is_always_true(folded, ranges):
-                proven += 1
-                continue
-            chosen.append(condition)
-        if proves:  # an attempt takes as long as to test 100,000 rows
-            self._proof_gap = 0 if proven else min(4 * self._proof_gap + 3, PROOF_GAP_MAX)
-        self._proof_wait = self._proof_gap if proves else self._proof_wait - 1
+            if isinstance(test, KeyFilter) and _are_disjoint(test, _ends(footer, group, self._columns[names[0]])):
+                return None
+            if at not in proven:
+                chosen.append(self._conditions[at])
         return Filter(chosen)
+
+    def _proven(self, footer: Footer, group: RowGroup) -> list[int]:
+        """Returns the tests that all rows pass. Finding out takes as long as to test 100,000 rows, so it backs off."""
+        if self._proof_wait:
+            self._proof_wait -= 1
+            return []
+        tests = {at: one.folded for at, one in enumerate(self._tests) if one.folded is not None}
+        ranges = footer.ranges(group, [self._columns[name] for at in tests for name in self._tests[at].names])
+        proven = [at for at, folded in tests.items() if is_always_true(folded, ranges)]
+        self._proof_wait = self._proof_gap = 0 if proven else min(4 * self._proof_gap + 3, PROOF_GAP_MAX)
+        return proven
+
+    def _may_overflow(self, guard: int, footer: Footer, group: RowGroup) -> bool:
+        names, steps = self._guards[guard]
+        found = [_ends(footer, group, self._columns[name]) for name in names]
+        key = (guard, *[64 if ends is None else max(map(abs, ends)).bit_length() for ends in found])
+        if key not in self._verdicts:
+            self._verdicts[key] = steps.may_fail({at: (1 << bits) - 1 for at, bits in enumerate(key[1:]) if bits < 64})
+        return self._verdicts[key]
 
     def _condition_of(self, found: _Test) -> Condition:
         test, columns = found.test, tuple([self._columns[name] for name in found.names])
-        made = RowProgram(columns, (Select((("", test),)),)).computer if isinstance(test, Col | Lit | Call) else test
+        made = test if isinstance(test, KeyFilter) else RowProgram(columns, (Select((("", test),)),)).computer
         indices, types = [self._indices[name] for name in found.names], [column.type for column in columns]
         return Condition(indices, types, made, is_optional=found.guards >= 0)
 
@@ -233,14 +243,12 @@ def _inlined(expression: Expression, known: Mapping[str, Expression]) -> Express
     return compact(fold(expression, of_leaf, lambda call, arguments: Call(call.operation, tuple(arguments))))
 
 
-def _ends(known: Range, kind: str) -> Ends:
-    """Returns the range of a column as the int64 values that a batch has."""
-    found: list[Any] = [("int", one) if type(one) is int else counted(one) for one in (known.least, known.most)]
-    return (found[0][1], found[1][1]) if all(one is not None and one[0] == kind for one in found) else None
-
-
-def _may_overflow(names: Sequence[str], steps: CompiledSteps, ends: Mapping[str, Ends]) -> bool:
-    return steps.may_fail({at: max(map(abs, found)) for at, name in enumerate(names) if (found := ends.get(name))})
+def _ends(footer: Footer, group: RowGroup, column: Column) -> Ends:
+    """Returns the range of a column of ints, decimals or dates, as the int64 values that a batch has."""
+    leaf = footer.schema.columns.get(".".join(column.path) or column.name)
+    if leaf is None or leaf.type is None or leaf.type.kind != column.type or column.type not in _COUNTED:
+        return None
+    return counts_of(footer.statistics(group, leaf), leaf, footer.writer)
 
 
 def _are_disjoint(keys: KeyFilter, ends: Ends) -> bool:

@@ -8,19 +8,22 @@ import random
 from decimal import Decimal
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 import mrcore as mr
 from mrcore import col
-from mrcore.engine.expr.expressions import Col, function_of
+from mrcore.engine.expr.expressions import Call, Col, function_of
 from mrcore.engine.row_spec import Lookup, Sampling, Select, Where
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.scan.pushdown import Pushdown
 from mrcore.engine.spec import RowSource, Span
-from mrcore.errors import InputError
+from mrcore.errors import InputError, UsageError
 from mrcore.findings import Findings
 from mrcore.formats.row_form import Column, Parquet
 from mrcore.kernels.lookup import build_table
+from tests.kernels import test_compute as edges
 
 pa = pytest.importorskip("pyarrow")
 pq = pytest.importorskip("pyarrow.parquet")
@@ -105,6 +108,38 @@ def test_the_scan_applies_leading_conditions(files, writer, steps):
     assert (reader.rows, reader.filtered) == (ROWS, ROWS - len(places))
     assert len(places) == wanted.count("), (") + (wanted != "[]")
     assert not any(isinstance(step, Where) for step in Pushdown(COLUMNS, steps).steps)
+
+
+@pytest.fixture(scope="module")
+def edge_files(tmp_path_factory):
+    """Edge values of each type; the ints of the first row groups are small, so statistics rule overflow out."""
+    dice, folder = random.Random(6), tmp_path_factory.mktemp("edges")
+    made = {name: dice.choices(edges.EDGES[kind], k=2600) for name, kind in edges.TYPES.items()}
+    made |= {name: dice.choices(edges.EDGES["int"][:7], k=2590) + made[name][:10] for name in "ij"}
+    for name, options in WRITERS.items():
+        pq.write_table(pa.table(made), folder / name, row_group_size=2500, **options)
+    return folder
+
+
+TERMS = edges.expressions("bool"), edges.expressions("bool", 1)
+CONDITIONS = st.builds(lambda *terms: Where(Call("and", terms)), *TERMS)
+COMPUTED = st.sampled_from(sorted(edges.TYPES)).flatmap(
+    lambda name: edges.expressions(edges.TYPES[name], 1).map(lambda made: Select(((name, made),), True))
+)
+
+
+@given(st.lists(CONDITIONS | COMPUTED, min_size=1, max_size=4), st.sampled_from(sorted(WRITERS)))
+def test_any_steps_give_the_same_rows_errors_and_notes(edge_files, steps, writer):
+    def outcome(pushed):
+        last = select(i=col("i"), s=col("s"))
+        with Findings() as findings:
+            try:
+                found = run(edge_files / writer, [*steps, last], pushed=pushed, columns=edges.COLUMNS, results="is")
+            except (OverflowError, UsageError) as error:  # the latter: a column has become null, which is text
+                return type(error)
+        return found[0].rows, found[2], findings.take()
+
+    assert outcome(True) == outcome(False)
 
 
 def test_rows_keep_their_numbers_and_fill_batches(files):
