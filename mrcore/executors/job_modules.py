@@ -28,7 +28,10 @@ BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet")
 FUNCTIONS = (
     "engine.python.python_map", "engine.python.python_reduce", "engine.shuffle.line_merge", "storage.run_index",
 )  # fmt: skip
-ROW_STAGES = (*FUNCTIONS, "plan.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge")
+ROW_STAGES = (
+    *FUNCTIONS, "plan.functions.operator_functions", "engine.scan.column_rows", "engine.rows.grouped_merge",
+    "engine.rows.join_tasks", "engine.shuffle.least_keys",
+)  # fmt: skip
 PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files")
 
 
@@ -88,7 +91,7 @@ def modules_of(
         names += ["kernels.ngrams"]
     if any(map(is_index, graph.stages)):
         names += ["engine.text.indexer", "storage.documents"]
-    if any(stage.is_sketched for stage in graph.stages):
+    if any(stage.is_native and stage.is_sketched for stage in graph.stages):
         names += ["engine.text.sketch"]
     if any(read.form is not None for read in graph.inputs) or any(stage.grouping for stage in graph.stages):
         names += ROWS

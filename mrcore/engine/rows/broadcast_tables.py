@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.engine.scan.column_rows import ColumnReader
 from mrcore.errors import BudgetError
 from mrcore.formats.row_form import TableFile
 from mrcore.kernels.lookup import build_table
@@ -40,6 +39,8 @@ def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int
 
 def table_of(side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> LookupTable | None:
     """Builds the table of a join from column files; None if it needs more than ``memory``."""
+    from mrcore.engine.scan.column_rows import ColumnReader
+
     known = {column.name: column for column in join.columns}
     keys, values = [[name for _, name in pairs] for pairs in (join.on, join.taken)]
     names = [*dict.fromkeys([*keys, *values])]

@@ -7,13 +7,13 @@ import os
 from typing import Any
 
 from mrcore.engine.udf.pickling import dumps, loads
-from mrcore.storage.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from mrcore.storage.budget import DiskBudget
+    from mrcore.storage.runfile import RunReader, RunWriter
 
 HELD_SHARE = 16  # of a reduce task's memory, for the right rows of a key
 BLOCK_ROWS = 16  # of Python rows
@@ -31,6 +31,8 @@ class SpilledRows:
 
     def add(self, block: bytes, records: int) -> None:
         """Appends a block of so many records."""
+        from mrcore.storage.runfile import RunWriter
+
         if self._writer is None:
             self._writer, self._records = RunWriter(self._path, 1, kind="values", sync=False, disk=self._disk), 0
             self._writer.begin()
@@ -39,6 +41,8 @@ class SpilledRows:
 
     def blocks(self) -> Iterator[bytes | memoryview]:
         """Returns the blocks from the first on."""
+        from mrcore.storage.runfile import RunReader
+
         assert self._writer is not None
         if self._reader is None:
             writer, self._writer = self._writer, None  # it removes the file if it fails

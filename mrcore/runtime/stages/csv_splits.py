@@ -17,7 +17,6 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.engine.scan.row_boundaries import is_cut
 from mrcore.engine.spec import FindRows, NumberOnly, RowSource, TaskSpec, TextSource
 from mrcore.executors.base import Step
 
@@ -49,6 +48,8 @@ class SplitAligner:
         Raises:
             MrcoreError: a file cannot be read, or has a row that is too long.
         """
+        from mrcore.engine.scan.row_boundaries import is_cut
+
         for spec in specs:
             if (rows := spec.unaligned_rows) is not None:
                 for span in filter(is_cut, spec.spans):
@@ -82,6 +83,8 @@ class SplitAligner:
                 file.record(span.stop, rows)
 
     def _moved(self, spec: TaskSpec) -> TaskSpec:
+        from mrcore.engine.scan.row_boundaries import is_cut
+
         if (rows := spec.unaligned_rows) is None:
             return spec
         spans = tuple([self._files[rows.form, one.path].aligned(one) if is_cut(one) else one for one in spec.spans])
@@ -146,6 +149,8 @@ class _Boundaries:
 
 def count_verified(specs: Sequence[TaskSpec], results: Sequence[TaskResult]) -> int:
     """Returns how many tasks, from the first on, have guessed their first rows right; at most one with a doubt."""
+    from mrcore.engine.scan.row_boundaries import is_cut
+
     at = 0
     for index, (spec, result) in enumerate(zip(specs, results, strict=True)):
         for span, rows in zip(filter(is_cut, spec.spans), result.row_ranges, strict=False):
@@ -160,6 +165,8 @@ def count_verified(specs: Sequence[TaskSpec], results: Sequence[TaskResult]) -> 
 
 def confirmed(spec: TaskSpec, result: TaskResult) -> TaskSpec:
     """Returns a task that begins at the verified guesses of its result, and so raises the error behind its doubt."""
+    from mrcore.engine.scan.row_boundaries import is_cut
+
     assert isinstance(spec.source, RowSource)
     found = dict(zip(filter(is_cut, spec.spans), result.row_ranges, strict=False))
     spans = tuple([replace(span, start=found[span].first) if span in found else span for span in spec.spans])

@@ -8,7 +8,6 @@ from typing import Any
 import msgspec
 
 from mrcore.engine.python.column_types import Retyped, Types, differ, merged_types
-from mrcore.engine.python.python_output import PythonOutput
 from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.output import lines_of, put_typed
 from mrcore.plan.physical.stages import Elements, Number
@@ -82,6 +81,7 @@ class TypedDelivery:
 
     def _typed_run(self, part: TaskResult, types: Types) -> TaskResult:
         """Returns a copy of a run in which the columns of the lines have these types."""
+        from mrcore.engine.python.python_output import PythonOutput
         from mrcore.storage.runfile import RunReader
 
         path = self._work.file(f"typed-{part.task}")
