@@ -220,12 +220,17 @@ static void compare(const mr_vector *vector, mr_operation operation, mr_column *
 
 /* ---- sets ------------------------------------------------------------------------------------ */
 
-/* A binary search whose steps need no branch, because a processor cannot predict them. */
-static inline int has_number(const uint64_t *values, size_t count, uint64_t wanted)
+/* Replaces each number by whether it is among some values. The binary searches of all rows advance together, without a
+ * branch, so the processor overlaps their loads. */
+static void find_numbers(uint64_t *restrict numbers, size_t rows, const uint64_t *values, size_t count)
 {
-    for (; count > 1; count -= count / 2)
-        values += values[count / 2] <= wanted ? count / 2 : 0;
-    return count && *values == wanted;
+    size_t at[MR_BATCH];
+    memset(at, 0, rows * sizeof *at);
+    for (size_t left = count; left > 1; left -= left / 2)
+        for (size_t i = 0; i < rows; i++)
+            at[i] += left / 2 & (0 - (size_t)(values[at[i] + left / 2] <= numbers[i]));
+    for (size_t i = 0; i < rows; i++)
+        numbers[i] = count && values[at[i]] == numbers[i];
 }
 
 static int has_text(const mr_string *values, size_t count, mr_string wanted)
@@ -256,12 +261,15 @@ static void is_in(mr_column *out, const mr_column *a, const mr_column *set, size
     uint64_t *to = out->numbers;
     size_t count = (size_t)set->numbers[0];
     mr_nulls_join(out, a, a, rows);
-    if (mr_type_is_text(a->type))
+    if (mr_type_is_text(a->type)) {
         EACH(has_text(set->strings, count, a->strings[i]));
-    else if (a->type == MR_TYPE_FLOAT)
-        EACH(has_number(values, count, isnan(real(a, i)) ? MR_SET_NAN : real(a, i) == 0 ? 0 : x[i]));
-    else
-        EACH(has_number(values, count, x[i]));
+    } else {
+        if (a->type == MR_TYPE_FLOAT)
+            EACH(isnan(real(a, i)) ? MR_SET_NAN : real(a, i) == 0 ? 0 : x[i]);
+        else
+            EACH(x[i]);
+        find_numbers(to, rows, values, count);
+    }
     mr_nulls_clear(out, rows);
 }
 

@@ -87,10 +87,9 @@ class SoundRows:
         Raises:
             OverflowError: one more row fails than may be left out.
         """
-        failing = self._failing
-        if failing is None:
-            yield from reader.batches(span)
-            return
+        return reader.batches(span) if self._failing is None else self._sound(self._failing, reader, span, path)
+
+    def _sound(self, failing: FailingRows, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
         for batch in reader.batches(span):
             start = 0
             for index, reason in failing.find(batch):

@@ -157,6 +157,9 @@ class RowPipeline:
         """
         if type(columns) is self._filtered and not first:
             columns, first = self._rest.run(columns), 1
+        if first == len(self._stages):
+            yield columns
+            return
         for stage in self._stages[first:]:  # stages that give one batch need no stack of iterators
             at, first = first, first + 1
             made = run_clock(stage, columns, *self._times[at]) if type(stage) is windows.Clock else stage.run(columns)
