@@ -309,6 +309,8 @@ mr_status mr_buckets_feed(mr_buckets_reader *reader, uint32_t run, const uint8_t
     if (!from->at || !(from->records = mr_varint_get(from->records, from->at, &count)) || count > size)
         return MR_CORRUPT;
     from->count = (size_t)count;
+    for (size_t at = 0; at < size && at < MR_BUCKETS_WEIGHT; at += 64) /* other chunks are loaded before this one */
+        __builtin_prefetch(from->records + at, 0, 2);
     from->word = mr_word_at(from->bound.key, from->bound.len, 0);
     if (!reader->stop.key || compare(from->bound.key, from->bound.len, reader->stop) < 0)
         sift_up(reader, reader->heap_count++, run);

@@ -138,10 +138,15 @@ static void put_fields(const mr_column column, const uint32_t *restrict rows, si
     if (!mr_type_is_text(column.type)) {
         for (size_t i = 0; i < n; i++) {
             const uint64_t coded = mr_zigzag((int64_t)column.numbers[rows[i]]), stored = little_endian(coded);
-            const unsigned size = (71 - (unsigned)__builtin_clzll(coded | 1)) / 8, null = (unsigned)is_null(&column, rows[i]);
+            const unsigned size = column.type == MR_TYPE_FLOAT ? 8 : (71 - (unsigned)__builtin_clzll(coded | 1)) / 8;
             memcpy(at[i], &stored, 8);
-            at[i] += null ? 0 : size;
-            sizes[i] = (uint8_t)(null ? SIZE_NULL : size);
+            at[i] += size;
+            sizes[i] = (uint8_t)size;
+        }
+        for (size_t i = 0; column.nulls && i < n; i++) {
+            const uint8_t null = column.null[rows[i]] != 0;
+            at[i] -= sizes[i] & -null;
+            sizes[i] |= SIZE_NULL & -null;
         }
         return;
     }

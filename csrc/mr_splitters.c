@@ -89,7 +89,9 @@ static size_t search_top(const mr_splitters *splitters, mr_key_batch *batch, uin
     const size_t count = splitters->count, depth = splitters->words[0].depth, n = batch->count;
     const uint64_t mask = depth < 8 ? ~(UINT64_MAX >> 8 * depth) : 0;
     const uint64_t common = mr_word_at(splitters->keys[0].key, splitters->keys[0].len, 0) & mask;
-    size_t ties = 0;
+    uint64_t words[MR_KEY_BATCH];
+    uint32_t widths[MR_KEY_BATCH], *range = batch->range;
+    size_t ties = 0, wide = 0;
     for (size_t i = 0; i < n; i++) {
         const uint8_t *key = batch->key[i];
         const size_t len = batch->len[i];
@@ -97,13 +99,29 @@ static size_t search_top(const mr_splitters *splitters, mr_key_batch *batch, uin
                               : mask && len >= depth && (mr_load64_be(key) & mask) == common
                                   ? word_at(key, len, depth)
                                   : word_behind(key, len, splitters->keys, 0, depth);
-        size_t low = below[word >> 48];
-        for (size_t left = below[(word >> 48) + 1] - low; left >= MR_SPLITTER_PAD; left /= 2)
-            low += (left - left / 2) & -(size_t)(top[low + (left - 1) / 2] < word);
+        words[i] = word;
+        range[i] = below[word >> 48];
+        widths[i] = below[(word >> 48) + 1] - range[i];
+        tied[wide] = (uint16_t)i;
+        wide += widths[i] >= MR_SPLITTER_PAD;
+    }
+    for (size_t listed; (listed = wide);) { /* the table tells few numbers apart; a step for all keys lets them overlap */
+        wide = 0;
+        for (size_t t = 0; t < listed; t++) {
+            const uint32_t i = tied[t], left = widths[i];
+            range[i] += (left - left / 2) & -(uint32_t)(top[range[i] + (left - 1) / 2] < words[i]);
+            widths[i] = left / 2;
+            tied[wide] = (uint16_t)i;
+            wide += left / 2 >= MR_SPLITTER_PAD;
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t word = words[i];
+        size_t low = range[i];
         low += 4 * (size_t)(top[low + 3] < word);
         low += 2 * (size_t)(top[low + 1] < word);
         low += top[low] < word;
-        batch->range[i] = (uint32_t)low;
+        range[i] = (uint32_t)low;
         tied[ties] = (uint16_t)i;
         ties += (top[low] == word) & (low < count);
     }

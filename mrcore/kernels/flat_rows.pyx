@@ -28,6 +28,7 @@ cdef enum:
     SCRATCH_BYTES = 64 << 10  # for the records of a batch, unless one needs more
     SPARE_ROWS = 1024         # that a sort with a limit collects before it drops any
     TEXT = 1 << 20            # bytes of text after which a batch ends
+    AHEAD = 32                # entries ahead whose records are prefetched
     BLOCK = 128 << 10         # bytes of records
 
 cdef enum need:  # why rows stopped coming
@@ -167,6 +168,12 @@ cdef int put_record(Scratch to, const uint8_t *key, size_t key_size, const uint8
     _c.mr_bytes_copy(at, value, size)
     to.used = at + size - to.bytes
     return 0
+
+
+cdef inline void prefetch(const _c.mr_bucket_sorter *sorter, size_t at) noexcept:
+    if at < sorter.count:
+        _c.mr_bytes_prefetch(sorter.data + sorter.entries[at].at)
+        _c.mr_bytes_prefetch(sorter.data + sorter.entries[at].at + sorter.entries[at].len + 32)
 
 
 cdef int unpack(RowLayout layout, const mr_flat_record *records, size_t count, bytearray into, Columns to) except -1:
@@ -311,6 +318,7 @@ cdef class ShuffledRows:
         cdef const uint8_t *value
         cdef uint8_t *key
         while at < stop and size < room:
+            prefetch(sorter, at + AHEAD)
             key = sorter.data + sorter.entries[at].at
             value = _c.mr_buckets_value(key + sorter.entries[at].len, &value_size)
             if value[0] < _c.MR_FLAT_TAG:
@@ -351,6 +359,7 @@ cdef class ShuffledRows:
             record = mr_flat_record(sorter.data + entry.at, entry.len, 0)
             value = _c.mr_buckets_value(record.key + record.key_size, &value_size)
             self.next += 1
+            prefetch(sorter, self.next + AHEAD)
             if value[0] & ~_c.MR_FLAT_LOSSY == self.right.layout.tag:
                 if record.key[0] == self.right.layout.null_key:
                     size += self.add(none, record) if self.keeps_right else 0

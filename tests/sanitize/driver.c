@@ -35,6 +35,7 @@ int main(void)
         {"sessions", check_sessions},
         {"line_key", check_line_key},
         {"distribute", check_distribute},
+        {"buckets", check_buckets},
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

@@ -116,5 +116,6 @@ void check_seen(void);
 void check_sessions(void);
 void check_line_key(void);
 void check_distribute(void);
+void check_buckets(void);
 
 #endif
