@@ -19,6 +19,8 @@ from mrcore.executors.base import Merge, Step
 from mrcore.executors.job_events import AttemptBegan, Watcher
 from mrcore.executors.local.pool import worker_pool
 from mrcore.ids import AttemptId
+from mrcore.plan.rewrite import broadcast_joins
+from mrcore.runtime.stages import table_steps
 from mrcore.testing.executor_contract import ExecutorContract
 from mrcore.testing.executor_work import PARTITIONS, Work, lines_of
 from mrcore.transfer import fetch_asking
@@ -262,6 +264,22 @@ def test_parts_that_are_lost_after_their_list_was_fetched_are_made_again(cluster
     assert lost
     for part in (tmp_path / "here").glob("land=*/*"):
         assert (tmp_path / "there" / part.relative_to(tmp_path / "here")).read_bytes() == part.read_bytes()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("limit", "broadcasts"), [(table_steps.TABLE_BYTES, 2), (5000, 1)])
+def test_workers_fetch_the_table_files_of_joins(cluster, tmp_path, monkeypatch, limit, broadcasts):
+    (tmp_path / "rows.csv").write_text("k,v\n" + "".join(f"{n},{n * 7 % 3000}\n" for n in range(3000)))
+    rows = mr.read_csv(tmp_path / "rows.csv")
+    some = rows.join(rows.where(mr.col("v") < 900), "k", "semi")
+    groups = some.join(rows.select(v=mr.col("k"), w=mr.col("v")), "v", "left").group_by("w").agg(k=mr.sum("k"))
+    groups.write_csv(tmp_path / "here", executor=mr.Inline())
+    monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", 0)
+    monkeypatch.setattr(table_steps, "PRIVATE_BYTES", -1)
+    monkeypatch.setattr(table_steps, "TABLE_BYTES", limit)
+    there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
+    assert groups.write_csv(tmp_path / "there", executor=there).counters["adaptive_broadcasts"] == broadcasts
+    assert (tmp_path / "there/part-00000").read_bytes() == (tmp_path / "here/part-00000").read_bytes()
 
 
 @pytest.mark.slow
