@@ -667,7 +667,7 @@ class Dataset(Generic[T_co]):
         >>> events.join(users, on="user", how="left").group_by("country").agg(n=mr.count())
 
         Args:
-            other: the right side. Its rows with one key must fit in memory.
+            other: the right side. It should be the one with fewer rows per key.
             on: the key columns, if both sides use the same names; otherwise pass ``left_on`` and ``right_on``.
             how: ``inner``; ``left``, ``right`` or ``outer``, which also keep unmatched rows, padded with nulls; or
                 ``semi`` or ``anti``, which return the rows of this dataset that have a match, or that have none.
