@@ -41,7 +41,7 @@ def fill(table: GroupTable, batches: list[Columns]) -> None:
 def test_add(benchmark, report, keys: int) -> None:
     benchmark.group = f"group rows by one of {keys:,} ints"
     batches, _readers = read(keys)
-    table = GroupTable([0], States(STATES), 64 << 20)
+    table = GroupTable([0], States(STATES), 64 << 20, partials=True)
     benchmark.pedantic(fill, (table, batches), rounds=4, warmup_rounds=1)
     report(xxhash.xxh3_64_hexdigest(b"".join(sorted(table.keys()))), ROWS)
 

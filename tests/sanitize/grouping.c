@@ -32,7 +32,7 @@ static void open_source(key_source *source, dice *dice, mr_type type, uint32_t i
 {
     const uint64_t firsts[] = {0, (uint64_t)-700, INT64_MAX - 40, (uint64_t)INT64_MIN, KEY_NULL - 1};
     const uint64_t strides[] = {1, 1, 5, 1 << 20};
-    source->ids = ids, source->null_odds = roll(dice, 2) ? 0 : 1 + (uint32_t)roll(dice, 3000);
+    source->ids = ids, source->null_odds = roll(dice, 2) ? 0 : 1 + (uint32_t)roll(dice, 1 << roll(dice, 13));
     source->first = firsts[roll(dice, 5)], source->stride = strides[roll(dice, 4)];
     source->is_coded = (int)roll(dice, 2), source->ascends = !roll(dice, 4), source->dictionary.serial = 0;
     size_t longest = roll(dice, 2) ? 13 : TEXT - 2;
