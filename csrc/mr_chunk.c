@@ -46,6 +46,21 @@ void mr_chunk_append(mr_chunk *chunk, size_t held, const mr_column *column, cons
     }
 }
 
+void mr_chunk_hash(const mr_column *column, size_t rows, uint64_t *hashes)
+{
+    const uint64_t odd = UINT64_C(0x9E3779B97F4A7C15);
+    int is_text = mr_type_is_text(column->type);
+    for (size_t row = 0; row < rows; row++) {
+        hashes[row] *= odd;
+        if (is_null(column, row))
+            continue;
+        if (is_text)
+            hashes[row] += mr_hash_xxh3(column->strings[row].at, column->strings[row].size, 0);
+        else
+            hashes[row] += (column->numbers[row] >> 12) + ((column->numbers[row] >> 20) * odd >> 32);
+    }
+}
+
 size_t mr_chunk_bound(const mr_chunk *chunk, size_t rows)
 {
     return HEADER_SIZE + (rows + 7) / 8 + rows * sizeof(uint64_t) + chunk->text_size;

@@ -26,6 +26,10 @@ size_t mr_chunk_text_size(const mr_column *column, const uint16_t *rows, size_t 
 /* Appends some rows of a column to a chunk that has `held` rows. The chunk must have room for them and their text. */
 void mr_chunk_append(mr_chunk *chunk, size_t held, const mr_column *column, const uint16_t *rows, size_t count);
 
+/* Mixes the values of a column into the hash of each row, whose low bits are its partition. Ints of one aligned range of
+ * 4,096 have one hash, and neighbouring ranges have consecutive ones, so that dense keys stay dense in a partition. */
+void mr_chunk_hash(const mr_column *column, size_t rows, uint64_t *hashes);
+
 /* Returns the most bytes that mr_chunk_encode() writes. */
 size_t mr_chunk_bound(const mr_chunk *chunk, size_t rows);
 

@@ -230,6 +230,13 @@ class GroupRows(msgspec.Struct, frozen=True, array_like=True, tag="group"):
     steps: tuple[RowStep, ...] = ()
 
 
+class GroupPartitions(msgspec.Struct, frozen=True, array_like=True, tag="partitions"):
+    """Reads a range of partitions of column files. The operator after it finishes the groups of each."""
+
+    start: int
+    stop: int
+
+
 class FindSessions(msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
     """Makes groups of sessions of merged pieces; the operator before it has grouped rows into these.
 
@@ -366,6 +373,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
         columns: rows of these go into a column file (:mod:`mrcore.storage.column_file`); functions make them as lines
             of CSV. Keyed lines stay lines until they are merged.
         measures_text: the payload of a column file of groups is the size that they have as CSV.
+        partition_by: the columns by which a column file is partitioned.
     """
 
     form: str = "lines"
@@ -380,6 +388,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
     samples: int = 0
     columns: tuple[Column, ...] | None = None
     measures_text: bool = False
+    partition_by: tuple[str, ...] = ()
 
     @property
     def piece(self) -> PartWrite:
@@ -398,7 +407,7 @@ class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
 Source = TextSource | ElementSource | RowSource | RunSource
 Operator = (
     CountKeys | IndexKeys | SortLines | GroupRows | FindSessions | FindRows | CallFunctions | CopyText | MergeLines
-    | WriteRows | BuildTable
+    | WriteRows | BuildTable | GroupPartitions
 )  # fmt: skip
 Target = ShuffleWrite | PartWrite | SketchWrite | NumberOnly
 
@@ -486,14 +495,14 @@ class TaskResult(msgspec.Struct, frozen=True):
     skipped: int = 0  # number of records, elements or groups that were skipped
     left_out: SkipReport | None = None  # which rows and records they were
     row_ranges: tuple[RowRange, ...] = ()  # of the spans of text rows that are only parts of their files
-    doubt: str = ""  # why the task has stopped, if a wrong guess of its first row may be the cause
+    doubt: str = ""  # why the task has stopped, if a wrong guess of the driver, such as its first row, may be the cause
     folder: str = ""  # of the job's output in which the file belongs; only the driver sets it
     pruned: int = 0  # row groups that it did not read, because no row in them could be wanted
     raw_bytes: int = 0  # bytes of shuffled pairs, or of the values in a column file, before they were compressed
     findings: tuple[Finding, ...] = ()  # what the user is told about the data that it read
     samples: tuple[KeySample, ...] | None = None  # of its run file, if that has indexes
     keys: KeyRange | None = None  # as in its spec
-    sizes: tuple[int, ...] = ()  # of a map task of a sort: bytes of the lines in each partition
+    sizes: tuple[int, ...] = ()  # of each partition: bytes of the lines of a sort, or rows of a column file
 
 
 def encode_spec(spec: TaskSpec) -> bytes:

@@ -183,13 +183,8 @@ class TableFile(msgspec.Struct, frozen=True, array_like=True, tag="table"):
 
 
 class ColumnFiles(msgspec.Struct, frozen=True, array_like=True, tag="columns"):
-    """The files are those that a stage left (:mod:`mrcore.storage.column_file`).
+    """The files are those that a stage left (:mod:`mrcore.storage.column_file`)."""
 
-    Attributes:
-        partition: the only one that is read; None: all.
-    """
-
-    partition: int | None = None
     encoding: ClassVar[str] = ""
     quote: ClassVar[str] = ""
 

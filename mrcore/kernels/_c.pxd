@@ -1280,6 +1280,7 @@ cdef extern from "mr_chunk.h" nogil:
         size_t text_size
     size_t mr_chunk_text_size(const mr_column *column, const uint16_t *rows, size_t count)
     void mr_chunk_append(mr_chunk *chunk, size_t held, const mr_column *column, const uint16_t *rows, size_t count)
+    void mr_chunk_hash(const mr_column *column, size_t rows, uint64_t *hashes)
     size_t mr_chunk_bound(const mr_chunk *chunk, size_t rows)
     size_t mr_chunk_encode(mr_chunk *chunk, size_t rows, uint64_t seed, uint8_t *out)
     mr_status mr_chunk_decode(const uint8_t *data, size_t size, size_t rows, uint64_t seed, mr_column *column,

@@ -2,7 +2,7 @@
 
 A batch is the end offset of each column's chunk, followed by the chunks (``csrc/mr_chunk.h``).
 """
-from libc.string cimport memcpy
+from libc.string cimport memcpy, memset
 
 from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport mr_chunk, mr_column, uint8_t, uint16_t, uint32_t, uint64_t
@@ -13,6 +13,8 @@ from mrcore.kernels.memory cimport Pages, Scratch, numbers_of
 cdef enum:
     ROWS_MAX = 1024  # MR_BATCH
     TEXT_MAX = 256 << 10  # a batch ends with the row that brings its strings to so many bytes
+    ALL_TEXT_MAX = 4 << 20  # or those of all partitions, about
+    PARTITIONS_MAX = 256
     VALUE_BYTES = 8
 
 
@@ -33,57 +35,63 @@ cdef class Pending:
 cdef class BatchEncoder:
     """Collects the rows of each partition into full batches. Where they end depends only on the rows.
 
-    Each partition that has rows holds 9 KiB for each column, and its strings: 256 KiB and one row at most.
+    Each partition that has rows holds 9 KiB for each column, and its strings.
 
     Args:
         types: of the columns.
         take: called with the partition, the number of rows and the bytes of each batch, which it must copy.
+        by: indices of the columns whose values decide the partition of a row.
 
     Attributes:
         rows: how many were added.
         raw_bytes: 8 for each value, and the bytes of the strings.
     """
 
-    cdef tuple types
+    cdef tuple types, by
     cdef list pending
     cdef object take
     cdef bytearray out
-    cdef uint16_t ascending[ROWS_MAX]
+    cdef size_t text_max
+    cdef uint16_t order[ROWS_MAX]
     cdef readonly size_t rows, raw_bytes
 
-    def __init__(self, types, size_t partitions, take):
+    def __init__(self, types, take, size_t partitions=1, by=()):
         cdef size_t row
+        if not 0 < partitions <= PARTITIONS_MAX or not all([0 <= column < len(types) for column in by]):
+            raise ValueError(f"{partitions} partitions by the columns {by} of {len(types)}")
         self.types, self.pending, self.take, self.out = tuple(types), [None] * partitions, take, bytearray()
+        self.by, self.text_max = tuple(by), min(<size_t>TEXT_MAX, ALL_TEXT_MAX // partitions)
         for row in range(ROWS_MAX):
-            self.ascending[row] = row
+            self.order[row] = row
 
-    def add(self, Columns columns not None, size_t partition=0):
-        """Appends all rows to one partition."""
+    def add(self, Columns columns not None):
+        """Appends each row to its partition."""
         self.check(columns)
-        self.append(columns, partition, self.ascending, columns.rows)
+        if len(self.pending) == 1:
+            self.append(columns, 0, self.order, columns.rows)
+        else:
+            self.scatter(columns)
 
-    def scatter(self, Columns columns not None, const uint32_t[::1] partitions not None):
-        """Appends each row to the partition whose number is at its index."""
-        cdef uint16_t order[ROWS_MAX]
-        cdef size_t row, partition, start = 0, count = len(self.pending)
-        cdef bytearray memory = bytearray((count + 1) * sizeof(uint32_t))
-        cdef uint32_t *ends = <uint32_t *><uint8_t *>memory
-        cdef const uint32_t *numbers = &partitions[0] if partitions.shape[0] else NULL
-        self.check(columns)
-        if <size_t>partitions.shape[0] < columns.rows:
-            raise ValueError(f"{partitions.shape[0]} partition numbers for {columns.rows} rows")
+    cdef int scatter(self, Columns columns) except -1:
+        cdef uint64_t hashes[ROWS_MAX]
+        cdef uint32_t ends[PARTITIONS_MAX + 1]
+        cdef size_t row, column, partition, start = 0, count = len(self.pending)
+        memset(hashes, 0, sizeof(hashes))
+        memset(ends, 0, sizeof(ends))
+        for column in self.by:
+            _c.mr_chunk_hash(&columns.column[column], columns.rows, hashes)
         for row in range(columns.rows):  # a counting sort
-            if numbers[row] >= count:
-                raise IndexError(f"partition {numbers[row]} of {count}")
-            ends[numbers[row] + 1] += 1
+            hashes[row] = <uint32_t>hashes[row] % <uint32_t>count
+            ends[hashes[row] + 1] += 1
         for partition in range(count):
             ends[partition + 1] += ends[partition]
         for row in range(columns.rows):
-            order[ends[numbers[row]]] = row
-            ends[numbers[row]] += 1
+            self.order[ends[hashes[row]]] = row
+            ends[hashes[row]] += 1
         for partition in range(count):
-            self.append(columns, partition, order + start, ends[partition] - start)
+            self.append(columns, partition, self.order + start, ends[partition] - start)
             start = ends[partition]
+        return 0
 
     def finish(self):
         """Encodes the remaining rows of each partition."""
@@ -108,9 +116,9 @@ cdef class BatchEncoder:
         while count:
             some = min(count, ROWS_MAX - pending.rows)
             size = text_size(columns, rows, some)
-            if pending.text_size + size >= TEXT_MAX:
+            if pending.text_size + size >= self.text_max:
                 some = size = 0
-                while pending.text_size + size < TEXT_MAX:
+                while pending.text_size + size < self.text_max:
                     size += text_size(columns, rows + some, 1)
                     some += 1
             for column in range(columns.count):
@@ -126,7 +134,7 @@ cdef class BatchEncoder:
             self.raw_bytes += some * columns.count * VALUE_BYTES + size
             rows += some
             count -= some
-            if pending.rows == ROWS_MAX or pending.text_size >= TEXT_MAX:
+            if pending.rows == ROWS_MAX or pending.text_size >= self.text_max:
                 self.encode(pending, partition)
         return 0
 

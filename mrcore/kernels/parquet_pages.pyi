@@ -27,7 +27,7 @@ class ColumnCursor:
         index: int,
         name: str,
         physical: int,
-        type: str,
+        type: str,  # noqa: A002
         length: int = 0,
         max_definition: int = 0,
         bits: int = 0,

@@ -314,6 +314,8 @@ def show_stages(graph: StageGraph) -> str:
             from mrcore.plan.physical.adaptive_joins import show_choices
 
             lines += [f"  {label:<9}{text}" for label, text in show_choices(graph, index)]
+        if stage.exchange is not None and stage.exchange.is_optional:
+            lines.append("  or       no shuffle after a broadcast join, because its input is partitioned by the key")
         if opaque := _opaque_type(graph, index):
             lines.append(f"  resume   reruns after any edit of your files: a {opaque} cannot be fingerprinted")
     return "\n".join(lines)
@@ -447,6 +449,8 @@ def _show_emit(stage: Stage) -> str:
         return f"{_show_fold(Fold(emit.grouped.grouping))} in each task"
     if isinstance(emit, Lines) and emit.limit is not None:
         return f"first {emit.limit} ▸ column file"
+    if isinstance(emit, Lines) and emit.partition_by:
+        return f"column file, partitioned by {', '.join(emit.partition_by)}"
     if isinstance(emit, Lines):
         return "column file" if emit.format == "rows" else f"{emit.format} lines"
     return "elements" if not isinstance(emit, Elements) or emit.limit is None else f"first {emit.limit}"

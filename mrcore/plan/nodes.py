@@ -307,6 +307,10 @@ class GroupBy(Step, frozen=True, eq=False):
     shown: tuple[str, ...] = ()  # the key columns in output order, if that differs from ``by``
 
 
+class UnorderedGroupBy(GroupBy, frozen=True, eq=False):
+    """An aggregation whose groups may come in any order. Only :mod:`mrcore.plan.rewrite.loop_inputs` inserts it."""
+
+
 class Repartition(Step, frozen=True, eq=False):
     """The same pairs in ``partitions`` partitions, each sorted by key; None: the engine chooses how many."""
 
@@ -399,6 +403,16 @@ class Checkpoint(Step, frozen=True, eq=False):
     """Materializes its input on disk until the job is done."""
 
     columns: tuple[Column, ...] = ()  # the schema, if rows have no other columns; set by state_columns()
+
+
+class Materialized(Checkpoint, frozen=True, eq=False):
+    """Rows in column files, which last until their last reader is done. Only rewrites insert it.
+
+    Attributes:
+        partition_by: rows with equal values of these columns share a partition. Their order is lost.
+    """
+
+    partition_by: tuple[str, ...] = ()
 
 
 class Cache(Step, frozen=True, eq=False):

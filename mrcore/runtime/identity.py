@@ -26,7 +26,7 @@ from mrcore.errors import CorruptionError, InputError, plain_text, shown
 from mrcore.formats.growing import Snapshot
 from mrcore.plan.nodes import Hooks
 from mrcore.plan.physical.describe import describe
-from mrcore.plan.physical.stages import Earlier, Fold, LeftRows, Lines, Rows, Shuffled, Stored, Text
+from mrcore.plan.physical.stages import Earlier, Exchange, Fold, LeftRows, Lines, Rows, Shuffled, Stored, Text
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
 from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
@@ -51,7 +51,7 @@ Raise it if a release cuts such input into other tasks or partitions, or correct
 ROWS_REVISION = 1
 """The same of stages with rows. It was 0 in mrcore 0.9.0."""
 _FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
-_FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # how many fields a struct had in 0.9.0, if it has got more
+_FIELDS_SHOWN: dict[type, int] = {Lines: 5, Exchange: 3}  # how many fields a struct that has grown had in 0.9.0
 
 
 class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -35,8 +35,6 @@ if TYPE_CHECKING:
     from types import TracebackType
     from typing import Self
 
-    from typing_extensions import Buffer
-
     from mrcore.kernels.columns import Columns
     from mrcore.storage.budget import DiskBudget
 
@@ -44,6 +42,8 @@ VERSION = 1
 HEADER = b"MRCOLS" + VERSION.to_bytes(2, "little")
 ENTRY, SIZES, CHECK = struct.Struct("<QII"), struct.Struct("<QQ"), struct.Struct("<Q")
 WRITE_BYTES = 256 << 10
+PARTITIONS = 256  # of a million groups, those of one partition stay in the cache
+CHUNKS_MAX = 1024  # that a writer holds for all columns and partitions, at 9 KiB each
 
 
 class ColumnWriter:
@@ -51,24 +51,28 @@ class ColumnWriter:
 
     Args:
         schema: the name and type of each column.
+        partition_by: rows with equal values of these columns, which are no floats, share a partition. All files with
+            one schema have the same partitions.
+
+    Attributes:
+        sizes: the rows of each partition.
     """
 
     def __init__(
-        self, path: bytes, schema: Sequence[tuple[str, str]], partitions: int = 1, *, sync: bool,
+        self, path: bytes, schema: Sequence[tuple[str, str]], partition_by: Sequence[str] = (), *, sync: bool,
         disk: DiskBudget | None,
     ) -> None:  # fmt: skip
         self._schema = schema
-        self._encoder = BatchEncoder([kind for _, kind in schema], partitions, self._append)
+        partitions = min(PARTITIONS, max(1, CHUNKS_MAX // len(schema))) if partition_by else 1
+        by = [at for at, (name, _) in enumerate(schema) if name in partition_by]
+        self._encoder = BatchEncoder([kind for _, kind in schema], self._append, partitions, by)
+        self.sizes = [0] * partitions
         self._buffer, self._index = bytearray(HEADER), bytearray()
         self._file = PartWriter(path, sync=sync, disk=disk)
 
-    def add(self, columns: Columns, partition: int = 0) -> None:
-        """Appends rows to one partition."""
-        self._encoder.add(columns, partition)
-
-    def scatter(self, columns: Columns, partitions: Buffer) -> None:
-        """Appends each row to its own partition; ``partitions`` has a uint32 for each row."""
-        self._encoder.scatter(columns, partitions)
+    def add(self, columns: Columns) -> None:
+        """Appends a batch of rows."""
+        self._encoder.add(columns)
 
     def finish(self) -> None:
         """Writes the remaining rows and the index. No row may follow."""
@@ -100,6 +104,7 @@ class ColumnWriter:
 
     def _append(self, partition: int, rows: int, batch: memoryview) -> None:
         self._buffer += batch
+        self.sizes[partition] += rows
         self._index += ENTRY.pack(self._file.size + len(self._buffer), partition, rows)
         if len(self._buffer) >= WRITE_BYTES:
             self._flush()
@@ -115,44 +120,84 @@ class ColumnWriter:
         self._file.__exit__(kind, error, tb)
 
 
-def read_batches(
-    path: bytes, names: Sequence[str], columns: Columns, start: int = 0, stop: int | None = None,
-    partition: int | None = None,
-) -> Iterator[tuple[int, int]]:  # fmt: skip
-    """Fills ``columns`` with each batch in turn; yields the number of its first row in the file, and its bytes.
+class ColumnFile:
+    """Reads the batches of a column file into ``columns``; a context manager.
 
     Args:
         names: of the wanted columns, whose types are those of ``columns``.
-        start, stop: only the batches that begin at these offsets are read, so any offsets divide a file.
-        partition: only its batches are read; None: all.
 
     Raises:
         CorruptionError: the file is damaged, or lacks a column.
         InputError: it cannot be read.
     """
-    with open_input(path) as fd, contextlib.ExitStack() as stack:
-        with reading(path):
-            index, schema, batches_end = _read_footer(fd, path)
-            mapped = _map(fd, stack)
-        places = {column: at for at, column in enumerate(schema)}
-        wanted = list(zip(names, columns.types, strict=True))
-        if missing := [column for column in wanted if column not in places]:
-            raise _corrupt(path, batches_end, f"no column {missing[0][0]!r} of type {missing[0][1]}")
-        decode = BatchDecoder(columns, len(schema), [places[column] for column in wanted]).decode
-        at, row = len(HEADER), 0
-        for end, number, rows in ENTRY.iter_unpack(index):
-            if not at <= end <= batches_end or not 0 < rows <= BATCH:
-                raise _corrupt(path, at, "the index has an impossible batch")
+
+    def __init__(self, path: bytes, names: Sequence[str], columns: Columns) -> None:
+        self._path, self.bytes_read = path, 0
+        self._partitions: dict[int, list[tuple[int, int, int]]] = {}
+        with contextlib.ExitStack() as stack:
+            self._fd = stack.enter_context(open_input(path))
+            with reading(path):
+                self._index, schema, self._end = _read_footer(self._fd, path)
+                self._mapped = _map(self._fd, stack)
+            places = {column: at for at, column in enumerate(schema)}
+            wanted = list(zip(names, columns.types, strict=True))
+            if missing := [column for column in wanted if column not in places]:
+                raise _corrupt(path, self._end, f"no column {missing[0][0]!r} of type {missing[0][1]}")
+            self._decode = BatchDecoder(columns, len(schema), [places[column] for column in wanted]).decode
+            self._open = stack.pop_all()
+
+    def read_range(self, start: int = 0, stop: int | None = None) -> Iterator[tuple[int, int]]:
+        """Reads the batches that begin at these offsets; yields the number of each one's first row, and its bytes."""
+        row = 0
+        for at, end, _, rows in self._entries():
             if stop is not None and at >= stop:
                 return
-            if at >= start and partition in (None, number):
-                if mapped is None:
-                    with reading(path):
-                        data = _read(fd, path, at, end - at + 1)  # a batch without columns has no bytes
-                if not (decode(data, 0, end - at, rows) if mapped is None else decode(mapped, at, end, rows)):
-                    raise _corrupt(path, at, "a batch is damaged or cut off")
+            if at >= start:
+                self._read(at, end, rows)
                 yield row, end - at
-            at, row = end, row + rows
+            row += rows
+
+    def read_partition(self, partition: int) -> Iterator[int]:
+        """Reads the batches of a partition; yields the number of rows of each."""
+        if not self._partitions:
+            for at, end, number, rows in self._entries():
+                self._partitions.setdefault(number, []).append((at, end, rows))
+        for at, end, rows in self._partitions.get(partition, ()):
+            self._read(at, end, rows)
+            yield rows
+
+    def _entries(self) -> Iterator[tuple[int, int, int, int]]:
+        at = len(HEADER)
+        for end, partition, rows in ENTRY.iter_unpack(self._index):
+            if not at <= end <= self._end or not 0 < rows <= BATCH:
+                raise _corrupt(self._path, at, "the index has an impossible batch")
+            yield at, end, partition, rows
+            at = end
+
+    def _read(self, at: int, end: int, rows: int) -> None:
+        self.bytes_read += end - at
+        if self._mapped is not None:
+            is_sound = self._decode(self._mapped, at, end, rows)
+        else:
+            with reading(self._path):
+                data = _read(self._fd, self._path, at, end - at + 1)  # a batch without columns has no bytes
+            is_sound = self._decode(data, 0, end - at, rows)
+        if not is_sound:
+            raise _corrupt(self._path, at, "a batch is damaged or cut off")
+
+    def __enter__(self) -> ColumnFile:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+        self._open.__exit__(kind, error, tb)
+
+
+def read_batches(
+    path: bytes, names: Sequence[str], columns: Columns, start: int = 0, stop: int | None = None
+) -> Iterator[tuple[int, int]]:  # fmt: skip
+    """Opens a file for :meth:`ColumnFile.read_range`. Any offsets divide a file."""
+    with ColumnFile(path, names, columns) as file:
+        yield from file.read_range(start, stop)
 
 
 def _map(fd: int, stack: contextlib.ExitStack) -> mmap.mmap | None:

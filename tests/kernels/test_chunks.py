@@ -1,6 +1,5 @@
 """Batches of column files, against a decoder in plain Python."""
 
-import array
 import itertools
 import random
 import struct
@@ -23,12 +22,9 @@ def batches_of(rows, step=1024):
 
 def encoded(rows, step=1024, partitions=1):
     found = []
-    encoder = BatchEncoder(TYPES, partitions, lambda number, count, data: found.append((number, count, bytes(data))))
+    encoder = BatchEncoder(TYPES, lambda at, count, data: found.append((at, count, bytes(data))), partitions, [0])
     for columns in batches_of(rows, step):
-        if partitions == 1:
-            encoder.add(columns)
-        else:
-            encoder.scatter(columns, array.array("I", [(one or 0) % partitions for one in columns.values(0)]))
+        encoder.add(columns)
     encoder.finish()
     assert (encoder.rows, encoder.raw_bytes) == (len(rows), sum(24 + len((row[1] or "").encode()) for row in rows))
     return found
@@ -91,13 +87,11 @@ def test_bytes_depend_only_on_the_rows(longest):
 
 
 def test_each_partition_keeps_the_order_of_its_rows():
-    rows = some_rows(5000)
+    rows = some_rows(5000, span=50_000)
     batches = encoded(rows, partitions=3)
     for partition in range(3):
         found = [row for number, some, data in batches if number == partition for row in decoded(data, some)]
-        assert found == [row for row in rows if (row[0] or 0) % 3 == partition]
-    with pytest.raises(IndexError, match="partition 3 of 3"):
-        BatchEncoder(TYPES, 3, print).scatter(next(batches_of(rows[:1])), array.array("I", [3]))
+        assert found == [row for row in rows if (row[0] or 0) // 4096 % 3 == partition]
 
 
 def test_damage_is_found_and_forged_checksums_do_no_harm():

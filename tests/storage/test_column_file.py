@@ -9,18 +9,16 @@ from mrcore.engine.scan.csv_pieces import CsvPieces
 from mrcore.errors import CorruptionError
 from mrcore.kernels.columns import Columns
 from mrcore.storage import column_file
-from mrcore.storage.column_file import ColumnWriter, read_batches
+from mrcore.storage.column_file import ColumnFile, ColumnWriter, read_batches
 from mrcore.storage.mapping import NoMappingError
 from mrcore.storage.partfile import file_check
 
 
-def write(folder, count, partitions=1):
+def write(folder, count, partition_by=()):
     path = os.fsencode(folder / "rows")
-    with ColumnWriter(path, [("n", "int"), ("text", "string")], partitions, sync=False, disk=None) as file:
-        for partition in range(partitions):
-            text = b"".join(b"%d,t%d\n" % (n, n) for n in range(partition, count, partitions))
-            for columns in CsvPieces(("int", "string")).read_all([text]):
-                file.add(columns, partition)
+    with ColumnWriter(path, [("n", "int"), ("text", "string")], partition_by, sync=False, disk=None) as file:
+        for columns in CsvPieces(("int", "string")).read_all([b"".join(b"%d,t%d\n" % (n, n) for n in range(count))]):
+            file.add(columns)
         file.finish()
     assert (file.size, file.check) == file_check(path) and file.rows == count
     return path
@@ -53,9 +51,22 @@ def test_any_offset_divides_a_file(tmp_path, count, access):
     assert [row for row, _ in read_batches(path, (), Columns(()))] == list(range(0, count, 1024))
 
 
-def test_one_partition_is_read_alone(tmp_path):
-    path = write(tmp_path, 5000, 3)
-    assert [read(path, 0, None, partition) for partition in range(3)] == [rows(range(at, 5000, 3)) for at in range(3)]
+def read_partitions(path):
+    columns = Columns(("int",))
+    with ColumnFile(path, ("n",), columns) as file:
+        return [[n for _ in file.read_partition(at) for n in columns.values(0)] for at in range(column_file.PARTITIONS)]
+
+
+def test_neighbouring_ints_share_a_partition(tmp_path):
+    first, second, third, *others = read_partitions(write(tmp_path, 10_000, ["n"]))
+    assert (first, second, third) == ([*range(4096)], [*range(4096, 8192)], [*range(8192, 10_000)])
+    assert not any(others)
+
+
+@pytest.mark.parametrize("by", [["text"], ["n", "text"]])
+def test_strings_are_spread_over_all_partitions(tmp_path, by):
+    partitions = read_partitions(write(tmp_path, 10_000, by))
+    assert all(partitions) and sorted(n for one in partitions for n in one) == [*range(10_000)]
 
 
 def test_every_changed_or_missing_byte_is_an_error(tmp_path, access):

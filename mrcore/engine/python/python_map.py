@@ -165,7 +165,7 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with PythonOutput(
         env.output, columns=task.program.columns if not keyed else 0, keyed=keyed, sync=spec.sync,
         disk=None if target.is_result else env.disk, limit=target.limit, head=target.head, table=target.table,
-        text=target.text, left=target.columns,
+        text=target.text, left=target.columns, partition_by=target.partition_by,
     ) as output:  # fmt: skip
         sink = output.sink
         if isinstance(task.program.rows, RowWriting) and (rows := task.native_rows()):
@@ -181,7 +181,7 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     return TaskResult(
         spec.task, env.output, bytes_in, output.size, records_in, output.records, output.check,
         counters=task.ctx.counts(), types=sink.types, payload=sink.payload_bytes, skipped=task.skipped,
-        pruned=task.pruned, raw_bytes=output.raw_bytes,
+        pruned=task.pruned, raw_bytes=output.raw_bytes, sizes=output.sizes if target.partition_by else (),
     )  # fmt: skip
 
 

@@ -39,6 +39,7 @@ class PythonOutput:
         head: text before the first element.
         table: the file is Parquet or Arrow; the elements are lines of CSV.
         left: the file is a column file of these columns; the elements are lines of CSV.
+        partition_by: the columns by which it is partitioned.
         in_folders: there is a file for each call of :meth:`end_folder`.
         text: what happens to lines on their way into the file.
         samples, seed: of a run file; see :class:`mrcore.storage.runfile.RunWriter`.
@@ -48,7 +49,7 @@ class PythonOutput:
         self, path: bytes, *, columns: int, keyed: bool, sync: bool, disk: DiskBudget | None, limit: int | None = None,
         types: tuple[str | None, ...] = (), head: bytes = b"", table: TableForm | None = None,
         in_folders: bool = False, text: TextOptions | None = None, samples: int = 0, seed: int = 0,
-        left: tuple[Column, ...] | None = None,
+        left: tuple[Column, ...] | None = None, partition_by: tuple[str, ...] = (),
     ) -> None:  # fmt: skip
         self._keyed, self._head = keyed, b"" if in_folders else head
         self._is_text = not keyed and table is None and left is None
@@ -64,7 +65,7 @@ class PythonOutput:
         elif left is not None:
             from mrcore.engine.rows.column_part import ColumnPart
 
-            self._file = self._left = ColumnPart(path, left, sync=sync, disk=disk)
+            self._file = self._left = ColumnPart(path, left, sync=sync, disk=disk, partition_by=partition_by)
         elif table is not None:
             from mrcore.engine.rows.parquet_part import ParquetPart
 
@@ -136,6 +137,11 @@ class PythonOutput:
     def raw_bytes(self) -> int:
         """Of the values in a column file."""
         return 0 if self._left is None else self._left.raw_bytes
+
+    @property
+    def sizes(self) -> tuple[int, ...]:
+        """The rows of each partition of a column file."""
+        return () if self._left is None else tuple(self._left.sizes)
 
     @property
     def samples(self) -> tuple[KeySample, ...] | None:

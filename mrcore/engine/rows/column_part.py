@@ -19,7 +19,7 @@ class ColumnPart(ColumnWriter):
     """A column file that also takes text, like :class:`mrcore.engine.rows.parquet_part.ParquetPart`.
 
     Args:
-        measures_text: see :class:`mrcore.engine.spec.PartWrite`.
+        measures_text, partition_by: see :class:`mrcore.engine.spec.PartWrite`.
 
     Attributes:
         text_bytes: the size of the rows as CSV, of those that came as text or were measured.
@@ -27,18 +27,18 @@ class ColumnPart(ColumnWriter):
 
     def __init__(
         self, path: bytes, columns: tuple[Column, ...], *, sync: bool, disk: DiskBudget | None,
-        measures_text: bool = False,
+        measures_text: bool = False, partition_by: tuple[str, ...] = (),
     ) -> None:  # fmt: skip
-        super().__init__(path, [(column.name, column.type) for column in columns], sync=sync, disk=disk)
+        super().__init__(path, [(column.name, column.type) for column in columns], partition_by, sync=sync, disk=disk)
         self._types = [column.type for column in columns]
         self._pieces: CsvPieces | None = None
         self._lines = LineWriter() if measures_text else None
         self.text_bytes = 0
 
-    def add(self, columns: Columns, partition: int = 0) -> None:
+    def add(self, columns: Columns) -> None:
         """Appends a batch of rows."""
         self._end_text()
-        super().add(columns, partition)
+        super().add(columns)
         if self._lines is not None:
             self.text_bytes += sum(map(len, self._lines.write(columns))) + sum(map(len, self._lines.finish()))
 

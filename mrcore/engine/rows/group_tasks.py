@@ -180,11 +180,11 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
             with ColumnPart(
                 env.output, target.columns, sync=spec.sync, disk=disk, measures_text=target.measures_text
             ) as part:
-                rows = _write_rows(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
+                rows = write_groups(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
             payload, raw_bytes = part.text_bytes or part.raw_bytes, part.raw_bytes
         else:
             with _part(target, grouping, env.output, spec.sync, disk) as part:
-                rows = _write_rows(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
+                rows = write_groups(part, _rows_of(blocks, reader, env.progress), grouping, list_max)
     return TaskResult(
         spec.task, env.output, merging.bytes_in, part.size, merge.records_in, rows,
         part.check, passes=merging.passes, merged_bytes=merging.merged_bytes, memory=merging.memory_peak,
@@ -205,7 +205,7 @@ def _sorted_groups(
     return buckets, blocks_of(buckets, states)
 
 
-def _write_rows(
+def write_groups(
     part: _TextPart | ParquetPart | ColumnPart, batches: Iterable[Columns], grouping: Grouping, list_max: int
 ) -> int:
     """Writes all rows, and returns how many they are: the merge counts the records of series, too."""

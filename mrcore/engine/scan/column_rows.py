@@ -25,7 +25,7 @@ class ColumnReader:
 
     def __init__(self, source: RowSource, progress: Callable[[int], None] = lambda count: None) -> None:
         assert isinstance(source.form, ColumnFiles)
-        self._partition, self._progress = source.form.partition, progress
+        self._progress = progress
         self._names = tuple([column.name for column in source.columns])
         self.columns = Columns([column.type for column in source.columns])
         self.skipped = self.rows = self.pruned = self.begin = 0
@@ -39,7 +39,7 @@ class ColumnReader:
             CorruptionError: the file is damaged.
         """
         columns, consumed = self.columns, 0
-        found = read_batches(span.place, self._names, columns, span.start, span.stop, self._partition)
+        found = read_batches(span.place, self._names, columns, span.start, span.stop)
         for number, (self.begin, size) in enumerate(found, 1):
             self.rows += columns.rows
             self._count = columns.rows

@@ -113,6 +113,12 @@ class OpenStage(NamedTuple):
         found = self.fold and self.fold.aggregate
         return found if isinstance(found, Grouping) else None
 
+    @property
+    def is_materialized(self) -> bool:
+        """Whether it only reads the rows that an earlier stage has left."""
+        read = self.sources[0].read
+        return isinstance(read, LeftRows) and self == OpenStage((Source(read),))
+
     def add(self, call: Call, hooks: nodes.Hooks) -> OpenStage:
         """Returns the stage with a call appended."""
         return self.with_chains(lambda chain: _with_call(chain, call, hooks))
@@ -147,7 +153,7 @@ class _Lowering:
             made = self._lower(node, [self._input(one, node) for one in node.inputs])
             # Joins with a common input share its shuffle instead; see share_shuffles().
             stays_open = isinstance(node, _NOT_CLOSED) or (isinstance(node, nodes.KeyRows) and node.key.is_of_join)
-            is_shared = self._consumers[node.digest] > 1 and not stays_open
+            is_shared = self._consumers[node.digest] > 1 and not stays_open and not made.is_materialized
             if is_shared and not made.native and node.digest not in self._timed:
                 made = self._close(made, ordered=node.digest in self._ordered)
             self._found[node.digest] = made
@@ -229,6 +235,10 @@ class _Lowering:
             return stage
         if isinstance(node, nodes.Limit):
             return self._limit(stage, node.limit)
+        if isinstance(node, nodes.Materialized):
+            if node.partition_by and stage.exchange is not None:  # only map tasks partition their rows
+                stage = self._materialize(stage, node.columns)
+            return self._materialize(stage, node.columns, ordered=ordered, partition_by=node.partition_by)
         if isinstance(node, nodes.Checkpoint | nodes.Cache):
             cell, ordered = (node.cell, True) if isinstance(node, nodes.Cache) else (None, ordered)
             if node.columns and can_be_left(node.columns):
@@ -326,7 +336,7 @@ class _Lowering:
 
     def _materialize(
         self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
-        cell: Any = None,
+        cell: Any = None, partition_by: tuple[str, ...] = (),
     ) -> OpenStage:  # fmt: skip
         """Makes a stage write rows with these columns, and returns a new one that reads them."""
         from mrcore.plan.functions.row_functions import Computed, CsvLine
@@ -335,21 +345,21 @@ class _Lowering:
         if stage.native:
             stage = self._finish(stage, ordered=ordered, kept=kept, cell=cell)
             kept = False
-        read = stage.sources[0].read
-        if not kept and isinstance(read, LeftRows) and stage == OpenStage((Source(read),)):  # already materialized
-            return OpenStage((Source(msgspec.structs.replace(read, columns=columns)),))
+        if stage.is_materialized and not kept and not partition_by:
+            return OpenStage((Source(msgspec.structs.replace(stage.sources[0].read, columns=columns)),))
         columns_only = Computed(tuple([(name, Col(name)) for name in names]), keeps=False)
         stage = stage.add(Call("map", columns_only), nodes.Hooks())
         stage = stage.add(Call("map", CsvLine(names)), nodes.Hooks())
-        return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell)
+        return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell, partition_by=partition_by)
 
     def _close_as_rows(
         self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,
-        cell: Any = None,
+        cell: Any = None, partition_by: tuple[str, ...] = (),
     ) -> OpenStage:  # fmt: skip
         """Completes a stage that leaves rows in column files, and returns a new one that reads them."""
         columns = tuple([Column(column.name, column.type) for column in columns])  # drop file-specific details
-        self._close(stage, Lines("rows", columns=columns), ordered=ordered, kept=kept, cell=cell)
+        emit = Lines("rows", columns=columns, partition_by=partition_by)
+        self._close(stage, emit, ordered=ordered, kept=kept, cell=cell)
         return OpenStage((Source(LeftRows(len(self.stages) - 1, ColumnFiles(), columns)),))
 
     def _rows_of(self, node: nodes.GroupBy, stage: OpenStage) -> OpenStage:
@@ -450,4 +460,5 @@ def _grouped(node: nodes.GroupBy, stage: OpenStage) -> OpenStage:
     source = msgspec.structs.replace(source, read=msgspec.structs.replace(read, columns=columns, steps=steps))
     # The columns of a group are those of the batches that come out of the steps, in their order.
     fold = Fold(Grouping(columns_after(columns, steps), node.by, node.aggregates, node.shown), early=True)
-    return stage._replace(sources=(source,), exchange=Exchange(), fold=fold, native=True)
+    exchange = Exchange(is_optional=isinstance(node, nodes.UnorderedGroupBy))
+    return stage._replace(sources=(source,), exchange=exchange, fold=fold, native=True)

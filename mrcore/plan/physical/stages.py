@@ -193,11 +193,13 @@ class Exchange(msgspec.Struct, frozen=True):
             sorted.
         partitions: None: the driver chooses, by the number of bytes that it finds.
         partitioner: ``partitioner(key, partitions)``; its result is taken modulo the number of partitions.
+        is_optional: neither the partitions nor their order matter, so groups that are complete need no shuffle.
     """
 
     by: str = "hash"
     partitions: int | None = None
     partitioner: Callable[[Any, int], int] | None = None
+    is_optional: bool = False
 
 
 class Different(msgspec.Struct, frozen=True):
@@ -246,6 +248,7 @@ class Lines(msgspec.Struct, frozen=True):
         grouped: groups that a later stage makes of the rows. The tasks make them instead of lines, and leave run files.
         text: what happens to the text on its way into the files; None: nothing.
         limit: of ``rows`` that a single task leaves: only so many are wanted.
+        partition_by: of ``rows``: the columns by which each file is partitioned.
     """
 
     format: str = "tsv"
@@ -255,6 +258,7 @@ class Lines(msgspec.Struct, frozen=True):
     grouped: GroupRows | None = None
     text: TextOptions | None = None
     limit: int | None = None
+    partition_by: tuple[str, ...] = ()
 
     @property
     def table(self) -> TableForm | None:
@@ -375,6 +379,11 @@ class Stage(msgspec.Struct, frozen=True):
         """How the stage writes text; None: it writes none."""
         emit = self.emit.then if isinstance(self.emit, Top) else self.emit
         return emit if isinstance(emit, Lines) else None
+
+    @property
+    def partition_by(self) -> tuple[str, ...]:
+        """The columns by which its column files are partitioned."""
+        return self.emit.partition_by if isinstance(self.emit, Lines) else ()
 
     @property
     def left_columns(self) -> tuple[Column, ...] | None:

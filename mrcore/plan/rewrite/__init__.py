@@ -50,7 +50,13 @@ def _prepare_rows(plan: Node, memory: int | None, workers: int | None) -> Node:
     from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
     from mrcore.plan.rewrite.build_sides import choose_build_sides
 
-    return choose_build_sides(choose_broadcast_joins(plan, memory))
+    plan = choose_build_sides(choose_broadcast_joins(plan, memory))
+    joined = [below.digest for node in walk(plan) if isinstance(node, nodes.Join) for below in node.inputs]
+    if len(set(joined)) == len(joined):
+        return plan
+    from mrcore.plan.rewrite.loop_inputs import partition_loop_inputs
+
+    return partition_loop_inputs(plan)
 
 
 def keep_types(plan: Node) -> Node:

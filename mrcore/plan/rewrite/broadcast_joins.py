@@ -61,9 +61,17 @@ def unordered_nodes(nodes: Sequence[Node]) -> set[bytes]:
             is_free = node.digest not in ordered or (isinstance(node, Order) and _has_no_ties(node))
         else:
             is_free = False
-        tests_keys = isinstance(node, Join) and node.how in ("semi", "anti")  # of its right input, in any order
-        ordered.update([] if is_free else [below.digest for below in node.inputs[: 1 if tests_keys else None]])
+        shown = node.inputs[:1] if isinstance(node, Join) and _hides_right_order(node) else node.inputs
+        ordered.update([] if is_free else [below.digest for below in shown])
     return {node.digest for node in nodes} - ordered
+
+
+def _hides_right_order(node: Join) -> bool:
+    """Whether a join only tests the keys of its right input, or that has each key once."""
+    if node.how in ("semi", "anti"):
+        return True
+    is_unique = isinstance(node.right, GroupBy) and set(node.right.by) <= set(node.right_on)
+    return is_unique and node.how in ("inner", "left") and not any(node.floats)
 
 
 def _has_no_ties(node: Order) -> bool:

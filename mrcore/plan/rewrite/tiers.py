@@ -5,6 +5,8 @@ Both ways give the same elements in the same order; tests run each chain in both
 
 from __future__ import annotations
 
+from collections import Counter
+
 from mrcore.plan.nodes import (
     Best,
     Clocked,
@@ -16,6 +18,7 @@ from mrcore.plan.nodes import (
     Join,
     LateForDays,
     LateForSessions,
+    Materialized,
     Node,
     Order,
     Select,
@@ -23,12 +26,15 @@ from mrcore.plan.nodes import (
     Sort,
     SortLines,
     Tokens,
+    Union,
     Where,
     rebuild,
+    walk,
 )
-from mrcore.plan.properties import is_native
+from mrcore.plan.properties import can_be_left, columns_of, has_all_columns, is_native
 
 _OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size
+_MAKES_ROWS = Where | Select | Join | Order | Best | Union
 
 
 def choose_tiers(plan: Node, *, native: bool = True) -> Node:
@@ -61,4 +67,19 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
 
         return in_python(node)
 
-    return rebuild(plan, change)
+    return rebuild(_materialize_shared(plan) if native else plan, change)
+
+
+def _materialize_shared(plan: Node) -> Node:
+    """Returns the plan in which rows with several readers are left in column files, and not as Python objects."""
+    nodes = walk(plan)
+    readers = Counter(below.digest for node in nodes for below in node.inputs)
+    shared = {node.digest for node in nodes if readers[node.digest] > 1 and isinstance(node, _MAKES_ROWS)}
+    if not shared or any(isinstance(node, Clocked) for node in nodes):  # event time needs the rows' files
+        return plan
+    made: dict[bytes, Node] = {}
+    for node in nodes:
+        new = node.reading(tuple([made[one.digest] for one in node.inputs]))
+        columns = columns_of(node) if node.digest in shared and has_all_columns(node) else None
+        made[node.digest] = Materialized(new, columns) if columns and can_be_left(columns) else new
+    return made[plan.digest]

@@ -53,7 +53,9 @@ class GroupStages:
             from mrcore.runtime.stages.table_steps import provide_sides
 
             provide_sides(steps, index)
-        if isinstance(read, Shuffled) and self._deferred(index) is None:  # the rows were grouped where they were made
+        if (parts := self._group_in_place(index)) is not None:
+            tasks: list[TaskResult] = []
+        elif isinstance(read, Shuffled) and self._deferred(index) is None:  # the rows were grouped where they were made
             runs = steps.left.read_by(index, read.stage)
             partitions, _ = self._partitions(index)
             names = tuple([os.path.basename(run.path) for run in runs])
@@ -76,6 +78,20 @@ class GroupStages:
         else:
             steps.leave_text(index, parts)
         return len(parts)
+
+    def _group_in_place(self, index: int) -> list[TaskResult] | None:
+        """Runs a stage without its shuffle, if its rows are partitioned by the key; returns its parts."""
+        stage = self._graph.stages[index]
+        if stage.exchange is None or not stage.exchange.is_optional or stage.left_columns is None:
+            return None
+        from mrcore.runtime.stages.partitioned_groups import run_in_place
+        from mrcore.runtime.stages.pipelines import stored_rows
+
+        rows, read, left = self._deferred(index), stage.sources[0].read, self._steps.left
+        if rows is None and isinstance(read, LeftRows):
+            rows = stored_rows(left.read_by(index, read.stage), read.columns, read.stage)
+            rows = rows.then(read.steps, left.tables.get((index, 0), ()))
+        return rows and run_in_place(self._steps, index, rows, self._reduce_specs(index, 1)[0])
 
     def _shuffle_and_merge(self, index: int, take: Take | None) -> Reduced:
         from mrcore.runtime.stages.csv_splits import confirmed, count_verified

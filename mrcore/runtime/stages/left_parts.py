@@ -32,6 +32,7 @@ class LeftPart(NamedTuple):
         is_cached: the file is that of a cached dataset, and not in the job's folder.
         samples: of the keys in a run file, if it has indexes.
         rows: of a column file.
+        sizes: the rows of each of its partitions, if it is partitioned.
     """
 
     path: bytes
@@ -44,13 +45,15 @@ class LeftPart(NamedTuple):
     is_cached: bool = False
     samples: tuple[KeySample, ...] | None = None
     rows: int = 0
+    sizes: tuple[int, ...] = ()
 
 
 def left_part(result: TaskResult) -> LeftPart:
     """Returns the column file or the elements that a task left."""
     return LeftPart(
-        result.output, result.bytes_out, result.payload, raw_bytes=result.raw_bytes, rows=result.records_out
-    )
+        result.output, result.bytes_out, result.payload, raw_bytes=result.raw_bytes, rows=result.records_out,
+        sizes=result.sizes,
+    )  # fmt: skip
 
 
 class LeftParts:

@@ -114,7 +114,7 @@ class PythonStages:
         """Runs a stage whose map tasks write its output; returns the parts in the order of what the tasks read."""
         limit = stage.limit
         specs = self.tasks.map_specs(index, 1, limit)
-        if len(specs) < self._steps.sizing.slots:
+        if len(specs) < self._steps.sizing.slots and not stage.partition_by:
             from mrcore.runtime.stages.divided_splits import divide_splits
 
             if (groups := divide_splits(self._steps, index, specs)) is not None:
@@ -168,6 +168,8 @@ class PythonStages:
             return
         merged = merger.merged(parts, path, limit) if by_key else None
         read = [left_part(part) for part in parts]
+        if len(self._graph.readers[index]) > 1:  # the size of shared rows decides the part files of their readers
+            read = [part._replace(payload=part.raw_bytes or part.payload) for part in read]
         left.put(index, read if limit is None or merged is None else [merged], merged)
         if merged is not None and (limit is not None or left.readers_in_order(index) == self._graph.readers[index]):
             left.drop(index, [part.path for part in read])  # nobody reads them

@@ -221,7 +221,7 @@ class PythonTasks:
         form = "lines" if isinstance(stage.emit, Lines) else "elements"
         target: Target = PartWrite(
             form, self._writes_files(index), limit=limit, head=self._head(index), table=stage.table,
-            text=stage.part_options, columns=stage.left_columns,
+            text=stage.part_options, columns=stage.left_columns, partition_by=stage.partition_by,
         )  # fmt: skip
         if stage.exchange is not None:
             target = ShuffleWrite(partitions, compress=self._compresses)
