@@ -1,5 +1,6 @@
 """Batches of column files, against a decoder in plain Python."""
 
+import array
 import itertools
 import random
 import struct
