@@ -16,6 +16,7 @@ from mrcore import col
 from mrcore.engine.expr.expressions import Call, Col, function_of
 from mrcore.engine.row_spec import Lookup, Sampling, Select, Where
 from mrcore.engine.rows.row_pipeline import RowPipeline
+from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.scan.parquet_rows import ParquetReader
 from mrcore.engine.scan.pushdown import Pushdown
 from mrcore.engine.spec import RowSource, Span
@@ -23,6 +24,7 @@ from mrcore.errors import InputError, UsageError
 from mrcore.findings import Findings
 from mrcore.formats.row_form import Column, Parquet
 from mrcore.kernels.lookup import build_table
+from mrcore.kernels.scan_filter import Condition
 from tests.kernels import test_compute as edges
 
 pa = pytest.importorskip("pyarrow")
@@ -233,6 +235,12 @@ def test_the_keys_of_a_join_filter_the_scan(files, writer, key, how):
     assert rows == run(files / writer, steps, pushed=False, tables=tables)[2] != "[]"
     assert len(places) == ROWS if how in ("anti", "left") else len(places) < ROWS / 10
     assert reader.pruned == (2 if (key, how) == ("id", "semi") else 0)
+
+
+@pytest.mark.parametrize(("made", "kind"), [(col("id") + 1, "int"), (col("id") > 1, "string")])
+def test_a_test_that_does_not_fit_its_columns_is_refused(made, kind):
+    with pytest.raises(ValueError, match="does not take columns of types"):
+        Condition([0], [kind], RowProgram(COLUMNS[:1], (select(x=made),)).computer)
 
 
 def test_jobs_count_the_rows_that_the_scan_rejects(files, tmp_path):
