@@ -67,8 +67,8 @@ static uint8_t *put_value(const mr_column *column, size_t row, uint8_t *out)
 
 uint8_t *mr_rows_put(mr_rows_use use, const mr_column *columns, uint32_t count, size_t row, uint8_t *out)
 {
-    if (use < MR_ROWS_SORTED) {
-        const uint8_t head[] = {TUPLE, 2, INT, (uint8_t)mr_zigzag(use)};
+    if (use != MR_ROWS_SORTED) {
+        const uint8_t head[] = {TUPLE, 2, use == MR_ROWS_GROUPED ? BYTES : INT, use == MR_ROWS_LEFT ? 2 : 0};
         memcpy(out, head, sizeof head);
         out += sizeof head;
     }
@@ -79,67 +79,14 @@ uint8_t *mr_rows_put(mr_rows_use use, const mr_column *columns, uint32_t count, 
     return out;
 }
 
-uint8_t *mr_rows_put_order(const uint8_t *key, size_t size, uint8_t *out)
+uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row, uint8_t *out)
 {
-    const uint8_t head[] = {TUPLE, 2, BYTES};
-    memcpy(out, head, sizeof head);
-    out = mr_varint_put(out + sizeof head, size);
-    mr_bytes_copy(out, key, size);
-    return out + size;
-}
-
-static uint8_t *put_sort_key(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row,
-                             uint8_t *out)
-{
-    for (uint32_t k = 0; k < count; k++) {
-        uint8_t *at = out;
-        out = mr_ordered_put(&columns[keys[k].column], row, 0, out);
-        *out++ = MR_ORDERED_NULL; /* so that a text that begins like another one ends before it */
-        if (keys[k].descends)
-            for (; at < out; at++)
-                *at = (uint8_t)~*at;
-    }
-    return out;
-}
-
-uint8_t *mr_rows_put_key(mr_rows_use use, const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row,
-                         uint8_t *out)
-{
-    if (use == MR_ROWS_SORTED)
-        return put_sort_key(keys, count, columns, row, out);
-    uint8_t *first = out;
-    for (uint32_t k = 0; use == MR_ROWS_GROUPED && k < count; k++)
+    for (uint32_t k = 0; k < count; k++)
         out = mr_ordered_put(&columns[keys[k].column], row, k + 1 == count, out);
-    if (use == MR_ROWS_GROUPED)
-        return out;
-    *out++ = 'k';
-    for (uint32_t k = 0; k < count; k++) {
-        const mr_column *column = &columns[keys[k].column];
-        if (column->nulls && column->null[row]) {
-            *first = (uint8_t)('0' + use);
-            return first + 1;
-        }
-        if (keys[k].as_float && column->type == MR_TYPE_INT) {
-            double number = (double)(int64_t)column->numbers[row];
-            uint64_t bits;
-            memcpy(&bits, &number, sizeof bits);
-            out = mr_ordered_put_float(out, bits);
-        } else {
-            out = mr_ordered_put(column, row, k + 1 == count, out);
-        }
-    }
     return out;
 }
 
 /* ---- reading --------------------------------------------------------------------------- */
-
-const uint8_t *mr_rows_side(const uint8_t *at, const uint8_t *end, mr_rows_use *side)
-{
-    if (end - at < 4 || at[0] != TUPLE || at[1] != 2 || at[2] != INT || at[3] > 2 || at[3] == 1)
-        return 0;
-    *side = at[3] ? MR_ROWS_LEFT : MR_ROWS_RIGHT;
-    return at + 4;
-}
 
 const uint8_t *mr_rows_order(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size)
 {
@@ -152,51 +99,4 @@ const uint8_t *mr_rows_order(const uint8_t *at, const uint8_t *end, const uint8_
     *key = at;
     *size = (size_t)found;
     return at + found;
-}
-
-static int fits(uint8_t tag, mr_type type)
-{
-    return tag == NONE || (type != MR_TYPE_JSON && tag == tag_of(type)) || (tag == FALSE && type == MR_TYPE_BOOL);
-}
-
-const uint8_t *mr_rows_get(const uint8_t *at, const uint8_t *end, uint32_t count, const uint32_t *into,
-                           mr_column *columns, size_t row, uint8_t *text, size_t *used)
-{
-    uint64_t number;
-    if (at >= end || *at != TUPLE || !(at = mr_varint_get(at + 1, end, &number)) || number != count)
-        return 0;
-    for (uint32_t i = 0; i < count; i++) {
-        if (at >= end || (*at > BYTES && *at < COUNTED + MR_TYPE_DATE) || *at >= COUNTED + MR_TYPE_BINARY)
-            return 0;
-        uint8_t tag = *at++;
-        int is_text = tag == STRING || tag == BYTES;
-        const uint8_t *bytes = at;
-        number = tag == TRUE;
-        if (tag == FLOAT && end - at < 8)
-            return 0;
-        if (tag == FLOAT) {
-            memcpy(&number, at, 8);
-            at += 8;
-        } else if (tag >= INT) {
-            bytes = at = mr_varint_get(at, end, &number);
-            if (!at || (is_text && number > (uint64_t)(end - at)))
-                return 0;
-            at += is_text ? number : 0;
-        }
-        if (into[i] == MR_ROWS_SKIP)
-            continue;
-        mr_column *column = &columns[into[i]];
-        if (!fits(tag, column->type))
-            return 0;
-        column->null[row] = tag == NONE;
-        column->nulls += tag == NONE;
-        if (mr_type_is_text(column->type)) {
-            column->strings[row] = (mr_string){(const uint8_t *)(uintptr_t)*used, is_text ? (size_t)number : 0};
-            mr_bytes_copy(text + *used, bytes, column->strings[row].size);
-            *used += column->strings[row].size;
-        } else {
-            column->numbers[row] = tag == INT || tag > STRING ? (uint64_t)mr_unzigzag(number) : number;
-        }
-    }
-    return at;
 }

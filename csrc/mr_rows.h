@@ -45,29 +45,13 @@ size_t mr_rows_room(const mr_column *columns, uint32_t count, size_t row);
 /* Returns the most bytes that mr_rows_put_key() writes for its key, and MR_RADIX_ADD_SLACK. */
 size_t mr_rows_key_room(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row);
 
-/* Writes a row of `count` columns. Returns the byte after it. Before one of MR_ROWS_GROUPED, mr_rows_put_order() writes
- * its sort key, with MR_ROWS_ORDER_MAX bytes around it. */
+/* Writes a row of `count` columns; one of MR_ROWS_GROUPED with an empty sort key. Returns the byte after it. */
 uint8_t *mr_rows_put(mr_rows_use use, const mr_column *columns, uint32_t count, size_t row, uint8_t *out);
 
-/* Writes the key of a row, which consists of `count` columns. Returns the byte after it. */
-uint8_t *mr_rows_put_key(mr_rows_use use, const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row,
-                         uint8_t *out);
-
-#define MR_ROWS_ORDER_MAX 16
-uint8_t *mr_rows_put_order(const uint8_t *key, size_t size, uint8_t *out);
+/* Writes the key of a row's group, which consists of `count` columns. Returns the byte after it. */
+uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row, uint8_t *out);
 
 /* Returns the byte after the sort key that is in front of a row, and sets *key and *size; NULL: there is none. */
 const uint8_t *mr_rows_order(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size);
-
-/* Returns the byte after the side that is in front of a row, and sets *side; NULL: there is none. */
-const uint8_t *mr_rows_side(const uint8_t *at, const uint8_t *end, mr_rows_use *side);
-
-#define MR_ROWS_SKIP 0xFFFFFFFFu /* in `into`: no column takes the value */
-
-/* Reads a row of `count` values: value i into row `row` of column into[i]. Strings are copied to text[*used...], which
- * has end - at bytes of room, and `at` of a string is its offset there. Returns the byte after the row, or NULL: the
- * bytes are something else, or a value is of another type than its column. */
-const uint8_t *mr_rows_get(const uint8_t *at, const uint8_t *end, uint32_t count, const uint32_t *into,
-                           mr_column *columns, size_t row, uint8_t *text, size_t *used);
 
 #endif

@@ -333,7 +333,6 @@ cdef extern from "mr_column.h" nogil:
         uint32_t *codes
 
 cdef extern from "mr_rows.h" nogil:
-    const uint32_t MR_ROWS_SKIP
     ctypedef enum mr_rows_use:
         MR_ROWS_RIGHT
         MR_ROWS_LEFT
@@ -346,14 +345,8 @@ cdef extern from "mr_rows.h" nogil:
     size_t mr_rows_room(const mr_column *columns, uint32_t count, size_t row)
     size_t mr_rows_key_room(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row)
     uint8_t *mr_rows_put(mr_rows_use use, const mr_column *columns, uint32_t count, size_t row, uint8_t *out)
-    uint8_t *mr_rows_put_key(mr_rows_use use, const mr_rows_key *keys, uint32_t count, const mr_column *columns,
-                             size_t row, uint8_t *out)
-    const size_t MR_ROWS_ORDER_MAX
-    uint8_t *mr_rows_put_order(const uint8_t *key, size_t size, uint8_t *out)
+    uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row, uint8_t *out)
     const uint8_t *mr_rows_order(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size)
-    const uint8_t *mr_rows_side(const uint8_t *at, const uint8_t *end, mr_rows_use *side)
-    const uint8_t *mr_rows_get(const uint8_t *at, const uint8_t *end, uint32_t count, const uint32_t *into,
-                               mr_column *columns, size_t row, uint8_t *text, size_t *used)
 
 cdef extern from "mr_convert.h" nogil:
     ctypedef enum mr_conversion:
@@ -1388,3 +1381,22 @@ cdef extern from "mr_group_blocks.h" nogil:
         size_t room, done, open, first, size, folded, want
     mr_status mr_group_blocks_add(mr_group_blocks *blocks, mr_bucket_sorter *sorter)
     mr_status mr_group_blocks_finish(mr_group_blocks *blocks)
+
+cdef extern from "mr_top_rows.h" nogil:
+    const uint32_t MR_TOP_ROWS_NO_GROUP
+    const size_t MR_TOP_ROWS_RANK_BYTES
+    ctypedef struct mr_top_bounds:
+        void *heaps
+        size_t limit, groups
+    ctypedef struct mr_top_selector:
+        size_t limit
+        uint32_t *heads
+        uint8_t *keys
+        mr_bucket_entry *scratch
+    void mr_top_rows_filter(const mr_top_bounds *bounds, const uint32_t *numbers, mr_flat_batch *batch)
+    void mr_top_rows_take(const mr_column *source, uint32_t columns, const uint32_t *rows, size_t count, mr_column *to)
+    void mr_top_rows_prune(const mr_top_bounds *bounds, const mr_flat_layout *layout, uint32_t *owners, size_t *known,
+                           mr_buckets_buffer *buffer)
+    mr_status mr_top_rows_select(const mr_top_selector *selector, const uint8_t *data, mr_bucket_entry *entries,
+                                 size_t *count)
+    size_t mr_top_rows_move(const uint8_t *data, mr_bucket_entry *entries, size_t count, uint8_t *out, size_t at)

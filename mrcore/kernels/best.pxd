@@ -1,7 +1,7 @@
 from mrcore.kernels._c cimport uint8_t, uint64_t
 from mrcore.kernels.fold cimport Folder
 from mrcore.kernels.groups cimport Groups
-from mrcore.kernels.memory cimport Pages, Scratch
+from mrcore.kernels.memory cimport Scratch
 
 
 cdef struct entry:
@@ -21,11 +21,3 @@ cdef class BestRows(Folder):
                  uint64_t turn) except -1
     cdef int clear_away(self) except -1
     cdef int gather(self, Groups groups) except -1
-
-
-cdef class BestBounds:
-    cdef Pages pages
-    cdef size_t limit, slots
-    cdef uint64_t *slot_of(self, const uint8_t *key, size_t size) noexcept
-    cdef bint take(self, uint64_t *slot, const uint8_t *key, size_t size, const uint8_t *order,
-                   size_t order_size) noexcept

@@ -4,7 +4,7 @@
 A value is a pair of bytes, the sort key, and anything else. A fold keeps the first ones in a heap whose root is the
 worst of them, so a group may be far larger than memory. The values that are kept are the states.
 
-Most rows need not get that far: :class:`BestBounds` knows them before they are encoded and sorted.
+It serves rows that functions make. Those of native code go through :mod:`mrcore.kernels.top_rows`.
 """
 from libc.string cimport memcmp
 
@@ -14,14 +14,10 @@ from mrcore.kernels._c cimport uint8_t, uint64_t
 from mrcore.kernels.codec cimport ValueCodec
 from mrcore.kernels.fold cimport Folder
 from mrcore.kernels.groups cimport Groups
-from mrcore.kernels.memory cimport Pages, Scratch
+from mrcore.kernels.memory cimport Scratch
 
 cdef enum:
     SPARE = 64 << 10  # bytes of values that are out, which may wait until they are cleared away
-    KEY_WORDS = 2  # of a slot of bounds
-    PROBES = 4  # slots in which the bounds of a group may be
-
-BOUNDS_LIMIT_MAX = 30
 
 
 cdef int order(const uint8_t *a, size_t a_size, const uint8_t *b, size_t b_size) noexcept:
@@ -147,71 +143,3 @@ cdef class BestRows(Folder):
             at = self.text.bytes + heap[index].at
             found.append(self.codec.decode(&at, at + heap[index].size))
         return found
-
-
-cdef inline uint64_t word_of(const uint8_t *key, size_t size) noexcept:
-    """Returns the prefix word of a key at which eight bytes can be read."""
-    if size > _c.MR_WORD_BYTES:
-        return _c.mr_word_at(key, size, 0)
-    return _c.mr_word_short(_c.mr_load64_be(key), size)
-
-
-cdef class BestBounds:
-    """Tells rows that cannot be among the first of their group, because so many better ones have come before.
-
-    For each group it holds the prefix words (``csrc/mr_key.h``) of the best sort keys so far. Of n rows in any order
-    that is not planned, about limit * (1 + ln(n / limit)) pass. All rows pass if the key of their group has more than 14
-    bytes, or if the table has no room for it.
-
-    Args:
-        limit: how many rows of a group are wanted, 1 to :data:`BOUNDS_LIMIT_MAX`.
-        memory: about how many bytes the table takes.
-    """
-
-    def __init__(self, size_t limit, size_t memory):
-        if not 1 <= limit <= BOUNDS_LIMIT_MAX:
-            raise ValueError(f"bounds for {limit} rows of a group")
-        self.limit, self.slots = limit, min(max(1, memory // (8 * (KEY_WORDS + limit))), 1 << 31)
-        self.pages = Pages(8 * (KEY_WORDS + limit) * (self.slots + PROBES))
-
-    @property
-    def memory_bytes(self):
-        """Bytes that the table takes."""
-        return self.pages.size
-
-    cdef uint64_t *slot_of(self, const uint8_t *key, size_t size) noexcept:
-        """Returns the first slot in which a group may be, and prefetches it; NULL: its key is too long."""
-        cdef uint64_t *slot = <uint64_t *>self.pages.address
-        if size > KEY_WORDS * _c.MR_WORD_BYTES:
-            return NULL
-        slot += ((_c.mr_hash_xxh3(key, size, 1) >> 32) * self.slots >> 32) * (KEY_WORDS + self.limit)
-        _c.mr_bytes_prefetch(slot)
-        return slot
-
-    cdef bint take(self, uint64_t *slot, const uint8_t *key, size_t size, const uint8_t *order,
-                   size_t order_size) noexcept:
-        """Returns whether a row may be wanted, and then counts on it to be shuffled.
-
-        Eight bytes must be readable behind both keys.
-        """
-        cdef uint64_t first, second, rank
-        cdef uint64_t *ranks  # inverted words, so that the best is the largest, and 0 is none
-        cdef size_t probe = 0, place = self.limit - 1
-        if slot == NULL:
-            return True
-        first = word_of(key, size)
-        second = word_of(key + <size_t>_c.MR_WORD_BYTES, size - _c.MR_WORD_BYTES) if size > _c.MR_WORD_BYTES else 0
-        while slot[0] and (slot[0] != first or slot[1] != second):
-            probe += 1
-            if probe == PROBES:
-                return True
-            slot += KEY_WORDS + self.limit
-        slot[0], slot[1] = first, second
-        ranks, rank = slot + KEY_WORDS, ~word_of(order, order_size)
-        if rank < ranks[place]:  # with an equal word, later bytes decide
-            return False
-        while place and ranks[place - 1] < rank:
-            ranks[place] = ranks[place - 1]
-            place -= 1
-        ranks[place] = rank
-        return True

@@ -5,6 +5,7 @@ from mrcore.kernels.buckets import BucketReader, BucketWriter
 from mrcore.kernels.chain import Sink
 from mrcore.kernels.codec import ValueCodec
 from mrcore.kernels.columns import Columns
+from mrcore.kernels.top_rows import TopPacker
 
 ROLES: tuple[str, ...]
 HOWS: tuple[str, ...]
@@ -19,12 +20,15 @@ class RowLayout:
     ) -> None: ...
 
 class RowPacker:
+    layout: RowLayout
     def __init__(self, writer: BucketWriter, layout: RowLayout, limit: int = 0) -> None: ...
     def add(self, columns: Columns) -> None: ...
     def trim(self) -> None: ...
 
 class PairPacker(Sink):
-    def __init__(self, writer: BucketWriter, codec: ValueCodec, packer: RowPacker | None = None) -> None: ...
+    def __init__(
+        self, writer: BucketWriter, codec: ValueCodec, packer: RowPacker | TopPacker | None = None
+    ) -> None: ...
 
 def tagged_blocks(reader: BucketReader, layouts: Iterable[RowLayout]) -> Iterator[bytes]: ...
 

@@ -19,7 +19,7 @@ from mrcore.kernels.value cimport number_of_type
 
 from mrcore.kernels.rows import NotRows, RowSink
 
-ROLES = ("right", "left", "sorted")  # by their number in mr_rows.h
+ROLES = ("right", "left", "sorted", "grouped")  # by their number in mr_rows.h
 HOWS = ("", "inner", "left", "right", "outer", "semi", "anti")
 LAYOUTS_MAX = 32  # of each role in a shuffle
 SKIP = _c.MR_FLAT_SKIP
@@ -40,15 +40,17 @@ cdef class RowLayout:
 
     Args:
         types: of their columns.
-        role: one of :data:`ROLES`.
+        role: one of :data:`ROLES`. Rows of groups are packed with their sort key as a last column, which is stored first
+            and not unpacked (``csrc/mr_top_rows.h``).
         keys: ``(column, as_float, descends)`` for each column of the key.
         number: tells layouts of the same role apart.
     """
 
     def __init__(self, types, str role, keys, uint32_t number=0):
         cdef int side = ROLES.index(role)
-        cdef bint is_sort = role == "sorted"
+        cdef bint is_sort = role == "sorted", has_order = role == "grouped"
         self.types, self.role = tuple(types), role
+        self.stored_types = self.types + ("binary",) * has_order
         if number >= LAYOUTS_MAX or any([not 0 <= column < len(self.types) for column, _, _ in keys]):
             raise ValueError(f"layout {number} with {len(self.types)} columns, and the key {keys}")
         self.parts = bytearray((len(keys) + 1) * sizeof(_c.mr_flat_part))
@@ -61,12 +63,12 @@ cdef class RowLayout:
             if not as_float:
                 in_key.add(column)
         in_key -= {column for column, as_float, _ in keys if as_float and self.types[column] == "int"}
-        others = [column for column in range(len(self.types)) if column not in in_key]
-        self.numbers = numbers_of([number_of_type(name) for name in self.types])
-        self.columns, self.in_place = numbers_of([*others, *sorted(in_key)]), numbers_of(range(len(self.types)))
+        others = [len(self.types)] * has_order + [column for column in range(len(self.types)) if column not in in_key]
+        self.numbers = numbers_of([number_of_type(name) for name in self.stored_types])
+        self.columns, self.in_place = numbers_of([*others, *sorted(in_key)]), numbers_of([*range(len(self.types)), SKIP])
         self.layout = _c.mr_flat_layout(
             parts, <uint32_t *><uint8_t *>self.numbers, <uint32_t *><uint8_t *>self.columns, len(keys), len(others),
-            len(self.types), _c.MR_FLAT_TAG | number << 2 | (side == 1) << 1, 0 if is_sort else c"0" + side,
+            len(self.stored_types), _c.MR_FLAT_TAG | number << 2 | (side == 1) << 1, 0 if side > 1 else c"0" + side,
         )
 
 
@@ -78,7 +80,7 @@ cdef class RowPacker:
     """
 
     cdef BucketWriter writer
-    cdef RowLayout layout
+    cdef readonly RowLayout layout
     cdef Pages scratch
     cdef _c.mr_flat_batch batch
     cdef size_t limit
@@ -96,8 +98,8 @@ cdef class RowPacker:
         cdef _c.mr_flat_batch *batch = &self.batch
         cdef _c.mr_buckets_buffer *buffer = &self.writer.buffer
         cdef size_t row = 0, added, want
-        if columns.types != self.layout.types:
-            raise ValueError(f"columns of the types {columns.types}, and a layout of {self.layout.types}")
+        if columns.types != self.layout.stored_types:
+            raise ValueError(f"columns of the types {columns.types}, and a layout of {self.layout.stored_types}")
         while row < columns.rows:
             want = _c.mr_flat_put_keys(&self.layout.layout, columns.column, row, columns.rows,
                                        <uint8_t *>self.scratch.address, self.scratch.size, batch)
@@ -132,18 +134,18 @@ cdef class PairPacker(Sink):
     cdef ValueCodec codec
     cdef Scratch value
     cdef Sink rows
-    cdef bint has_side
+    cdef bint is_pair  # a side or a sort key stands before each row
 
-    def __init__(self, BucketWriter writer not None, ValueCodec codec not None, RowPacker packer=None):
+    def __init__(self, BucketWriter writer not None, ValueCodec codec not None, packer=None):
         self.writer, self.codec, self.value = writer, codec, Scratch()
         if packer is not None:
-            self.rows = RowSink(range(packer.layout.layout.count), packer.layout.types, refuse, packer.add)
-            self.has_side = packer.layout.role != "sorted"
+            self.rows = RowSink(range(len(packer.layout.types)), packer.layout.types, refuse, packer.add)
+            self.is_pair = packer.layout.role != "sorted"
 
     cdef int take(self, object element) except -1:
         cdef bytes key
         key, value = element
-        row = value[1] if self.has_side else value
+        row = value[1] if self.is_pair else value
         if self.rows is not None and type(row) is tuple:
             try:
                 self.rows.take(row)
@@ -226,7 +228,9 @@ def tagged_blocks(BucketReader reader not None, layouts):
 
 
 cdef inline _c.mr_rows_use use_of(RowLayout layout) noexcept:
-    return <_c.mr_rows_use>(layout.layout.null_key - c"0") if layout.layout.null_key else _c.MR_ROWS_SORTED
+    if layout.layout.null_key:
+        return <_c.mr_rows_use>(layout.layout.null_key - c"0")
+    return _c.MR_ROWS_SORTED if layout.layout.count == len(layout.types) else _c.MR_ROWS_GROUPED
 
 
 @cython.final

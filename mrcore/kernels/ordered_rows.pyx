@@ -89,7 +89,7 @@ cdef class OrderedRows:
                 end_size = _c.mr_ordered_put_int(number, end) - number
             self.keys.reserve(_c.mr_rows_key_room(by, self.count, columns.column, row))
             key = self.keys.bytes + self.keys.used
-            size = _c.mr_rows_put_key(_c.MR_ROWS_GROUPED, by, self.count, columns.column, row, key) - key - end_size
+            size = _c.mr_rows_put_key(by, self.count, columns.column, row, key) - key - end_size
             if self.rows:
                 order = memcmp(self.keys.bytes + before, key, min(before_size, size))
                 if order > 0 or (order == 0 and before_size >= size):

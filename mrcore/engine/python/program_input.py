@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import sys
 
 from mrcore.engine.rows.spilled_rows import HELD_SHARE, SpilledRows
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.udf.program import RowShuffle
 from mrcore.kernels.flat_rows import RowLayout, ShuffledRows, tagged_blocks
-from mrcore.kernels.rows import RowGroups
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -32,6 +32,10 @@ class ProgramInput:
         shuffle = program.shuffle
         self._layouts = [RowLayout(*one) for one in shuffle.layouts] if isinstance(shuffle, RowShuffle) else []
         self._buckets = merging.sorted_buckets() if merging.kind == "buckets" else None
+        if self._buckets is not None and isinstance(shuffle, RowShuffle) and shuffle.best:
+            from mrcore.kernels.top_rows import TopRecords
+
+            self._buckets = TopRecords(self._buckets, self._layouts, min(shuffle.best, sys.maxsize))
         self._records = self._buckets or merging.final("records", None)
         self.merging, self.spill, self.held_max = merging, SpilledRows(merging.next_path(), merging.disk), held_max
 
@@ -44,10 +48,9 @@ class ProgramInput:
         """Returns blocks of records with the values of :mod:`mrcore.kernels.codec`."""
         return self._records if self._buckets is None else tagged_blocks(self._buckets, self._layouts)
 
-    def rows(self, merging: RowMerging) -> ShuffledRows | RowGroups:
+    def rows(self, merging: RowMerging) -> ShuffledRows:
         """Returns the rows that the operator makes."""
-        if self._buckets is None:
-            return RowGroups(self._records, *merging)
+        assert self._buckets is not None
         if not merging.how:
             return ShuffledRows(self._buckets, *self._layouts)
         right, left = self._layouts

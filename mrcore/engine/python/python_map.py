@@ -54,9 +54,11 @@ if TYPE_CHECKING:
     from mrcore.engine.udf.program import Program, Step
     from mrcore.kernels.chain import Sink
     from mrcore.kernels.lookup import LookupTable
+    from mrcore.kernels.top_rows import TopPacker
 
     Feed = RecordFeed | BatchFeed | ElementFeed | RowBatches | RowFeed
 
+TOP_BYTES = 192 << 20  # most memory for the groups of a top-N, of which only the needed part is touched
 RECORD_SHARE = 4  # a record of text may take a quarter of the memory
 
 
@@ -188,15 +190,6 @@ def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
     spec, env = task.spec, task.env
     held = 0 if isinstance(spec.source, ElementSource | RunSource) else held_by_unpacking(spec.source, spec.memory)
-    tables: Sequence[LookupTable] = ()
-    bounds = None
-    if isinstance(task.program.rows, RowPairing):
-        from mrcore.engine.rows.row_output import bounds_of
-
-        tables = _tables(task, task.program.rows)
-        held += sum(table.memory_bytes for table in tables)
-        bounds = bounds_of(task.program.rows, spec.memory - held)
-        held += bounds.memory_bytes if bounds else 0
     scheme = scheme_of(task.program, target.partitions, spec.memory - held)
     store = env.take(PairStore, scheme)
     with RunWriter(
@@ -204,11 +197,6 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
         seed=spec.task,
     ) as run:  # fmt: skip
         collector = Collector(store, task.program, task.ctx, run, task.where)
-        if isinstance(task.program.rows, RowPairing) and (rows := task.native_rows()):
-            from mrcore.engine.rows.row_output import RowTaker, pairs_to
-
-            take = pairs_to(task.program.rows, collector.writer, bounds)
-            task.rows = RowTaker(task.program.rows, rows, take, env, tables)
         bytes_in, records_in = _run_source(task, collector.sink)
         with UserCode(task.where, spec.memory):
             collector.finish()
@@ -222,17 +210,19 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
 
 
 def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
-    """Distributes the rows of a sort or a join to buckets."""
+    """Distributes the rows of a sort, a top-N or a join to buckets."""
     from mrcore.engine.rows.row_output import RowTaker
     from mrcore.kernels.buckets import BucketWriter
     from mrcore.kernels.codec import ValueCodec
     from mrcore.kernels.flat_rows import PairPacker, RowLayout, RowPacker
 
-    spec, env, pairing, packer = task.spec, task.env, task.program.rows, None
+    spec, env, pairing = task.spec, task.env, task.program.rows
+    packer: RowPacker | TopPacker | None = None
     held = 0 if isinstance(spec.source, ElementSource | RunSource) else held_by_unpacking(spec.source, spec.memory)
     tables = _tables(task, pairing) if isinstance(pairing, RowPairing) else ()
     memory = spec.memory - held - sum(table.memory_bytes for table in tables)
-    writer = env.take(BucketWriter, (target.partitions, memory - memory // 16))
+    top_bytes = min(TOP_BYTES, memory // 3) if shuffle.best else 0
+    writer = env.take(BucketWriter, (target.partitions, memory - memory // 16 - top_bytes))
     with _OwnRunWriter(
         env.output, target.partitions, kind="buckets", sync=spec.sync, disk=env.disk, samples=target.samples,
         seed=spec.task, compress=target.compress,
@@ -240,7 +230,13 @@ def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskRes
         run.pid = os.getpid()
         writer.begin(run)
         if isinstance(pairing, RowPairing) and (rows := task.native_rows()):
-            packer = RowPacker(writer, RowLayout(*shuffle.layouts[shuffle.own]), min(pairing.first, sys.maxsize))
+            layout, limit = RowLayout(*shuffle.layouts[shuffle.own]), min(pairing.first, sys.maxsize)
+            if shuffle.best:
+                from mrcore.kernels import top_rows
+
+                packer = top_rows.TopPacker(writer, layout, pairing.order, limit, top_bytes)
+            else:
+                packer = RowPacker(writer, layout, limit)
             task.rows = RowTaker(pairing, rows, packer.add, env, tables)
         bytes_in, records_in = _run_source(task, PairPacker(writer, ValueCodec(dumps, loads), packer))
         if packer is not None:

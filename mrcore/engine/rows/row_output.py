@@ -16,10 +16,9 @@ from mrcore.engine.udf.program import RowWriting
 from mrcore.errors import MrcoreError
 from mrcore.formats.folders import folder_of
 from mrcore.formats.row_form import Column, JsonLines
-from mrcore.kernels.best import BOUNDS_LIMIT_MAX, BestBounds
 from mrcore.kernels.columns import LineWriter
 from mrcore.kernels.lookup import FILTER
-from mrcore.kernels.rows import NotRows, RowPairs
+from mrcore.kernels.rows import NotRows
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,11 +34,6 @@ if TYPE_CHECKING:
     from mrcore.kernels.columns import Columns
     from mrcore.kernels.flat_rows import ShuffledRows
     from mrcore.kernels.lookup import LookupTable
-    from mrcore.kernels.pairs import PairWriter
-    from mrcore.kernels.rows import RowGroups
-
-BOUNDS_BYTES = 8 << 20  # for 260,000 groups of which two rows are wanted
-BOUNDS_SHARE = 16  # a task has bounds if its memory is so many times as large
 
 
 class RowTaker:
@@ -99,23 +93,8 @@ def writer_to(writing: RowWriting, output: PythonOutput) -> Callable[[Columns], 
     return lambda columns: output.write_rows(columns, lines)
 
 
-def pairs_to(pairing: RowPairing, writer: PairWriter, bounds: BestBounds | None = None) -> Callable[[Columns], None]:
-    """Returns a function that sends batches, after the steps, into the shuffle of a top-N.
-
-    Args:
-        bounds: as of :func:`bounds_of`.
-    """
-    return RowPairs(writer, pairing.use, pairing.keys, pairing.order, bounds=bounds).add
-
-
-def bounds_of(pairing: RowPairing, memory: int) -> BestBounds | None:
-    """Returns what leaves out rows that are not among the best of their group, if a task's memory has room for it."""
-    is_wanted = pairing.use == "grouped" and 0 < pairing.first <= BOUNDS_LIMIT_MAX
-    return BestBounds(pairing.first, BOUNDS_BYTES) if is_wanted and memory >= BOUNDS_SHARE * BOUNDS_BYTES else None
-
-
 def write_merged(
-    groups: ShuffledRows | RowGroups, writing: RowWriting, output: PythonOutput,
+    groups: ShuffledRows, writing: RowWriting, output: PythonOutput,
     progress: Callable[[int], None], folders: tuple[str, ...] = (),
 ) -> None:  # fmt: skip
     """Writes the rows that a shuffle gives.
@@ -140,7 +119,7 @@ def write_merged(
 
 
 def _write_folders(
-    groups: ShuffledRows | RowGroups, writing: RowWriting, write: Callable[[Columns], None], output: PythonOutput,
+    groups: ShuffledRows, writing: RowWriting, write: Callable[[Columns], None], output: PythonOutput,
     progress: Callable[[int], None], by: tuple[str, ...],
 ) -> None:  # fmt: skip
     program, at_work = RowProgram(writing.columns, writing.steps), ""

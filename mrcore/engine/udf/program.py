@@ -40,15 +40,17 @@ class Shuffle(NamedTuple):
 
 
 class RowShuffle(NamedTuple):
-    """The shuffle of a sort or a join that gets rows from native code: see :mod:`mrcore.kernels.flat_rows`.
+    """The shuffle of a sort, top-N or join that gets rows from native code: see :mod:`mrcore.kernels.flat_rows`.
 
     Attributes:
         layouts: the arguments of each different ``RowLayout`` of the sources, the right ones first.
         own: the index of that of the program's source; -1: functions write all its rows.
+        best: of a top-N, how many rows of each group are wanted; else 0.
     """
 
     layouts: tuple[tuple[tuple[str, ...], str, tuple[tuple[int, bool, bool], ...], int], ...]
     own: int = -1
+    best: int = 0
 
 
 class BatchFunction(NamedTuple):
@@ -83,7 +85,7 @@ class RowWriting(NamedTuple):
 
 
 class RowPairing(NamedTuple):
-    """How native code makes pairs of rows, in place of the steps of a program; see :mod:`mrcore.kernels.rows`.
+    """How native code makes pairs of rows, in place of the steps of a program; see ``kernels.flat_rows``.
 
     Attributes:
         order: as ``keys``, of the key by which rows are sorted in their groups.
@@ -116,14 +118,13 @@ class RowFeeding(NamedTuple):
 
 
 class RowMerging(NamedTuple):
-    """How native code makes rows of such pairs: the arguments of :class:`mrcore.kernels.rows.RowGroups`."""
+    """How native code makes rows of such pairs: see :class:`mrcore.kernels.flat_rows.ShuffledRows`."""
 
     left: tuple[str, ...]
     right: tuple[str, ...] = ()
     how: str = ""
     taken: tuple[int, ...] = ()
     keys: tuple[tuple[int, int], ...] = ()
-    best: int = 0
 
 
 class Program(NamedTuple):

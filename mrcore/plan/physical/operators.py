@@ -1,7 +1,7 @@
 """Physical operators on rows: sort, top-N per group, hash join and broadcast hash join.
 
 An operator is plain data. Both implementations are derived from it: Python functions, which define the semantics and
-are the fallback, and the arguments of the native kernels (:mod:`mrcore.kernels.rows`). They produce the same shuffle
+are the fallback, and the arguments of the native kernels (``kernels.flat_rows``). They produce the same shuffle
 records, so a task can switch between them from one batch to the next.
 
 A shuffling operator has two halves::
@@ -132,7 +132,7 @@ class GroupTopN(RowOperator, frozen=True):
         return "flat_map", partial(functions.top_rows, Packed(self.key.names))
 
     def native(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
-        return RowMerging(_types(inputs[-1]), best=self.key.limit or 0), inputs[-1]
+        return (RowMerging(_types(inputs[-1])), inputs[-1]) if len(set(map(_types, inputs))) == 1 else None
 
     def __str__(self) -> str:
         return f"top {self.key.limit} by {_listed(self.key.order)} per {_listed(self.key.by)}"

@@ -76,15 +76,16 @@ def _row_shuffles(graph: StageGraph, index: int) -> list[RowShuffle]:
         different = dict.fromkeys(found[::-1] if role == "left" else found)
         numbers |= dict(zip(different, range(LAYOUTS_MAX), strict=False))
     layouts, places = tuple([(*shape, number) for shape, number in numbers.items()]), list(numbers)
-    return [RowShuffle(layouts, places.index(shape) if shape in numbers else -1) for shape in shapes]
+    best = max([one.first for one in pairings if one and one.use == "grouped"], default=0)
+    return [RowShuffle(layouts, places.index(shape) if shape in numbers else -1, best) for shape in shapes]
 
 
 def _pairings(stage: Stage) -> list[RowPairing | None]:
-    """Returns for each source how native code makes the rows of a sort or a join; None if it does not."""
+    """Returns for each source how native code makes the rows of a sort, top-N or join; None if it does not."""
     found: list[RowPairing | None] = []
     for source in stage.sources:
         source, doing = (isinstance(source.read, Shuffled) and source.read.source) or source, None
-        if stage.exchange is not None and source.chain.key is not None and source.chain.key.role != "grouped":
+        if stage.exchange is not None and source.chain.key is not None:
             from mrcore.plan.physical.native_rows import doing_of
 
             doing = doing_of(stage, source)
