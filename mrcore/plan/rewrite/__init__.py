@@ -45,6 +45,10 @@ def _prepare_rows(plan: Node, memory: int | None, workers: int | None) -> Node:
 
     plan = place_conditions(type_expressions(key_json_values(group_values(forget_times(plan)))))
     plan = state_columns(leave_out_columns(count_rows(plan)))
+    if {nodes.Order, nodes.GroupBy} <= set(map(type, walk(plan))):
+        from mrcore.plan.rewrite.needless_sorts import drop_needless_sorts
+
+        plan = drop_needless_sorts(plan)
     if not any(isinstance(node, nodes.Join) for node in walk(plan)):
         return plan
     from mrcore.plan.rewrite.broadcast_joins import choose_broadcast_joins
