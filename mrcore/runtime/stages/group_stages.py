@@ -98,7 +98,8 @@ class GroupStages:
 
         steps = self._steps
         partitions, splitters = self._partitions(index)
-        specs = self._map_specs(index, ShuffleWrite(partitions, splitters))
+        compress = steps.sizing.compresses_buckets(steps.options)
+        specs = self._map_specs(index, ShuffleWrite(partitions, splitters, compress=compress))
         reduces = self._reduce_specs(index, partitions)
 
         def run(*, may_guess: bool) -> Reduced:

@@ -252,7 +252,8 @@ class PythonTasks:
         if stage.lines is not None and stage.lines.grouped is not None:
             (reader,) = self._graph.readers[index]
             operators = (*operators, stage.lines.grouped)
-            target = ShuffleWrite(*shuffle_of(self._graph.stages[reader], self._sizing.partitions[reader]))
+            shuffle = shuffle_of(self._graph.stages[reader], self._sizing.partitions[reader])
+            target = ShuffleWrite(*shuffle, compress=self._compresses)
         memory = self._grant.memory - stage.writer_bytes
         return [TaskSpec(task, source, operators, target, memory, files) for task in range(partitions)]
 
