@@ -7,6 +7,7 @@
 #include "mr_ordered.h"
 
 #define SPAN_MAX ((uint64_t)1 << 34)
+#define CACHED_KEYS 16384 /* a hash table with so many stays in the L2 cache */
 #define WIDTH_MAX ((uint64_t)1 << 24)
 
 static inline uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }
@@ -173,8 +174,11 @@ static inline mr_lookup_slot *slot_of(const mr_lookup_table *table, uint64_t has
 static void prepare_slots(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint64_t *hashes)
 {
     hash_keys(keys, 0, rows, hashes);
-    for (size_t i = 0; i < rows; i++)
-        __builtin_prefetch(&table->slots[place_among(hashes[i], table->shape.slots)]);
+    for (size_t i = 0; i < rows; i++) { /* a search often reaches the next cache line */
+        size_t at = place_among(hashes[i], table->shape.slots);
+        __builtin_prefetch(&table->slots[at]);
+        __builtin_prefetch(&table->slots[smaller(at + 2, table->shape.slots)]);
+    }
 }
 
 /* ---- building -------------------------------------------------------------------------- */
@@ -303,8 +307,15 @@ void mr_lookup_sum(const mr_lookup_table *table, int will_place)
     }
 }
 
-void mr_lookup_place(const mr_lookup_table *table, uint32_t *numbers, size_t rows)
+void mr_lookup_place(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint64_t *placed,
+                     uint32_t *numbers)
 {
+    if (table->shape.kind == MR_LOOKUP_HASHED && !table->shape.has_starts) { /* keys are numbered as they come */
+        for (size_t i = 0; i < rows; i++)
+            numbers[i] = (uint32_t)(is_null(keys, i) ? table->null_row : smaller((*placed)++, table->null_row));
+        return;
+    }
+    mr_lookup_find(table, keys, rows, numbers);
     for (size_t i = 0; table->shape.has_starts && i < rows; i++) {
         uint32_t row = table->starts[numbers[i] + 1];
         table->starts[numbers[i] + 1] += numbers[i] < table->shape.keys;
@@ -319,6 +330,8 @@ mr_status mr_lookup_put(const mr_lookup_table *table, uint32_t column, const mr_
     int is_text = mr_type_is_text(from->type);
     if (from->nulls && mask >= width)
         return MR_CORRUPT;
+    for (size_t i = 0; !column && i < rows; i++)
+        __builtin_prefetch(table->values + places[i] * width, 1);
     for (size_t i = 0; i < rows; i++) {
         uint64_t *row = table->values + places[i] * width;
         if (places[i] == table->null_row)
@@ -342,11 +355,25 @@ mr_status mr_lookup_put(const mr_lookup_table *table, uint32_t column, const mr_
 
 /* ---- probing --------------------------------------------------------------------------- */
 
+/* Prefetches the keys that are likely to be compared. Each loop's misses overlap, and it needs those of the last. */
+static void prefetch_texts(const mr_lookup_table *table, const uint64_t *hashes, size_t rows, uint32_t *numbers)
+{
+    for (size_t i = 0; i < rows; i++) {
+        const mr_lookup_slot *slot = slot_of(table, hashes[i], hashes[i], NULL);
+        numbers[i] = slot && slot->number ? slot->number - 1 : 0;
+        __builtin_prefetch(&table->key_ends[numbers[i]]);
+    }
+    for (size_t i = 0; i < rows; i++)
+        __builtin_prefetch(table->key_text + smaller(table->key_ends[numbers[i]], table->shape.key_bytes));
+}
+
 static void find_hashed(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *numbers)
 {
     uint64_t hashes[MR_BATCH];
     uint32_t none = (uint32_t)table->shape.keys;
     prepare_slots(table, keys, rows, hashes);
+    if (table->shape.has_text_keys && table->shape.keys > CACHED_KEYS)
+        prefetch_texts(table, hashes, rows, numbers);
     for (size_t i = 0; table->shape.has_text_keys && i < rows; i++) {
         const mr_lookup_slot *slot = slot_of(table, hashes[i], hashes[i], &keys->strings[i]);
         numbers[i] = slot && slot->number ? slot->number - 1 : none;

@@ -111,8 +111,9 @@ void mr_lookup_rank(const mr_lookup_table *table);
 void mr_lookup_count(const mr_lookup_table *table, const uint32_t *numbers, size_t rows);
 void mr_lookup_sum(const mr_lookup_table *table, int will_place);
 
-/* Turns the numbers of keys into the next free row of each. */
-void mr_lookup_place(const mr_lookup_table *table, uint32_t *numbers, size_t rows);
+/* Finds the next free row for each key, when all come again in the same order. *placed is 0 at first. */
+void mr_lookup_place(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint64_t *placed,
+                     uint32_t *numbers);
 
 /* Writes a column into these rows: `codes` unless that is NULL. Texts go to *text_end. MR_CORRUPT: they do not fit. */
 mr_status mr_lookup_put(const mr_lookup_table *table, uint32_t column, const mr_column *from, const uint32_t *codes,

@@ -560,7 +560,8 @@ cdef extern from "mr_lookup.h" nogil:
     void mr_lookup_rank(const mr_lookup_table *table)
     void mr_lookup_count(const mr_lookup_table *table, const uint32_t *numbers, size_t rows)
     void mr_lookup_sum(const mr_lookup_table *table, int will_place)
-    void mr_lookup_place(const mr_lookup_table *table, uint32_t *numbers, size_t rows)
+    void mr_lookup_place(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint64_t *placed,
+                         uint32_t *numbers)
     mr_status mr_lookup_put(const mr_lookup_table *table, uint32_t column, const mr_column *from_,
                             const uint32_t *codes, const uint32_t *places, size_t rows, uint64_t *text_end)
     void mr_lookup_find(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *numbers)

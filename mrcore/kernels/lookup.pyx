@@ -292,11 +292,11 @@ cdef class Builder:
         cdef const mr_column *values
         cdef uint32_t *codes
         cdef uint32_t column
+        cdef uint64_t placed = 0
         cdef Columns columns
         self.store_dictionaries()
         for columns in self.batches(True):
-            _c.mr_lookup_find(&self.table, self.keys.of(columns), columns.rows, self.numbers)
-            _c.mr_lookup_place(&self.table, self.numbers, columns.rows)
+            _c.mr_lookup_place(&self.table, self.keys.of(columns), columns.rows, &placed, self.numbers)
             for column in range(self.table.shape.columns):
                 values, codes = &columns.column[<size_t>self.taken[column]], NULL
                 if self.table.codings[column].count:

@@ -52,7 +52,7 @@ static uint8_t *build(mr_lookup_table *table, mr_lookup_kind kind, const mr_colu
     CHECK(*size);
     uint8_t *block = memset(fresh(*size), 0, *size);
     mr_lookup_layout(table, block);
-    uint64_t count = 0, text_end = 0;
+    uint64_t count = 0, placed = 0, text_end = 0;
     uint32_t numbers[ROWS];
     CHECK(mr_lookup_insert(table, keys, rows, &count) == MR_OK);
     if (kind == MR_LOOKUP_RANKED)
@@ -60,7 +60,7 @@ static uint8_t *build(mr_lookup_table *table, mr_lookup_kind kind, const mr_colu
     mr_lookup_find(table, keys, rows, numbers);
     mr_lookup_count(table, numbers, rows);
     mr_lookup_sum(table, 1);
-    mr_lookup_place(table, numbers, rows);
+    mr_lookup_place(table, keys, rows, &placed, numbers);
     CHECK(mr_lookup_put(table, 0, values, NULL, numbers, rows, &text_end) == MR_OK);
     return block;
 }
