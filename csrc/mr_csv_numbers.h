@@ -1,8 +1,8 @@
 /* Converts numbers of up to 16 bytes in a column of CSV, several rows at a time.
  *
  * It takes the steps of mr_int64_read_word() and mr_float64_read_word() (mr_number.h), with a number in each 64-bit lane
- * of a vector, or of two vectors from the first number of more than 8 bytes on. It stops at the first value that needs more,
- * which mr_csv.c then reads alone. So a CPU path without such a function gives the same results.
+ * of a vector, or of two vectors from the first number of more than 8 bytes on. It stops at the first value that needs
+ * more, which mr_csv.c then reads alone. So a CPU path without such a function gives the same results.
  */
 #ifndef MR_CSV_NUMBERS_H
 #define MR_CSV_NUMBERS_H

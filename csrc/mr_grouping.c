@@ -432,7 +432,8 @@ static int find_by_hash(mr_grouping_table *table, const probe_rows *rows, size_t
         return 0;
     fill_slots(table);
     for (size_t m = 0; m < count; m++)
-        found[missing[m]] = probe(table, table->probes + missing[m] * table->width, hashes[missing[m]], rows->long_words != 0);
+        found[missing[m]] = probe(table, table->probes + missing[m] * table->width, hashes[missing[m]],
+                                  rows->long_words != 0);
     return 1;
 }
 

@@ -32,7 +32,8 @@ static void open_source(key_source *source, dice *dice, mr_type type, uint32_t i
 {
     const uint64_t firsts[] = {0, (uint64_t)-700, INT64_MAX - 40, (uint64_t)INT64_MIN, KEY_NULL - 1};
     const uint64_t strides[] = {1, 1, 5, 1 << 20};
-    source->ids = ids, source->null_odds = roll(dice, 2) ? 0 : 1 + (uint32_t)roll(dice, 1 << roll(dice, 13));
+    source->ids = ids;
+    source->null_odds = roll(dice, 2) ? 0 : 1 + (uint32_t)roll(dice, 1 << roll(dice, 13));
     source->first = firsts[roll(dice, 5)], source->stride = strides[roll(dice, 4)];
     source->is_coded = (int)roll(dice, 2), source->ascends = !roll(dice, 4), source->dictionary.serial = 0;
     size_t longest = roll(dice, 2) ? 13 : TEXT - 2;
@@ -71,9 +72,11 @@ static void make_keys(key_source *source, dice *dice, mr_column *column, size_t 
 /* Fills a column with values that fit cells, or with some at and beyond their limits. */
 static void make_values(dice *dice, mr_column *column, size_t rows, int has_outliers)
 {
-    const int64_t ints[] = {INT64_MIN, INT64_MAX, 1ll << 48, (1ll << 48) - 1, -(1ll << 48), 1 << 24, (1 << 24) - 1, -(1 << 24)};
+    const int64_t ints[] = {INT64_MIN, INT64_MAX, 1ll << 48, (1ll << 48) - 1, -(1ll << 48),
+                            1 << 24, (1 << 24) - 1, -(1 << 24)};
     const double floats[] = {INFINITY, -INFINITY, NAN, -0.0, 5e-324, 1e-300, 1.7e308, -1e-9, 0x1p16, 0x1.fffffffffffffp15};
-    uint64_t null_odds = roll(dice, 3) ? 0 : 1 + roll(dice, 9), odds = has_outliers && !roll(dice, 4) ? 1 + roll(dice, 900) : 0;
+    uint64_t null_odds = roll(dice, 3) ? 0 : 1 + roll(dice, 9);
+    uint64_t odds = has_outliers && !roll(dice, 4) ? 1 + roll(dice, 900) : 0;
     uint64_t outlier = column->type == MR_TYPE_FLOAT ? bits_of(floats[roll(dice, 10)]) : (uint64_t)ints[roll(dice, 8)];
     column->nulls = 0;
     for (size_t i = 0; i < rows; i++) {
@@ -94,7 +97,8 @@ static uint32_t choose_states(dice *dice, const mr_column *columns, mr_state *st
         mr_state_kind kind = kinds[roll(dice, 8)];
         uint32_t column = KEYS + (uint32_t)roll(dice, VALUES), other = KEYS + (uint32_t)roll(dice, VALUES);
         int is_pair = (kind < MR_STATE_MIN || kind > MR_STATE_LAST) && roll(dice, 2);
-        state[s] = (mr_state){.kind = kind, .type = columns[column].type, .column = column, .other = is_pair ? other : column};
+        state[s] = (mr_state){.kind = kind, .type = columns[column].type, .column = column};
+        state[s].other = is_pair ? other : column;
     }
     return count;
 }
