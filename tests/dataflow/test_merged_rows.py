@@ -6,7 +6,8 @@ import pytest
 from each import some
 
 import mrcore as mr
-from mrcore.engine.python import python_reduce
+from mrcore.engine.python import program_input, python_reduce
+from mrcore.engine.rows.spilled_rows import SpilledRows
 from mrcore.plan.joins import HOWS
 from mrcore.plan.physical import native_rows
 from mrcore.runtime.stages import python_tasks
@@ -97,6 +98,32 @@ def test_a_large_key(tmp_path, monkeypatch, merged):
     rows = mr.read_csv(path)
     parts = check(rows.join(rows, on="k"), tmp_path, monkeypatch, merged, ("write_csv",))
     assert sum(len(part.splitlines()) for part in parts) == 3 + 3600
+
+
+@pytest.mark.parametrize("how", ["outer", "semi"])
+def test_the_right_rows_of_hot_keys_are_spilled(tmp_path, monkeypatch, merged, how):
+    (tmp_path / "left.csv").write_text("k,a\n1,x\n3,y\n1,z\n")
+    (tmp_path / "right.csv").write_text("k,t\n" + "".join(f"{at % 2 + 1},{at}{'y' * 500}\n" for at in range(3000)))
+    rows = mr.read_csv(tmp_path / "left.csv").join(mr.read_csv(tmp_path / "right.csv"), on="k", how=how)
+    rows.write_csv(tmp_path / "held", reducers=3, executor=mr.Inline())
+    spills, add = set(), SpilledRows.add
+    monkeypatch.setattr(SpilledRows, "add", lambda spill, *block: (spills.add(spill), add(spill, *block)))
+    monkeypatch.setattr(program_input, "HELD_SHARE", 1 << 40)
+    merged.clear()
+    parts = check(rows, tmp_path, monkeypatch, merged, ("write_csv",))
+    assert parts == [path.read_bytes() for path in sorted((tmp_path / "held").glob("part-*"))]
+    assert len(spills) in ((2, 4) if how == "outer" else (0,)), "in both ways, by the tasks of one or both keys"
+
+
+def test_one_sort_or_join_may_have_native_and_python_sources(tmp_path):
+    (tmp_path / "a.csv").write_text("k,v\n2,1\n1,2\n")
+    (tmp_path / "b.csv").write_text("k,v\n1,3\n0,4\n")
+    a, b = mr.read_csv(tmp_path / "a.csv"), mr.read_csv(tmp_path / "b.csv")
+    rows = a.union(b.filter(lambda row: True)).union(b.select("k", v=mr.col("v") + 10))
+    found = rows.sort_by("k").collect(mr.Inline())
+    assert [tuple(row.values()) for row in found] == [(0, 4), (0, 14), (1, 2), (1, 3), (1, 13), (2, 1)]
+    found = rows.join(rows, on="k", how="outer").collect(mr.Inline())
+    assert [(row["v"], row["v_right"]) for row in found if not row["k"]] == [(4, 4), (4, 14), (14, 4), (14, 14)]
 
 
 def test_joins_of_joins_and_of_what_is_kept(tables):

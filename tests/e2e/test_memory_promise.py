@@ -120,3 +120,14 @@ def test_it_is_kept_for_a_parquet_page_beyond_the_budget(shell, watch, job, docu
     options = {"use_dictionary": False, "write_statistics": False, "data_page_size": 1 << 30, "write_batch_size": 2000}
     pq.write_table(table, shell.folder / "x.parquet", **options)
     check(watch(*job.split(), "--memory", "32MiB", "-j", "1", "x.parquet"), 32 * MIB)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("odd_row", some(["", '{"k":1,"t":"","late":1}\n'], 0))
+def test_it_is_kept_for_a_join_with_a_hot_key(shell, watch, odd_row):
+    """The right rows of the key take 80 MB. One with a key that no column has leaves the join to Python."""
+    shell.write("left.csv", b"k,a\n1,x\n1,y\n")
+    shell.write("right.jsonl", (f'{{"k":1,"t":"{"t" * 2000}"}}\n' * 40_000 + odd_row).encode())
+    check(watch("join", "--on", "k", "--to", "jsonl", "--memory", "16MiB", "-j", "0", "left.csv", "right.jsonl"))
+    with open(shell.folder / "stdout", "rb") as file:
+        assert sum(1 for _ in file) == 2 * (40_000 + bool(odd_row))
