@@ -29,17 +29,17 @@ if TYPE_CHECKING:
 VERSION = 1
 HEADER = (b"MRJOIN" + VERSION.to_bytes(2, "little")).ljust(64, b"\0")
 CHECK_BYTES = 8
-WRITE_BYTES = 2 << 20
+WRITE_BYTES = 2 << 20  # where writes are aligned to this, Linux may map the file with huge pages
 
 
 def write_table(
     path: bytes, table: LookupTable, progress: Callable[[int], None], *, sync: bool, disk: DiskBudget | None
 ) -> PartWriter:  # fmt: skip
     """Writes a table file; returns the closed writer, whose errors it raises."""
-    view = table.view()
+    view, first = table.view(), WRITE_BYTES - len(HEADER)
     with PartWriter(path, sync=sync, disk=disk) as file:
-        file.write(HEADER)
-        for start in range(0, len(view), WRITE_BYTES):
+        file.write(HEADER + view[:first])
+        for start in range(first, len(view), WRITE_BYTES):
             file.write(view[start : start + WRITE_BYTES])
             progress(0)
         file.write(int(file.check, 16).to_bytes(CHECK_BYTES, "little"))

@@ -55,6 +55,13 @@ class AdaptiveJoin(NamedTuple):
         """The inputs that may be broadcast."""
         return () if self.after is None else BUILD_SIDES[self.join.how]
 
+    @property
+    def has_number_key(self) -> bool:
+        """Whether the key is one column that is not text."""
+        (name, _), *others = self.join.on
+        kind = next(column.type for column in self.inputs[LEFT].columns if column.name == name)
+        return not others and kind not in ("string", "binary", "json")
+
     def can_filter(self, number: int) -> bool:
         """Whether the keys of an input may filter the other one."""
         names = {name for _, name in self._on(number)}

@@ -40,7 +40,8 @@ if TYPE_CHECKING:
 CHAIN_MAX = 32  # joins in one pipeline; each takes a batch of all columns
 HOPELESS = 8  # an input whose estimated size is so many times the limit is not tried as a build side
 REDUCTION = 4  # a build side in column files is written again, with fewer rows, if it is so many times the other
-SHUFFLE_COST = 4  # of a row, about, in units of adding it to a table
+SHUFFLE_COST = 3  # of a row, about, in units of adding it to a table
+TEXT_COST = 6  # of adding a row whose key is text or has several columns, in the same units
 FEW_ROWS = 2_000_000  # whose table is built in about the time that a shuffle takes to start
 FILTER_SHARE = 4  # a runtime filter may take a quarter of the limit
 STREAM_ROWS = 1e15  # assumed of a pipe
@@ -99,7 +100,7 @@ class JoinStages:
             inputs[build] = inputs[build].then((runtime_filter,), (table,))
         if _size(inputs[build]) > HOPELESS * limit and join.join.how not in ("semi", "anti"):  # these hold only keys
             return None
-        if not self._pays(inputs[build], inputs[1 - build]):
+        if not self._pays(join, inputs[build], inputs[1 - build]):
             return None
         inputs[build] = self._written(index, inputs[build])
         if len(join.build_sides) > 1 and REDUCTION * _size(inputs[1 - build]) < _size(inputs[build]):
@@ -114,9 +115,10 @@ class JoinStages:
             probe = self._written(index, probe)
         return probe.then((lookup, *after), (held,))
 
-    def _pays(self, build: Pipeline, probe: Pipeline) -> bool:
+    def _pays(self, join: AdaptiveJoin, build: Pipeline, probe: Pipeline) -> bool:
         """Whether one task builds a table in less time than all slots take to shuffle both inputs."""
-        return build.rows <= max(FEW_ROWS, SHUFFLE_COST * (build.rows + probe.rows) / self._steps.sizing.slots)
+        cost = SHUFFLE_COST if join.has_number_key else SHUFFLE_COST / TEXT_COST
+        return build.rows <= max(FEW_ROWS, cost * (build.rows + probe.rows) / self._steps.sizing.slots)
 
     def _prepare_shuffle(
         self, index: int, join: AdaptiveJoin, inputs: dict[int, Pipeline], shuffle: Callable[[int], int]
