@@ -82,11 +82,12 @@ static inline uint64_t word_behind(const uint8_t *key, size_t len, const mr_spli
 }
 
 /* Searches the first level, and lists the keys that have the word of the splitter at their range. Returns how many. */
-static size_t search_top(const mr_splitters *splitters, mr_key_batch *batch, uint16_t *tied)
+static inline __attribute__((always_inline)) size_t search_top(const mr_splitters *splitters, size_t depth,
+                                                               mr_key_batch *batch, uint16_t *tied)
 {
     const uint64_t *top = splitters->top;
     const uint16_t *below = splitters->below;
-    const size_t count = splitters->count, depth = splitters->words[0].depth, n = batch->count;
+    const size_t count = splitters->count, n = batch->count;
     const uint64_t mask = depth < 8 ? ~(UINT64_MAX >> 8 * depth) : 0;
     const uint64_t common = mr_word_at(splitters->keys[0].key, splitters->keys[0].len, 0) & mask;
     uint64_t words[MR_KEY_BATCH];
@@ -122,8 +123,8 @@ static size_t search_top(const mr_splitters *splitters, mr_key_batch *batch, uin
         low += 2 * (size_t)(top[low + 1] < word);
         low += top[low] < word;
         range[i] = (uint32_t)low;
-        tied[ties] = (uint16_t)i;
-        ties += (top[low] == word) & (low < count);
+        if (top[low] == word && low < count)
+            tied[ties++] = (uint16_t)i;
     }
     return ties;
 }
@@ -167,7 +168,8 @@ void mr_splitters_find_all(const mr_splitters *splitters, mr_key_batch *batch)
         memset(batch->range, 0, batch->count * sizeof *batch->range);
         return;
     }
-    size_t ties = search_top(splitters, batch, tied);
+    const size_t depth = splitters->words[0].depth; /* words have no common prefix, and get a loop of their own */
+    size_t ties = depth ? search_top(splitters, depth, batch, tied) : search_top(splitters, 0, batch, tied);
     for (uint32_t level = 1; ties; level++)
         ties = search_level(splitters, level, batch, tied, ties);
 }

@@ -46,11 +46,16 @@ void mr_top_rows_filter(const mr_top_bounds *bounds, const uint32_t *numbers, mr
     const size_t limit = bounds->limit, groups = bounds->groups;
     uint8_t candidates[MR_FLAT_ROWS];
     size_t count = 0, kept = 0;
-    for (size_t i = 0; i < batch->count; i++) { /* without a branch on the root, so that the cache misses overlap */
+    uint64_t roots[MR_FLAT_ROWS]; /* their upper halves, fetched in a loop of their own so that the misses overlap */
+    const size_t n = batch->count;
+    for (size_t i = 0; i < n; i++) {
         const size_t group = numbers[batch->row[i]];
+        roots[i] = group < groups ? (uint64_t)(heaps[group * limit] >> 64) : 0;
+    }
+    for (size_t i = 0; i < n; i++) {
+        const size_t size = batch->key_size[i];
         candidates[count] = (uint8_t)i;
-        count += (size_t)(group >= groups) |
-                 (rank_of(batch->key[i], batch->key_size[i]) >= heaps[group < groups ? group * limit : 0]);
+        count += (~mr_load64_be(batch->key[i]) | (size < 8 ? UINT64_MAX >> 8 * size : 0)) >= roots[i];
     }
     for (size_t c = 0; c < count; c++) {
         const size_t i = candidates[c], group = numbers[batch->row[i]];

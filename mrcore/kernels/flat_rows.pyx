@@ -139,7 +139,7 @@ cdef class PairPacker(Sink):
     def __init__(self, BucketWriter writer not None, ValueCodec codec not None, packer=None):
         self.writer, self.codec, self.value = writer, codec, Scratch()
         if packer is not None:
-            self.rows = RowSink(range(len(packer.layout.types)), packer.layout.types, refuse, packer.add)
+            self.rows = RowSink(range(len(packer.layout.types)), packer.layout.types, _refuse, packer.add)
             self.is_pair = packer.layout.role != "sorted"
 
     cdef int take(self, object element) except -1:
@@ -159,7 +159,7 @@ cdef class PairPacker(Sink):
         return self.writer.add(key, len(key), self.value.bytes, self.value.used)
 
 
-def refuse(column, value):
+def _refuse(column, value):
     raise NotRows
 
 

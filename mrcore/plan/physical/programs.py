@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 # For mrcore.kernels.output.Output.
 _COLUMNS = {"tsv": 2, "text": 1, **dict.fromkeys((*ROW_FORMATS, "rows"), -1)}
 
+LAYOUTS_MAX = 32  # of each role in a shuffle, as in mrcore.kernels.flat_rows, which the driver does not load
+
 
 def programs_of(graph: StageGraph, index: int) -> tuple[Program, ...]:
     """Returns a program for each source of a stage: the functions of its map tasks, and those of the reduce tasks.
@@ -63,7 +65,6 @@ def _row_shuffles(graph: StageGraph, index: int) -> list[RowShuffle]:
     if not any(pairings) and not any(any(_pairings(graph.stages[other])) for other in sharing):
         return []
     from mrcore.engine.row_spec import columns_after
-    from mrcore.kernels.flat_rows import LAYOUTS_MAX, ROLES
 
     shapes = [
         one and (tuple([column.type for column in columns_after(one.columns, one.steps)]), one.use, one.keys)
@@ -71,7 +72,7 @@ def _row_shuffles(graph: StageGraph, index: int) -> list[RowShuffle]:
     ]
     # A source that another stage has shuffled is the first or the last one. It has the number 0 there, and so here.
     numbers = {}
-    for role in ROLES:
+    for role in ("right", "left", "sorted", "grouped"):
         found = [shape for shape in shapes if shape and shape[1] == role]
         different = dict.fromkeys(found[::-1] if role == "left" else found)
         numbers |= dict(zip(different, range(LAYOUTS_MAX), strict=False))
