@@ -66,7 +66,7 @@ def graph_for(elements: Node, arguments: argparse.Namespace, sink: Sink | None, 
     from mrcore.plan.physical.lower import graph_of
 
     options = options_of(arguments)
-    return graph_of(_end_of(elements, arguments, sink), name, options.memory, options.workers)
+    return graph_of(_end_of(elements, arguments, sink), name, options.memory)
 
 
 def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) -> End:

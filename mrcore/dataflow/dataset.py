@@ -1472,7 +1472,7 @@ class Dataset(Generic[T_co]):
                 from mrcore.dataflow.starting import run_now
                 from mrcore.plan.physical.lower import graph_of
 
-                graph = graph_of(end, "", options.memory, options.workers, options.attachments)
+                graph = graph_of(end, "", options.memory, options.attachments)
             return run_now((graph, options, [place()]))[0]
         if executor is not None or split is not None:
             raise UsageError("executor= and split= cannot be combined with run=False: pass them to mr.run()")
@@ -1492,7 +1492,7 @@ class Dataset(Generic[T_co]):
         if path is not None:
             sink = self._sink(name, "", path, how)
             end, place = sink.end, sink.place()
-        return graph_of(end, "", options.memory, options.workers, options.attachments), options, [place]
+        return graph_of(end, "", options.memory, options.attachments), options, [place]
 
     def _sink(self, name: str, form: str, path: Path, how: WriteOptions) -> Sink:
         """Returns the sink of the method ``name``.

@@ -195,7 +195,7 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
     if inputs is not None or output is not None or not said <= {"executor", "split"}:
         raise UsageError("a list of sinks takes only executor= and split=: pass other options to each sink")
     how = options_of(options.get("executor"), parse_split(options.get("split")))
-    graph = graph_of(ends_of([sink.end for sink in sinks]), "", how.memory, how.workers, how.attachments)
+    graph = graph_of(ends_of([sink.end for sink in sinks]), "", how.memory, how.attachments)
     return graph, how, [one.place() for one in sinks]
 
 

@@ -63,7 +63,7 @@ def explain_end(end: End, executor: Executor | None) -> str:
     from mrcore.terminal import escape_controls
 
     options = options_of(executor)
-    graph = graph_of(end, "", options.memory, options.workers, options.attachments)
+    graph = graph_of(end, "", options.memory, options.attachments)
     how = show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None)
     return escape_controls(f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{how}")
 

@@ -113,7 +113,7 @@ def test_a_runtime_filter_spares_the_shuffle_and_changes_no_byte(tables, monkeyp
     monkeypatch.setattr(broadcast_joins, "WRITTEN_BYTES", 0)
     rows = sales.join(customers.where(mr.col("paid") < 3), on="id")
     text, counters = written(rows, monkeypatch, limits, "a")
-    monkeypatch.setattr("mrcore.plan.rewrite.build_sides.MOST", 0)
+    monkeypatch.setattr("mrcore.plan.rewrite.build_sides.choose_build_sides", lambda plan: plan)
     wanted, unfiltered = written(rows, monkeypatch, limits, "b")
     assert text == wanted and counters["records_in"] == unfiltered["records_in"]
     assert 10 * counters["map_bytes"] < unfiltered["map_bytes"]

@@ -58,18 +58,17 @@ if TYPE_CHECKING:
 
 
 def graph_of(
-    plan: Node, name: str = "", memory: int | None = None, workers: int | None = None,
-    attachments: Attachments | None = None,
+    plan: Node, name: str = "", memory: int | None = None, attachments: Attachments | None = None
 ) -> StageGraph:  # fmt: skip
     """Rewrites a plan and returns its stages.
 
     Args:
         plan: its root is an action or a sink.
         name: the job's display name if it runs UDFs; by default the names of its transformations.
-        memory, workers: the user's limits in bytes and processes; None if not given.
+        memory: the user's limit in bytes; None if not given.
         attachments: the job's variables and data files, on which cached elements may depend.
     """
-    graph = lower(prepare(choose_cells(plan, attachments), memory, workers))
+    graph = lower(prepare(choose_cells(plan, attachments), memory))
     if not name and (len(graph.stages) > 1 or not graph.stages[0].is_native):
         from mrcore.plan.explain import show_steps
 

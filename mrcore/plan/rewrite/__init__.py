@@ -20,22 +20,22 @@ _TEXT_NODES = nodes.Scan | nodes.Tokens | nodes.Group | nodes.Distinct | nodes.S
 """No rule on rows changes a plan of these nodes alone, so such a plan does not load those rules."""
 
 
-def prepare(plan: Node, memory: int | None = None, workers: int | None = None) -> Node:
+def prepare(plan: Node, memory: int | None = None) -> Node:
     """Returns the plan as it is to be lowered.
 
     First come the rules on rows that look at a whole plan, each of which needs what those before it have found: which
     rows and columns are wanted, which types they have, and which sides of joins are small.
 
     Args:
-        memory, workers: bytes and processes that the user allows the job; None: the user did not say.
+        memory: bytes that the user allows the job; None: the user did not say.
     """
     plan = keep_types(plan)
     if not all(isinstance(node, _TEXT_NODES) for node in walk(plan)):
-        plan = _prepare_rows(plan, memory, workers)
+        plan = _prepare_rows(plan, memory)
     return rewrite(use_caches(plan))
 
 
-def _prepare_rows(plan: Node, memory: int | None, workers: int | None) -> Node:
+def _prepare_rows(plan: Node, memory: int | None) -> Node:
     from mrcore.plan.rewrite.column_values import group_values
     from mrcore.plan.rewrite.early_conditions import place_conditions
     from mrcore.plan.rewrite.json_columns import key_json_values

@@ -1,7 +1,7 @@
 """Chooses the build side of a shuffled hash join, whose keys serve as a runtime filter for the other side.
 
 The build side is computed first. Map tasks of the other side then drop unmatched rows before they shuffle them,
-which pays off if the build side's predicates are selective. There are no statistics, so the selectivities are the
+which pays off if the build side is selective or small. There are no statistics, so the selectivities are the
 defaults of Selinger et al., "Access Path Selection in a Relational Database Management System", SIGMOD 1979, table 1. A
 wrong estimate costs time, but never changes the result.
 """
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
 
 MOST = 0.5  # the highest selectivity of a build side
+SMALL = 1 / 16  # of the other side: so small a side costs little, even if its keys filter nothing
 EQUAL, LESS, UNKNOWN = 0.1, 1 / 3, 0.5
 ROW_BYTES = 100
 
@@ -38,8 +39,10 @@ def choose_build_sides(plan: Node) -> Node:
         if not isinstance(node, Join) or node.held:
             return node
         spared = SPARED[node.how]
-        sides = [("left", node.left)] * ("right" in spared) + [("right", node.right)] * ("left" in spared)
-        sizes = [(estimate.size, side) for side, below in sides if (estimate := _estimate(below)).fraction <= MOST]
+        left, right, sizes = _estimate(node.left), _estimate(node.right), []
+        for side, own, name, other in (("left", left, "right", right), ("right", right, "left", left)):
+            if name in spared and (own.fraction <= MOST or 0 < own.size <= SMALL * other.size):
+                sizes.append((own.size, side))
         return msgspec.structs.replace(node, first=min(sizes)[1]) if sizes else node
 
     return rebuild(plan, change)

@@ -192,7 +192,7 @@ def _form_of_groups(grouping: Grouping) -> Form | None:
 
 
 def _graph_of(end: Write, options: Options) -> StageGraph:
-    return graph_of(end, memory=options.memory, workers=options.workers)
+    return graph_of(end, memory=options.memory)
 
 
 def _with_records(graph: StageGraph) -> StageGraph:

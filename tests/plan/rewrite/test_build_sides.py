@@ -25,7 +25,8 @@ def test_the_side_with_fewer_bytes_goes_first(tmp_path):
     some, others = few.where(col("v") > 5), many.where(col("v") > 5)
     assert "the keys of the left input filter" in some.join(others, "k").explain()
     assert "the keys of the right input filter" in others.join(some, "k").explain()
-    assert "input filter" not in few.join(many, "k").explain()
+    assert "the keys of the left input filter" in few.join(many, "k").explain()
+    assert "input filter" not in many.join(many, "k").explain()
 
 
 @pytest.mark.parametrize("limit", [0, table_steps.TABLE_BYTES])
