@@ -119,6 +119,34 @@ size_t mr_flat_put_keys(const mr_flat_layout *layout, const mr_column *columns, 
     return want;
 }
 
+/* Returns a number that ascends with the values of a column. A null has that of the least int. */
+static inline uint64_t rank_of(mr_type type, uint64_t value, int null)
+{
+    return null ? 0 : type == MR_TYPE_FLOAT ? mr_ordered_of_float(value) : value ^ MR_ORDERED_SIGN;
+}
+
+size_t mr_flat_skip(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t stop,
+                    const uint8_t *bound, size_t size)
+{
+    if (!layout->part_count || layout->null_key || mr_type_is_text(columns[layout->parts->column].type))
+        return first;
+    const mr_column column = columns[layout->parts->column];
+    const uint64_t flip = layout->parts->descends ? UINT64_MAX : 0;
+    uint8_t part[MR_ORDERED_NUMBER_MAX] = {0};
+    for (size_t i = 0; i < size && i < sizeof part; i++)
+        part[i] = bound[i] ^ (uint8_t)flip;
+    uint64_t value;
+    mr_string text;
+    size_t escapes;
+    int null;
+    if (!mr_ordered_get(part, part + sizeof part, column.type, 0, &null, &value, &text, &escapes))
+        return first;
+    const uint64_t last = rank_of(column.type, value, null) ^ flip;
+    while (first < stop && (rank_of(column.type, column.numbers[first], is_null(&column, first)) ^ flip) > last)
+        first++;
+    return first;
+}
+
 void mr_flat_keep_below(mr_flat_batch *batch, const uint8_t *bound, size_t size)
 {
     const uint64_t bound_word = mr_word_at(bound, size, 0);

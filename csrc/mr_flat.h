@@ -69,6 +69,10 @@ static inline void mr_flat_move(mr_flat_batch *batch, size_t to, size_t from)
     batch->is_lossy[to] = batch->is_lossy[from];
 }
 
+/* Returns the first row from `first` on, or `stop`, that its first key column alone does not put behind a sort key. */
+size_t mr_flat_skip(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t stop,
+                    const uint8_t *bound, size_t size);
+
 /* Removes the rows whose keys are not less than a bound. */
 void mr_flat_keep_below(mr_flat_batch *batch, const uint8_t *bound, size_t size);
 

@@ -1262,6 +1262,8 @@ cdef extern from "mr_flat.h" nogil:
     size_t mr_flat_put_keys(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t stop,
                             uint8_t *scratch, size_t room, mr_flat_batch *batch)
     void mr_flat_move(mr_flat_batch *batch, size_t to, size_t source)
+    size_t mr_flat_skip(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t stop,
+                        const uint8_t *bound, size_t size)
     void mr_flat_keep_below(mr_flat_batch *batch, const uint8_t *bound, size_t size)
     void mr_flat_put_values(const mr_flat_layout *layout, const mr_column *columns, mr_flat_batch *batch)
     size_t mr_flat_add(const mr_flat_batch *batch, size_t first, mr_buckets_buffer *buffer)

@@ -101,6 +101,8 @@ cdef class RowPacker:
         if columns.types != self.layout.stored_types:
             raise ValueError(f"columns of the types {columns.types}, and a layout of {self.layout.stored_types}")
         while row < columns.rows:
+            if self.bound is not None:
+                row = _c.mr_flat_skip(&self.layout.layout, columns.column, row, columns.rows, self.bound, len(self.bound))
             want = _c.mr_flat_put_keys(&self.layout.layout, columns.column, row, columns.rows,
                                        <uint8_t *>self.scratch.address, self.scratch.size, batch)
             self.scratch.reserve(want)
@@ -172,10 +174,9 @@ cdef int put_record(Scratch to, const uint8_t *key, size_t key_size, const uint8
     return 0
 
 
-cdef inline void prefetch(const _c.mr_bucket_sorter *sorter, size_t at) noexcept:
-    if at < sorter.count:
-        _c.mr_bytes_prefetch(sorter.data + sorter.entries[at].at)
-        _c.mr_bytes_prefetch(sorter.data + sorter.entries[at].at + sorter.entries[at].len + 32)
+cdef inline const uint8_t *record_ahead(const _c.mr_bucket_sorter *sorter, size_t at) noexcept:
+    """Returns what to prefetch. The caller does that, because GCC drops a function that has no other effect."""
+    return sorter.data + sorter.entries[min(at + AHEAD, sorter.count - 1)].at
 
 
 cdef int unpack(RowLayout layout, const mr_flat_record *records, size_t count, bytearray into, Columns to) except -1:
@@ -322,7 +323,9 @@ cdef class ShuffledRows:
         cdef const uint8_t *value
         cdef uint8_t *key
         while at < stop and size < room:
-            prefetch(sorter, at + AHEAD)
+            value = record_ahead(sorter, at)
+            _c.mr_bytes_prefetch(value)
+            _c.mr_bytes_prefetch(value + 32)
             key = sorter.data + sorter.entries[at].at
             value = _c.mr_buckets_value(key + sorter.entries[at].len, &value_size)
             if value[0] < _c.MR_FLAT_TAG:
@@ -339,6 +342,7 @@ cdef class ShuffledRows:
         cdef mr_flat_record record, none = mr_flat_record(NULL, 0, 0)
         cdef _c.mr_bucket_entry *entry
         cdef const uint8_t *value
+        cdef const uint8_t *ahead
         while self.rows < <size_t>_c.MR_BATCH and size < room:
             if self.is_pairing:
                 if self.take_right(&record):
@@ -363,7 +367,9 @@ cdef class ShuffledRows:
             record = mr_flat_record(sorter.data + entry.at, entry.len, 0)
             value = _c.mr_buckets_value(record.key + record.key_size, &value_size)
             self.next += 1
-            prefetch(sorter, self.next + AHEAD)
+            ahead = record_ahead(sorter, self.next)
+            _c.mr_bytes_prefetch(ahead)
+            _c.mr_bytes_prefetch(ahead + 48)
             if value[0] & ~_c.MR_FLAT_LOSSY == self.right.layout.tag:
                 if record.key[0] == self.right.layout.null_key:
                     size += self.add(none, record) if self.keeps_right else 0

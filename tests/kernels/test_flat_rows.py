@@ -106,6 +106,19 @@ def test_a_limit_keeps_only_the_first_rows(limit, step):
     assert found == rows(table, [(0, True), (2, False)])[:limit]
 
 
+@pytest.mark.parametrize("descends", [False, True])
+@pytest.mark.parametrize("column", [0, 1])
+def test_a_limit_skips_no_row_that_ties_in_the_first_column(column, descends):
+    rng, by = random.Random(column), [(column, descends), (2, True)]
+    ints, floats = [None, -(2**63), -300, 0, 2**63 - 1], [None, -1e300, -0.0, 0.0, 1.5]
+    for values in range(2, 6):  # the best value is rare, so the bound is the second best
+        weights = [1] + [400] * (values - 2) + [1]
+        picks = rng.choices(range(values), weights, k=2500)
+        table = [(ints[at], floats[at], f"{rng.random():.3}", True, b"") for at in picks]
+        found = read(ShuffledRows(shuffled((sort_layout(by), table), limit=20).reader(), sort_layout(by)))
+        assert repr(found) == repr(rows(table, by)[:20])
+
+
 def test_texts_of_any_size_sort_with_a_zero_at_any_place():
     texts = [("ab" * 9)[:at] + odd + "c" * behind for at in range(18) for behind in range(18) for odd in "\0é"]
     table = [(number, 0.0, text, True, b"") for number, text in enumerate(texts)]

@@ -85,7 +85,8 @@ static uint32_t write_runs(const mr_flat_layout *layout, const mr_column *column
         for (size_t added = 0; (added = mr_flat_add(&batch, added, &buffer)) < batch.count;)
             runs[count++] = spill(&buffer, dice);
         if (limit && buffer.count > limit) {
-            mr_buckets_keep_first(&buffer, limit);
+            const mr_buckets_bound last = mr_buckets_keep_first(&buffer, limit);
+            CHECK(mr_flat_skip(layout, columns, 0, rows, last.key, last.len) < rows);
             CHECK(buffer.count == limit);
         }
         free(scratch);
