@@ -239,7 +239,8 @@ size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *
         if (*want || buffer->bucket >= (partition + 1) * ranges)
             return filled;
         const mr_buckets_total total = buffer->totals[buffer->bucket];
-        const uint32_t range = buffer->bucket % ranges, from = buffer->bucket ? buffer->totals[buffer->bucket - 1].end : 0;
+        const uint32_t range = buffer->bucket % ranges;
+        const uint32_t from = buffer->bucket ? buffer->totals[buffer->bucket - 1].end : 0;
         const mr_splitter bound = range ? buffer->keys[range - 1] : (mr_splitter){0};
         const size_t count = total.end - from, size = bound.len + total.bytes;
         if (!count)
@@ -354,7 +355,8 @@ mr_status mr_buckets_begin(mr_buckets_reader *reader)
 static mr_status load_chunk(mr_buckets_reader *reader, mr_buckets_run *run)
 {
     const mr_buckets_bound bound = run->bound;
-    const size_t size = (size_t)(run->at - run->records), key_size = run->count ? 0 : mr_varint_size(bound.len) + bound.len;
+    const size_t size = (size_t)(run->at - run->records);
+    const size_t key_size = run->count ? 0 : mr_varint_size(bound.len) + bound.len;
     const int is_early = reader->start.key && compare(bound.key, bound.len, reader->start) < 0;
     uint8_t *records = open_chunk(&reader->sorter, run, key_size + size, is_early);
     if (!records)

@@ -31,8 +31,8 @@ static inline void invert(uint8_t *at, const uint8_t *end)
 /* ---- packing --------------------------------------------------------------------------- */
 
 /* Gives each row a place of the most bytes that its record can have. */
-static size_t place_rows(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t n, uint8_t *scratch,
-                         size_t room, mr_flat_batch *batch)
+static size_t place_rows(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t n,
+                         uint8_t *scratch, size_t room, mr_flat_batch *batch)
 {
     size_t sizes[ROWS], used = 0, i;
     for (i = 0; i < n; i++)
@@ -87,7 +87,8 @@ static void put_part(mr_flat_part part, const mr_column column, size_t first, si
 size_t mr_flat_put_keys(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t stop,
                         uint8_t *scratch, size_t room, mr_flat_batch *batch)
 {
-    const size_t want = place_rows(layout, columns, first, stop - first < ROWS ? stop - first : ROWS, scratch, room, batch);
+    const size_t most = stop - first < ROWS ? stop - first : ROWS;
+    const size_t want = place_rows(layout, columns, first, most, scratch, room, batch);
     const size_t n = batch->count, has_mark = layout->null_key != 0;
     uint8_t *at[ROWS], *before[ROWS];
     memset(batch->is_lossy, 0, n);
@@ -153,7 +154,7 @@ void mr_flat_keep_below(mr_flat_batch *batch, const uint8_t *bound, size_t size)
     size_t kept = 0;
     for (size_t i = 0; i < batch->count; i++) {
         const uint64_t word = mr_word_padded(batch->key[i], batch->key_size[i]);
-        if (word < bound_word || (word == bound_word && mr_bytes_compare(batch->key[i], batch->key_size[i], bound, size) < 0))
+        if (word != bound_word ? word < bound_word : mr_bytes_compare(batch->key[i], batch->key_size[i], bound, size) < 0)
             mr_flat_move(batch, kept++, i);
     }
     batch->count = kept;
@@ -245,9 +246,10 @@ size_t mr_flat_add(const mr_flat_batch *batch, size_t first, mr_buckets_buffer *
     else
         memset(hashes, 0, sizeof hashes);
     for (; first < n; first++) {
-        const uint64_t hash = hashes[first], partition = partitions & (partitions - 1) ? hash % partitions : hash & (partitions - 1);
+        const uint64_t hash = hashes[first];
+        const uint32_t partition = (uint32_t)(partitions & (partitions - 1) ? hash % partitions : hash & (partitions - 1));
         const uint8_t *key = batch->key[first], *value = key + batch->key_size[first];
-        if (!mr_buckets_add(&held, (uint32_t)partition, key, (size_t)(value - key), value, (size_t)(batch->end[first] - value)))
+        if (!mr_buckets_add(&held, partition, key, batch->key_size[first], value, (size_t)(batch->end[first] - value)))
             break;
     }
     buffer->used = held.used;
@@ -324,7 +326,8 @@ static int get_section(const mr_flat_layout *layout, const uint32_t *chosen, uin
             sizes[0][i] = heads[i][c / 2] & 15, sizes[1][i] = heads[i][c / 2] >> 4;
         mr_column *column = target(into, chosen[c], columns, unused);
         const uint8_t *own = sizes[c % 2];
-        if (!(mr_type_is_text(layout->types[chosen[c]]) ? get_strings(from, own, *column) : get_numbers(from, own, *column)))
+        const int is_text = mr_type_is_text(layout->types[chosen[c]]);
+        if (!(is_text ? get_strings(from, own, *column) : get_numbers(from, own, *column)))
             return 0;
         uint32_t nulls = 0;
         for (size_t i = 0; i < n; i++)
@@ -421,7 +424,8 @@ static int get_some(const mr_flat_layout *layout, const mr_flat_record *records,
     for (size_t i = 0; i < lossy_count; i++)
         append(&values, values.at[lossy[i]], values.end[lossy[i]], values.row[lossy[i]]);
     const uint32_t first = layout->first_count;
-    return !lossy_count || get_section(layout, layout->columns + first, layout->count - first, &values, into, columns, unused);
+    return !lossy_count ||
+           get_section(layout, layout->columns + first, layout->count - first, &values, into, columns, unused);
 }
 
 mr_status mr_flat_get(const mr_flat_layout *layout, const mr_flat_record *records, size_t count, const uint32_t *into,

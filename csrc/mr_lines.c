@@ -244,8 +244,9 @@ typedef struct {
 
 /* Writes the rows of a grid that fit, and returns how many. `least` is the size of a row without its long texts. */
 static inline __attribute__((always_inline)) size_t put_rows(const mr_lines_style *style, const int is_json,
-                                                             const mr_column *columns, uint32_t count, const grid *fields,
-                                                             size_t least, uint8_t **out, const uint8_t *end)
+                                                             const mr_column *columns, uint32_t count,
+                                                             const grid *fields, size_t least, uint8_t **out,
+                                                             const uint8_t *end)
 {
     const uint8_t delimiter = style->form == MR_LINES_TSV ? '\t' : style->delimiter;
     const size_t rows = fields->rows, filled = fields->filled;
@@ -292,8 +293,9 @@ mr_status mr_lines_write(const mr_lines_style *style, const mr_column *columns, 
         fields.rows = rows - *next < most ? rows - *next : most;
         for (size_t c = 0, cell = 0; c < fields.filled; c++, cell += fields.rows)
             fill_cells(style, &columns[c], *next, fields.rows, fields.cells + cell * MR_CELL, fields.sizes + cell);
-        const size_t done = style->form == MR_LINES_JSON ? put_rows(style, 1, columns, count, &fields, least, &at, out + room)
-                                                         : put_rows(style, 0, columns, count, &fields, least, &at, out + room);
+        const size_t done = style->form == MR_LINES_JSON
+                                ? put_rows(style, 1, columns, count, &fields, least, &at, out + room)
+                                : put_rows(style, 0, columns, count, &fields, least, &at, out + room);
         *next += done;
         if (done < fields.rows) {
             *written = (size_t)(at - out);

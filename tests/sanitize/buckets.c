@@ -62,7 +62,8 @@ static run spill(mr_buckets_buffer *buffer, dice *dice)
             run_add(&made, out, size);
         free(out);
     }
-    void *blocks[] = {buffer->keys, buffer->totals, buffer->splitters.words, buffer->splitters.top, buffer->splitters.below};
+    void *blocks[] = {buffer->keys, buffer->totals, buffer->splitters.words, buffer->splitters.top,
+                      buffer->splitters.below};
     for (size_t i = 0; i < sizeof blocks / sizeof *blocks; i++)
         free(blocks[i]);
     buffer->used = buffer->count = 0;
@@ -117,8 +118,9 @@ static mr_status unpack(const mr_flat_layout *layout, const mr_bucket_sorter *so
         mr_flat_record *records = fresh(n * sizeof *records);
         mr_column found[COLUMNS];
         start_columns(found, n);
-        for (size_t i = 0; i < n; i++)
-            records[i] = (mr_flat_record){sorter->data + sorter->entries[first + i].at, sorter->entries[first + i].len, (uint32_t)i};
+        const mr_bucket_entry *entries = sorter->entries + first;
+        for (uint32_t i = 0; i < n; i++)
+            records[i] = (mr_flat_record){sorter->data + entries[i].at, entries[i].len, i};
         status = mr_flat_get(layout, records, n, in_place, found);
         CHECK(!given || status == MR_OK);
         for (size_t i = 0; given && i < n; i++) {
@@ -137,7 +139,8 @@ static mr_status unpack(const mr_flat_layout *layout, const mr_bucket_sorter *so
 }
 
 /* Returns how many records it read before the end or a fault. */
-static size_t read_runs(const mr_flat_layout *layout, const run *runs, uint32_t count, const mr_column *given, dice *dice)
+static size_t read_runs(const mr_flat_layout *layout, const run *runs, uint32_t count, const mr_column *given,
+                        dice *dice)
 {
     size_t largest = 0, records = 0, *next = memset(fresh(count * sizeof *next), 0, count * sizeof *next);
     for (uint32_t r = 0; r < count; r++)
@@ -156,7 +159,8 @@ static size_t read_runs(const mr_flat_layout *layout, const run *runs, uint32_t 
         status = runs[r].n ? mr_buckets_feed(&reader, r, runs[r].block[0], runs[r].size[0]) : MR_OK;
     uint8_t *last = fresh(0);
     for (size_t last_len = 0; status == MR_OK && reader.heap_count;) {
-        for (status = mr_buckets_begin(&reader); status == MR_OK && (status = mr_buckets_load(&reader)) == MR_NEED_INPUT;) {
+        status = mr_buckets_begin(&reader);
+        while (status == MR_OK && (status = mr_buckets_load(&reader)) == MR_NEED_INPUT) {
             const size_t r = reader.run, i = ++next[r];
             status = i < runs[r].n ? mr_buckets_feed(&reader, reader.run, runs[r].block[i], runs[r].size[i]) : MR_OK;
         }
@@ -189,9 +193,11 @@ void check_buckets(void)
         const uint8_t is_sort = round % 2, text_last = round / 2 % 2;
         mr_flat_part parts[3];
         for (uint32_t p = 0; p < 3; p++)
-            parts[p] = (mr_flat_part){(p + 2u * text_last) % 3, 0, is_sort && roll(&dice, 2), is_sort, !is_sort && p == 2};
+            parts[p] = (mr_flat_part){(p + 2u * text_last) % 3, 0, is_sort && roll(&dice, 2), is_sort,
+                                      !is_sort && p == 2};
         const mr_flat_layout layout = {parts, types, sections, 3, 1, COLUMNS, MR_FLAT_TAG, is_sort ? 0 : '0'};
-        const size_t rows = round < 4 ? (size_t)round : roll(&dice, 8000), limit = round % 6 == 5 ? 1 + roll(&dice, 200) : 0;
+        const size_t rows = round < 4 ? (size_t)round : roll(&dice, 8000);
+        const size_t limit = round % 6 == 5 ? 1 + roll(&dice, 200) : 0;
         mr_column columns[COLUMNS];
         start_columns(columns, rows);
         fill(columns, rows, &dice);
