@@ -148,3 +148,6 @@ def test_an_int_that_leaves_its_range_is_an_error(tables):
     rows = sales.join(customers.where(mr.col("paid") < 60), on="id").with_columns(x=(mr.col("id") + 1) * 2**62)
     with pytest.raises(mr.MrcoreError, match="an int overflowed int64"):
         rows.group_by("day").agg(x=mr.max("x")).collect(mr.Inline())
+    large = customers.where(mr.col("paid") < 60).with_columns(x=(mr.col("id") + 1) * 2**62)
+    with pytest.raises(mr.UserCodeError, match=r"an int overflowed int64.*customers\.csv"):
+        sales.join(large, on="id").collect(mr.Inline())

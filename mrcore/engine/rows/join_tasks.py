@@ -5,15 +5,17 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.expr.failing_rows import SoundRows
+from mrcore.engine.row_spec import Lookup
 from mrcore.engine.rows.broadcast_tables import table_of, too_large
 from mrcore.engine.rows.column_part import ColumnPart
 from mrcore.engine.rows.row_pipeline import pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.spec import NO_DOCUMENT, BuildTable, PartWrite, RowSource, TaskResult
-from mrcore.errors import MrcoreError, shown
+from mrcore.errors import MrcoreError, UserCodeError, shown
 from mrcore.findings import now_reading
 from mrcore.formats.row_form import Parquet, TableFile
+from mrcore.kernels.lookup import FILTER
 from mrcore.storage.table_file import write_table
 
 TYPE_CHECKING = False
@@ -48,7 +50,9 @@ def run_write_rows(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                         for made in pipeline.run(columns):
                             part.add(made)
             except OverflowError as error:
-                raise MrcoreError(f"{error}: {shown(span.path)}" if is_input else str(error)) from error
+                is_joined = any(isinstance(step, Lookup) and step.how != FILTER for step in source.steps)
+                kind = MrcoreError if is_joined else UserCodeError  # as when the map tasks of a shuffle take the steps
+                raise kind(f"{error}: {shown(span.path)}" if is_input else str(error)) from error
         part.finish()
     return TaskResult(
         spec.task, env.output, bytes_in, part.size, reader.rows - sound.skipped, part.rows, part.check,
