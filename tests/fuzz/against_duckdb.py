@@ -16,6 +16,7 @@ import two_languages
 from random_tables import FORMS, Field, make_table, write_table
 
 import mrcore as mr
+from mrcore.engine.rows.group_distributor import GroupDistributor
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite import broadcast_joins
 from mrcore.runtime.stages import table_steps
@@ -34,6 +35,15 @@ def connect() -> duckdb.DuckDBPyConnection:
     made = duckdb.connect(config={"threads": 1})
     made.execute(two_languages.MACROS + random_queries.MACROS)
     return made
+
+
+_begin = GroupDistributor.begin
+
+
+def _begin_bypassing(groups: GroupDistributor, *given: Any) -> None:
+    """Has the rows of a task bypass the group table from the first on: the tables are too small for a trial."""
+    _begin(groups, *given)
+    groups._bypasses = True
 
 
 class Comparison:
@@ -92,6 +102,7 @@ class Comparison:
             mock.patch.object(broadcast_joins, "BROADCAST_BYTES", rng.choice([0, broadcast_joins.BROADCAST_BYTES])),
             mock.patch.object(table_steps, "PRIVATE_BYTES", rng.choice([-1, table_steps.PRIVATE_BYTES])),
             mock.patch.object(table_steps, "TABLE_BYTES", rng.choice([0, 1000, *[table_steps.TABLE_BYTES] * 3])),
+            mock.patch.object(GroupDistributor, "begin", _begin if self.seed % 3 else _begin_bypassing),
         ):
             if self.end == "collect" or any(field.kind == "list" for field in fields):
                 return rows.collect(mr.Local(workers=2) if rng.random() < 0.02 else mr.Inline())

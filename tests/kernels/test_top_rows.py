@@ -69,6 +69,7 @@ SHAPES = {  # group, sort key, limit, most rows that are shuffled
 }
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", SHAPES)
 def test_few_rows_of_large_groups_are_shuffled(name):
     rng, (make, limit, most) = random.Random(name), SHAPES[name]

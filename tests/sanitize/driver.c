@@ -36,6 +36,7 @@ int main(void)
         {"line_key", check_line_key},
         {"distribute", check_distribute},
         {"buckets", check_buckets},
+        {"group_shuffle", check_group_shuffle},
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

@@ -117,5 +117,6 @@ void check_sessions(void);
 void check_line_key(void);
 void check_distribute(void);
 void check_buckets(void);
+void check_group_shuffle(void);
 
 #endif

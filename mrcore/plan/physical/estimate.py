@@ -95,7 +95,8 @@ def _show_native(stage: Stage, index: int, sizing: Sizing) -> list[str]:
     assert stage.exchange is not None
     partitions = sizing.partitions[index]
     how = "by key range" if stage.exchange.by == "range" else "by key hash"
-    shuffle = [f"shuffle    {partitions:,} partition{'s' * (partitions != 1)} {how}: sorted runs on disk"]
+    runs = "buckets" if _has_group_buckets(stage) else "sorted runs"
+    shuffle = [f"shuffle    {partitions:,} partition{'s' * (partitions != 1)} {how}: {runs} on disk"]
     if isinstance(stage.emit, Runs):
         return shuffle
     is_shuffled = isinstance(stage.sources[0].read, Shuffled)
@@ -103,6 +104,14 @@ def _show_native(stage: Stage, index: int, sizing: Sizing) -> list[str]:
     if stage.grouping is not None and sizing.slots > partitions:  # large partitions are divided into key ranges
         tasks = f"{partitions:,} to {_tasks(partitions * -(-sizing.slots // partitions))}"
     return [*([] if is_shuffled else shuffle), f"reduce     {tasks}: {_show_reduce(stage)}"]
+
+
+def _has_group_buckets(stage: Stage) -> bool:
+    if stage.grouping is None:
+        return False
+    from mrcore.engine.rows.group_layout import is_distributed
+
+    return is_distributed(stage.grouping)
 
 
 def _show_keys(keys: KeyExtraction) -> str:
@@ -126,6 +135,8 @@ def _show_reduce(stage: Stage) -> str:
     if stage.line_order is not None:
         keys = " ".join([f"-k{key}" for key in stage.line_order.keys]) or "whole lines"
         return f"sort by {keys}{', drop duplicates' * stage.line_order.unique}"
+    if _has_group_buckets(stage):
+        return "sort buckets, fold states"
     if stage.grouping is not None:
         return "merge, find sessions" if stage.grouping.is_of_pieces else "merge, fold states"
     if isinstance(aggregate, Postings):

@@ -57,6 +57,7 @@ def bypassed(monkeypatch):
     return found
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", KEYS)
 def test_the_same_bytes_as_through_sorted_runs(tmp_path, monkeypatch, bypassed, name):
     groups = rows_of(tmp_path / "x.csv", KEYS[name]).group_by("key", "part").agg(**every_aggregate())
@@ -81,6 +82,7 @@ VALUES = {
 }
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", VALUES)
 def test_quantiles_of_a_group_that_exceeds_the_memory(tmp_path, monkeypatch, name):
     rng, write, files = random.Random(name), spilled_values.SpilledValues.write, []
