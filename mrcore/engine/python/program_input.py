@@ -52,7 +52,8 @@ class ProgramInput:
         """Returns the rows that the operator makes."""
         assert self._buckets is not None
         if not merging.how:
-            return ShuffledRows(self._buckets, *self._layouts)
+            (layout,) = self._layouts
+            return ShuffledRows(self._buckets, layout)
         right, left = self._layouts
         return ShuffledRows(
             self._buckets, left, right, merging.how, merging.taken, merging.keys, self.spill, self.held_max

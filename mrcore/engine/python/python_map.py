@@ -223,10 +223,11 @@ def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskRes
     memory = spec.memory - held - sum(table.memory_bytes for table in tables)
     top_bytes = min(TOP_BYTES, memory // 3) if shuffle.best else 0
     writer = env.take(BucketWriter, (target.partitions, memory - memory // 16 - top_bytes))
-    with _OwnRunWriter(
+    run = _OwnRunWriter(
         env.output, target.partitions, kind="buckets", sync=spec.sync, disk=env.disk, samples=target.samples,
         seed=spec.task, compress=target.compress,
-    ) as run:  # fmt: skip
+    )  # fmt: skip
+    with run:
         run.pid = os.getpid()
         writer.begin(run)
         if isinstance(pairing, RowPairing) and (rows := task.native_rows()):

@@ -94,7 +94,8 @@ def _reduce(
     assert isinstance(spec.source, RunSource)
     values = ValueCodec(dumps, loads)
     chain = Chain(program.after, output.sink, ctx)
-    for _, code in program.after:
+    codes: list[object] = [code for _, code in program.after]
+    for code in codes:
         if isinstance(code, HoldsRows):
             code.held = HeldRows(records.spill, records.held_max)
     fold = None

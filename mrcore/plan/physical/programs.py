@@ -67,18 +67,18 @@ def _row_shuffles(graph: StageGraph, index: int) -> list[RowShuffle]:
     from mrcore.engine.row_spec import columns_after
 
     shapes = [
-        one and (tuple([column.type for column in columns_after(one.columns, one.steps)]), one.use, one.keys)
+        (tuple([column.type for column in columns_after(one.columns, one.steps)]), one.use, one.keys) if one else None
         for one in pairings
     ]
     # A source that another stage has shuffled is the first or the last one. It has the number 0 there, and so here.
-    numbers = {}
+    numbers: dict[tuple[tuple[str, ...], str, tuple[tuple[int, bool, bool], ...]], int] = {}
     for role in ("right", "left", "sorted", "grouped"):
         found = [shape for shape in shapes if shape and shape[1] == role]
         different = dict.fromkeys(found[::-1] if role == "left" else found)
         numbers |= dict(zip(different, range(LAYOUTS_MAX), strict=False))
     layouts, places = tuple([(*shape, number) for shape, number in numbers.items()]), list(numbers)
     best = max([one.first for one in pairings if one and one.use == "grouped"], default=0)
-    return [RowShuffle(layouts, places.index(shape) if shape in numbers else -1, best) for shape in shapes]
+    return [RowShuffle(layouts, places.index(shape) if shape in places else -1, best) for shape in shapes]
 
 
 def _pairings(stage: Stage) -> list[RowPairing | None]:
