@@ -230,5 +230,5 @@ def test_no_process_of_a_job_loads_pyarrow_or_numpy(folder):
         rows.where(mr.col("c3") > 0).group_by("c9").agg(n=mr.sum("c16")).write_csv("out/", executor=local)
         print(len(rows.sort_by("c5").collect(local)), len(rows.filter(lambda row: row).collect(local)))"""
     environment = os.environ | {"PYTHONPATH": os.pathsep.join([os.fspath(folder), os.environ.get("PYTHONPATH", "")])}
-    done = subprocess.run([sys.executable, "-c", program], env=environment, capture_output=True, check=False)
+    done = subprocess.run([sys.executable, "-P", "-c", program], env=environment, capture_output=True, check=False)
     assert (done.stdout, done.stderr, (folder / "loaded").exists()) == (b"100 100\n", b"", False)
