@@ -46,20 +46,16 @@ void mr_top_rows_filter(const mr_top_bounds *bounds, const uint32_t *numbers, mr
     const size_t limit = bounds->limit, groups = bounds->groups;
     uint8_t candidates[MR_FLAT_ROWS];
     size_t count = 0, kept = 0;
-    uint64_t roots[MR_FLAT_ROWS]; /* fetched in a loop of their own so that the misses overlap */
+    uint64_t roots[MR_FLAT_ROWS]; /* their upper halves, fetched in a loop of their own so that the misses overlap */
     const size_t n = batch->count;
     for (size_t i = 0; i < n; i++) {
         const size_t group = numbers[batch->row[i]];
-        roots[i] = group < groups ? bounds->roots[group] : 0;
+        roots[i] = group < groups ? (uint64_t)(heaps[group * limit] >> 64) : 0;
     }
     for (size_t i = 0; i < n; i++) {
         const size_t size = batch->key_size[i];
         candidates[count] = (uint8_t)i;
         count += (~mr_load64_be(batch->key[i]) | (size < 8 ? UINT64_MAX >> 8 * size : 0)) >= roots[i];
-    }
-    for (size_t c = 0; c < count; c++) {
-        const size_t group = numbers[batch->row[candidates[c]]];
-        mr_bytes_prefetch(heaps + (group < groups ? group * limit : 0));
     }
     for (size_t c = 0; c < count; c++) {
         const size_t i = candidates[c], group = numbers[batch->row[i]];
@@ -69,7 +65,6 @@ void mr_top_rows_filter(const mr_top_bounds *bounds, const uint32_t *numbers, mr
                 replace_root(heap, limit, own);
             else if (own < *heap || batch->key_size[i] <= MR_TOP_ROWS_RANK_BYTES) /* of equal rows, the earlier wins */
                 continue;
-            bounds->roots[group] = (uint64_t)(*heap >> 64);
         }
         mr_flat_move(batch, kept++, i);
     }
@@ -96,10 +91,7 @@ static inline int is_displaced(const mr_top_bounds *bounds, size_t group, const 
     size_t key_size, value_size, size = 0;
     const uint8_t *key = mr_buckets_value(record, &key_size), *value = mr_buckets_value(key + key_size, &value_size);
     const uint8_t *sort_key = sort_key_of(value, value_size, heads, &size);
-    const rank own = rank_of(sort_key, size);
-    if ((uint64_t)(own >> 64) != bounds->roots[group])
-        return (uint64_t)(own >> 64) < bounds->roots[group];
-    return own < ((const rank *)bounds->heaps)[group * bounds->limit];
+    return rank_of(sort_key, size) < ((const rank *)bounds->heaps)[group * bounds->limit];
 }
 
 void mr_top_rows_prune(const mr_top_bounds *bounds, const mr_flat_layout *layout, uint32_t *owners, size_t *known,
@@ -114,16 +106,14 @@ void mr_top_rows_prune(const mr_top_bounds *bounds, const mr_flat_layout *layout
         const mr_buckets_start start = *(starts - i);
         const size_t size = (i + 1 < count ? (starts - i - 1)->at : end) - start.at;
         if (i + AHEAD < owned && owners[i + AHEAD] < bounds->groups)
-            __builtin_prefetch(bounds->roots + owners[i + AHEAD]);
+            __builtin_prefetch((const rank *)bounds->heaps + owners[i + AHEAD] * bounds->limit);
         if (i < owned && owners[i] < bounds->groups && is_displaced(bounds, owners[i], data + start.at, heads)) {
             --*known;
             continue;
         }
         if (i < owned)
             owners[kept] = owners[i];
-        if (size <= start.at - used)
-            mr_bytes_copy(data + used, data + start.at, size);
-        else if (used != start.at)
+        if (used != start.at)
             memmove(data + used, data + start.at, size);
         *(starts - kept++) = (mr_buckets_start){(uint32_t)used, start.bucket};
         used += size;

@@ -20,7 +20,6 @@
 
 typedef struct {
     void *heaps;          /* `limit` ranks for each group             */
-    uint64_t *roots;      /* the upper half of each root: they decide most rows, and stay in the cache */
     size_t limit, groups; /* groups with higher numbers have no heap  */
 } mr_top_bounds;
 

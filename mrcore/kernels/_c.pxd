@@ -1390,7 +1390,6 @@ cdef extern from "mr_top_rows.h" nogil:
     const size_t MR_TOP_ROWS_RANK_BYTES
     ctypedef struct mr_top_bounds:
         void *heaps
-        uint64_t *roots
         size_t limit, groups
     ctypedef struct mr_top_selector:
         size_t limit

@@ -36,7 +36,7 @@ cdef class TopPacker:
     cdef object packer
     cdef GroupTable table
     cdef Columns chosen  # with their sort keys as a last column
-    cdef Pages scratch, heaps, roots, owners
+    cdef Pages scratch, heaps, owners
     cdef _c.mr_top_bounds bounds
     cdef _c.mr_flat_batch batch
     cdef uint32_t[1024] numbers, rows
@@ -52,14 +52,13 @@ cdef class TopPacker:
         self.order = RowLayout(layout.types, "sorted", order)
         self.order.layout.count = 0  # no values follow these keys
         self.chosen, self.scratch = Columns(layout.stored_types), Pages(SCRATCH_BYTES)
-        self.bounds.limit, self.bounds.groups = limit, bytes_max // 4 // _c.MR_TOP_ROWS_RANK_BYTES // limit
+        self.bounds.limit, self.bounds.groups = limit, bytes_max // 3 // _c.MR_TOP_ROWS_RANK_BYTES // limit
         if bytes_max < MEMORY_MIN or not self.bounds.groups or not layout.layout.part_count:
             return
         by = [layout.layout.parts[part].column for part in range(layout.layout.part_count)]
         self.table = GroupTable(by, States([("rows", "int", 0)]), bytes_max // 2, partials=True)
-        self.heaps, self.roots, self.owners = Pages(bytes_max // 4), Pages(bytes_max // 8), Pages(bytes_max // 8)
+        self.heaps, self.owners = Pages(bytes_max // 3), Pages(bytes_max // 6)
         self.table.table.numbers, self.bounds.heaps = self.numbers, self.heaps.address
-        self.bounds.roots = <uint64_t *>self.roots.address
 
     def add(self, Columns columns not None):
         """Adds a batch.
@@ -84,12 +83,11 @@ cdef class TopPacker:
 
     cdef int clear(self) except -1:
         """Forgets all groups."""
-        cdef size_t groups = min(self.table.table.used, self.bounds.groups)
         self.trim()
         self.pause = PAUSE * self.table.rows if 4 * self.passed > 3 * self.table.rows else 0
         self.known = self.passed = 0
-        memset(self.bounds.heaps, 0, groups * self.bounds.limit * _c.MR_TOP_ROWS_RANK_BYTES)
-        memset(self.bounds.roots, 0, groups * sizeof(uint64_t))
+        memset(self.heaps.address, 0, min(self.table.table.used, self.bounds.groups) * self.bounds.limit
+               * _c.MR_TOP_ROWS_RANK_BYTES)
         self.table.clear()
 
     cdef int choose(self, Columns columns, size_t row, size_t stop, bint has_groups) except -1:

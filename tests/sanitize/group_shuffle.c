@@ -165,7 +165,7 @@ static void check_top(dice *dice, const mr_column *columns, size_t rows, mr_buck
     const uint32_t types[] = {MR_TYPE_BINARY, MR_TYPE_INT, MR_TYPE_INT, MR_TYPE_BINARY}, stored[] = {3, 2};
     const mr_flat_layout layout = {.types = types, .columns = stored, .first_count = 2, .count = 4, .tag = MR_FLAT_TAG};
     const size_t limit = 1 + roll(dice, 20);
-    const mr_top_bounds bounds = {memset(fresh(16 * limit), 0, 16 * limit), &(uint64_t){0}, limit, 1};
+    const mr_top_bounds bounds = {memset(fresh(16 * limit), 0, 16 * limit), limit, 1};
     uint32_t *zeros = memset(fresh(4 * rows), 0, 4 * rows);
     uint8_t *scratch = fresh(1 << 16);
     size_t best = 0;
