@@ -45,8 +45,10 @@ else:
 
     @functools.cache
     def _template(count):
-        """Returns a class that lends its constructor's code and its getters to all classes with so many fields."""
-        return collections.namedtuple("Template", [f"field{index}" for index in range(count)])
+        """Returns the code of a constructor, and the getters, for all classes with so many fields."""
+        names = [f"field{index}" for index in range(count)]
+        listed, getters = "".join([f"{name}, " for name in names]), collections.namedtuple("Template", names)
+        return eval(f"lambda cls, {listed}: new(cls, ({listed}))").__code__, [getattr(getters, name) for name in names]
 
     class _Definition(type):
         def __new__(mcs, name, bases, namespace):
@@ -56,11 +58,11 @@ else:
             defaults = {field: namespace[field] for field in fields if field in namespace}
             if len(bases) > 1 or tuple(defaults) != fields[len(fields) - len(defaults) :]:
                 raise TypeError(f"{name} has another base class, or a required field behind an optional one")
-            template = _template(len(fields))
-            code = template.__new__.__code__.replace(co_varnames=("_cls", *fields))
-            new = types.FunctionType(code, template.__new__.__globals__, "__new__", tuple(defaults.values()))
+            code, getters = _template(len(fields))
+            code = code.replace(co_varnames=("_cls", *fields))
+            new = types.FunctionType(code, {"new": tuple.__new__}, "__new__", tuple(defaults.values()))
             new.__qualname__, new.__annotations__ = f"{name}.__new__", namespace.get("__annotations__", {})
-            namespace |= zip(fields, map(vars(template).get, template._fields), strict=True)
+            namespace |= zip(fields, getters, strict=True)
             namespace.update(__new__=new, __slots__=(), __match_args__=fields, _fields=fields, _field_defaults=defaults)
             return type(name, (tuple,), _METHODS | namespace)
 

@@ -85,8 +85,10 @@ def _fork(control: int, page: int, variables: Mapping[str, str], release: Callab
                 release()
                 _kept = _reset_signals(), _reset_descriptors((control, page))
                 _reset_interpreter(variables)
-                from mrcore.executors import worker
-
+                try:
+                    from mrcore.executors import worker
+                except OSError:  # such as too many open files, which the program will report
+                    os._exit(1)
                 worker.run(control, page, parent, has_stream=False)
 
             _run_and_exit(work)

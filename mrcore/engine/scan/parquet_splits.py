@@ -112,8 +112,8 @@ class _Shares:
     """
 
     def __init__(self, footer: Footer, columns: Sequence[Column], pruner: Pruner) -> None:
-        wanted = {name for one in columns for name in (one.name, one.name.partition(".")[0], *one.path[:1])}
-        leaves = [leaf for leaf in footer.schema.leaves if leaf.path[0] in wanted]
+        roots = {name for one in columns for name in (one.name, one.name.partition(".")[0], *one.path[:1])}
+        leaves = [leaf for leaf in footer.schema.leaves if leaf.path[0] in roots]
         groups = footer.row_groups
         probes = groups[:: -(-len(groups) // PROBES) or 1]
         wanted = pruner.wanted(footer, probes)
