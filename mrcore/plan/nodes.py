@@ -380,6 +380,7 @@ class Join(Node, frozen=True, eq=False):
     whole: tuple[bool, bool] = (False, False)  # whether the rows of each side have no other columns
     held: bool = False  # a broadcast hash join of the right side; see mrcore.plan.rewrite.broadcast_joins
     first: str = ""  # the build side of a runtime filter, if any; see mrcore.plan.rewrite.build_sides
+    table_bytes: int = 0  # unused; the pickled plans of mrcore 0.9.0 have it
     is_unordered: bool = False  # no result shows the order of its rows, so the run may choose the strategy
 
     @property
