@@ -26,7 +26,7 @@ from mrcore.errors import CorruptionError, InputError, plain_text, shown
 from mrcore.formats.growing import Snapshot
 from mrcore.plan.nodes import Hooks
 from mrcore.plan.physical.describe import describe
-from mrcore.plan.physical.stages import Earlier, Exchange, Fold, LeftRows, Lines, Rows, Shuffled, Stored, Text
+from mrcore.plan.physical.stages import Earlier, Fold, LeftRows, Lines, Rows, Runs, Shuffled, Stored, Text
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
 from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
@@ -51,7 +51,7 @@ Raise it if a release cuts such input into other tasks or partitions, or correct
 ROWS_REVISION = 1
 """The same of stages with rows. It was 0 in mrcore 0.9.0."""
 _FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
-_FIELDS_SHOWN: dict[type, int] = {Lines: 5, Exchange: 3}  # how many fields a struct that has grown had in 0.9.0
+_FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # how many fields a struct that has grown had in 0.9.0
 
 
 class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -112,6 +112,7 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
         revisions = TEXT_REVISION, ROWS_REVISION if _has_rows(stage) else 0
         if any(revisions):
             parts.append(f"revisions {revisions}")
+        parts += _strategies(graph, index)
         for source in stage.sources:
             read = source.read
             if isinstance(read, Text):
@@ -142,6 +143,20 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
     return tuple(made)
 
 
+def _strategies(graph: StageGraph, index: int) -> list[str]:
+    """Returns what a stage may do instead of its plain shuffle. That decides its steps, and later stages decide it."""
+    stage = graph.stages[index]
+    if stage.exchange is not None and stage.exchange.is_optional:
+        return ["optional shuffle"]
+    joins = graph.readers[index] if isinstance(stage.emit, Runs) else [index]
+    if all(graph.stages[one].join is None for one in joins):
+        return []
+    from mrcore.plan.physical.adaptive_joins import adaptive_join, may_defer
+
+    found = adaptive_join(graph, index)
+    return [repr((found and (found.build_sides, found.filters), may_defer(graph, index)))]
+
+
 def _operators_text(stage: Stage) -> str | None:
     """Returns all that a stage does if it has only expressions, joins and sorts; None: it needs a fingerprint."""
     reads = [source.read for source in stage.sources]
@@ -153,7 +168,7 @@ def _operators_text(stage: Stage) -> str | None:
 
     found: list[object] = [read.columns for read in reads if isinstance(read, LeftRows)]
     for chain in (*[source.chain for source in stage.sources], stage.after):
-        operator = chain.operator  # how a join is run does not count
+        operator = chain.operator
         found.append((str(operator), getattr(operator, "taken", ()), getattr(operator, "suffix", ""), chain.key))
         for call in chain.calls:
             if call.join is not None:

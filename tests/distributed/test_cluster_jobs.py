@@ -19,8 +19,8 @@ from mrcore.executors.base import Merge, Step
 from mrcore.executors.job_events import AttemptBegan, Watcher
 from mrcore.executors.local.pool import worker_pool
 from mrcore.ids import AttemptId
-from mrcore.plan.rewrite import broadcast_joins
-from mrcore.runtime.stages import table_steps
+from mrcore.plan.rewrite import broadcast_joins, loop_inputs
+from mrcore.runtime.stages import partitioned_groups, table_steps
 from mrcore.testing.executor_contract import ExecutorContract
 from mrcore.testing.executor_work import PARTITIONS, Work, lines_of
 from mrcore.transfer import fetch_asking
@@ -279,6 +279,24 @@ def test_workers_fetch_the_table_files_of_joins(cluster, tmp_path, monkeypatch, 
     monkeypatch.setattr(table_steps, "TABLE_BYTES", limit)
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
     assert groups.write_csv(tmp_path / "there", executor=there).counters["adaptive_broadcasts"] == broadcasts
+    assert (tmp_path / "there/part-00000").read_bytes() == (tmp_path / "here/part-00000").read_bytes()
+
+
+@pytest.mark.slow
+def test_workers_share_the_partitions_of_a_loops_input(cluster, tmp_path, monkeypatch):
+    (tmp_path / "edges.csv").write_text("a,b\n" + "".join(f"p{n % 500},p{n * n % 499}\n" for n in range(3000)))
+    edges, run, parts = mr.read_csv(tmp_path / "edges.csv"), partitioned_groups.run_in_place, []
+
+    def once(counts):
+        return edges.join(counts, "a").select("n", a=mr.col("b")).group_by("a").agg(n=mr.sum("n"))
+
+    counts = edges.group_by("a").agg(n=mr.count()).iterate(once, 3)
+    counts.write_csv(tmp_path / "here", executor=mr.Inline())
+    monkeypatch.setattr(loop_inputs, "INPUT_BYTES_MIN", 0)
+    monkeypatch.setattr(partitioned_groups, "run_in_place", lambda *given: parts.append(run(*given)) or parts[-1])
+    there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
+    counts.write_csv(tmp_path / "there", executor=there)
+    assert len(parts) == 2 and all(len(some) > 1 for some in parts)
     assert (tmp_path / "there/part-00000").read_bytes() == (tmp_path / "here/part-00000").read_bytes()
 
 

@@ -151,3 +151,20 @@ def test_an_int_that_leaves_its_range_is_an_error(tables):
     large = customers.where(mr.col("paid") < 60).with_columns(x=(mr.col("id") + 1) * 2**62)
     with pytest.raises(mr.UserCodeError, match=r"an int overflowed int64.*customers\.csv"):
         sales.join(large, on="id").collect(mr.Inline())
+
+
+@pytest.mark.slow
+def test_a_resumed_job_repeats_a_join_whose_order_of_rows_has_come_to_matter(tables, monkeypatch):
+    joined = tables[0].join(tables[1].where(mr.col("paid") < 60), on="id").select("day", "paid")
+    run, workers = StageSteps.run, mr.Local(workers=1)
+
+    def interrupted(self, stage, *arguments, **options):
+        if stage == len(self.graph.stages) - 1:
+            raise KeyboardInterrupt
+        return run(self, stage, *arguments, **options)
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(StageSteps, "run", interrupted)
+        written(joined.sort_by("day", "paid"), monkeypatch, "mapped", "out", executor=workers)
+    text, _ = written(joined.sort_by("day"), monkeypatch, "mapped", "out", executor=workers, resume=True)
+    assert text.splitlines() == written(joined.sort_by("day"), monkeypatch, "mapped", "whole")[0].splitlines()

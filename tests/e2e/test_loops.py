@@ -57,13 +57,17 @@ def plain_ranks(edges):
     return ranks
 
 
-def ranks_of(edges, executor, join=lambda edges, ranks: edges.join(ranks, on="source")):
+def looped(edges, join=lambda edges, ranks: edges.join(ranks, on="source")):
     def once(ranks):
         shares = join(edges, ranks).select(source=col("target"), share=col("rank") * col("weight"))
         return shares.group_by("source").agg(rank=mr.sum("share"))
 
     first = edges.group_by("source").agg(n=mr.count()).select("source", rank=1.0)
-    return {row["source"]: row["rank"] for row in first.iterate(once, ROUNDS).collect(executor)}
+    return first.iterate(once, ROUNDS)
+
+
+def ranks_of(edges, executor, *join):
+    return {row["source"]: row["rank"] for row in looped(edges, *join).collect(executor)}
 
 
 @pytest.mark.parametrize("node", NODES)
@@ -133,3 +137,27 @@ def test_a_sort_before_an_aggregation_stays_only_if_the_order_matters(in_place):
     groups = mr.read_csv("edges.csv").sort_by("weight").group_by("source")
     assert "sort by" not in groups.agg(s=mr.sum("weight")).explain()
     assert "sort by" in groups.agg(s=mr.first("target")).explain()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("share", [0.4, 0.8])
+def test_an_interrupted_loop_resumes(in_place, monkeypatch, share):
+    edges, run, steps = write_edges(NODES["dense"]), StageSteps.run, [0, -1]
+    ranks, workers = looped(mr.read_csv("edges.csv")), mr.Local(workers=2)
+
+    def interrupted(*arguments, **options):
+        steps[0] += 1
+        if steps[0] == steps[1]:
+            raise KeyboardInterrupt
+        return run(*arguments, **options)
+
+    monkeypatch.setattr(StageSteps, "run", interrupted)
+    monkeypatch.setattr(table_steps, "PRIVATE_BYTES", -1)
+    ranks.write_csv("whole/", executor=mr.Inline())
+    steps[:] = 0, round(share * steps[0])
+    with pytest.raises(KeyboardInterrupt):
+        ranks.write_csv("out/", executor=workers)
+    in_place.clear()
+    found = ranks.write_csv("out/", executor=workers, resume=True).read()
+    assert {row["source"]: row["rank"] for row in found} == plain_ranks(edges)
+    assert in_place == [True] * (ROUNDS - 1)
