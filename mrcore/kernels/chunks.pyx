@@ -150,6 +150,8 @@ cdef class BatchEncoder:
         for column in range(count):
             size += _c.mr_chunk_encode(&pending.chunks[column], rows, column, out + size)
             memcpy(out + column * sizeof(uint64_t), &size, sizeof(uint64_t))
+        if pending.text_size > 2 * self.text_max and len(self.pending) > 1:  # or each partition keeps its longest row
+            pending.texts = [Scratch() for _ in range(count)]
         pending.rows = pending.text_size = 0
         self.take(partition, rows, memoryview(self.out)[:size])
         return 0

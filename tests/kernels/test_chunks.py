@@ -4,6 +4,7 @@ import array
 import itertools
 import random
 import struct
+import tracemalloc
 
 import pytest
 from xxhash import xxh3_64_intdigest
@@ -109,3 +110,15 @@ def test_damage_is_found_and_forged_checksums_do_no_harm():
             columns = Columns(("int", "binary", "float"))
             if BatchDecoder(columns, 3, range(3)).decode(changed, 0, len(changed), count):
                 assert sum(len(value or b"") for value in columns.values(1)) < len(changed)
+
+
+def test_partitions_do_not_keep_the_memory_of_long_strings():
+    encoder = BatchEncoder(TYPES, lambda *batch: None, 256, [0])
+    tracemalloc.start()
+    try:
+        for columns in batches_of([(number << 12, "x" * 100_000, 0.0) for number in range(100)], 1):
+            encoder.add(columns)
+        held, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert encoder.rows == 100 and held < 3_000_000

@@ -31,6 +31,7 @@ int main(void)
         {"convert", check_convert},
         {"windows", check_windows},
         {"lookup", check_lookup},
+        {"chunks", check_chunks},
         {"seen", check_seen},
         {"sessions", check_sessions},
         {"line_key", check_line_key},
