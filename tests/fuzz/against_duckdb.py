@@ -18,7 +18,7 @@ from random_tables import FORMS, Field, make_table, write_table
 import mrcore as mr
 from mrcore.engine.rows.group_distributor import GroupDistributor
 from mrcore.plan.properties import columns_of
-from mrcore.plan.rewrite import broadcast_joins
+from mrcore.plan.rewrite import broadcast_joins, build_sides, loop_inputs
 from mrcore.runtime.stages import table_steps
 
 MAY_NOT_COMPUTE = re.compile(
@@ -51,15 +51,16 @@ class Comparison:
 
     Attributes:
         query: in both languages.
+        is_rewritten: the query has a shape that the planner treats specially, even for these small tables.
         outcome: ``rows``; or ``both refuse`` or ``one refuses``, where a number is too large.
     """
 
     def __init__(self, seed: int, folder: Path, database: duckdb.DuckDBPyConnection) -> None:
         rng = random.Random(seed)
         self.rng, self.database, self.folder, self.seed = rng, database, folder, seed
-        sides = []
+        sides, self.is_rewritten = [], seed % 2 == 0
         for name in ("t", "u"):
-            form = rng.choice(FORMS)
+            form = rng.choice(FORMS + ("parquet",) * 2 * self.is_rewritten)
             table = make_table(rng, finite=form == "jsonl")
             database.register("arrow", table.to_arrow())
             database.execute(f"CREATE OR REPLACE TABLE {name} AS SELECT * FROM arrow")
@@ -67,7 +68,8 @@ class Comparison:
             rows = write_table(rng, table, form, folder / f"{name}{seed}")
             fields = {column.name: table.fields[column.name] for column in columns_of(rows.plan) or ()}
             sides.append(random_queries.Query(rows, f"SELECT * FROM {name}", fields, most=table.size))
-        self.query = random_queries.make_query(rng, *sides, self._is_empty)
+        make = random_queries.make_rewritten_query if self.is_rewritten else random_queries.make_query
+        self.query = make(rng, *sides, self._is_empty)
         self.outcome = "rows"
 
     def difference(self) -> str | None:
@@ -102,6 +104,8 @@ class Comparison:
             mock.patch.object(broadcast_joins, "BROADCAST_BYTES", rng.choice([0, broadcast_joins.BROADCAST_BYTES])),
             mock.patch.object(table_steps, "PRIVATE_BYTES", rng.choice([-1, table_steps.PRIVATE_BYTES])),
             mock.patch.object(table_steps, "TABLE_BYTES", rng.choice([0, 1000, *[table_steps.TABLE_BYTES] * 3])),
+            mock.patch.object(build_sides, "MOST", 1.0 if self.is_rewritten else build_sides.MOST),
+            mock.patch.object(loop_inputs, "INPUT_BYTES_MIN", 0),
             mock.patch.object(GroupDistributor, "begin", _begin if self.seed % 3 else _begin_bypassing),
         ):
             if self.end == "collect" or any(field.kind == "list" for field in fields):

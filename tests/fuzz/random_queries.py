@@ -206,7 +206,7 @@ def join(rng: random.Random, query: Query, other: Query) -> Query:
     return Query(rows, sql, fields, numbered=False, most=most)
 
 
-def sort(rng: random.Random, query: Query, _: Query) -> Query:
+def sort(rng: random.Random, query: Query, _: Query, *, may_limit: bool = True) -> Query:
     """``sort_by``, by so many columns that the order is known, and mostly ``limit``."""
     names = query.known()
     exact = len(names) == len(query.fields)
@@ -219,7 +219,7 @@ def sort(rng: random.Random, query: Query, _: Query) -> Query:
     order = [f'"{name}" {"DESC NULLS LAST" if one else "ASC NULLS FIRST"}' for name, one in zip(by, down, strict=True)]
     sql = f"SELECT * FROM ({query.sql}) ORDER BY {', '.join(order + ['_n'] * query.numbered)}"
     rows = query.rows.sort_by(*by, descending=down)
-    if rng.random() < 0.8:
+    if may_limit and rng.random() < 0.8:
         count = rng.choice([0, 1, 3, 20, 500])
         rows, sql = rows.limit(count), f"{sql} LIMIT {count}"
     return query.with_rows(rows, sql)._replace(numbered=False, sorted=True)
@@ -293,3 +293,67 @@ def make_query(rng: random.Random, left: Query, right: Query, is_empty: Callable
         if rng.random() < 0.05 or not is_empty(made.sql):
             left = made
     return left
+
+
+def filtered_join(rng: random.Random, query: Query, other: Query) -> Query:
+    """One join or two with some rows of a table, mostly before an aggregation, so that the run chooses the strategy."""
+    for _ in range(rng.choice([1, 1, 2])):
+        sides = [query, where(rng, other, other)]
+        query = join(rng, *rng.sample(sides, 2))
+    return rng.choice([group, group, distinct, sort, where])(rng, query, query)
+
+
+def shared_rows(rng: random.Random, query: Query, other: Query) -> Query:
+    """Computed rows, joined with their own groups."""
+    rows = rng.choice([where, compute, join, best])(rng, query, other)
+    joined = join(rng, rows, group(rng, rows, rows))
+    return rng.choice([group, union, sort])(rng, joined, joined)
+
+
+def loop(rng: random.Random, query: Query, _: Query) -> Query:
+    """Rounds that join the same rows with the groups of the round before, and group them by another column."""
+    if not (names := query.known()) or {"k", "n", "m"} & set(query.fields):
+        return query
+    source, value = rng.choice(names), rng.choice(names)
+    target = rng.choice(query.known(query.fields[source].kind))
+    how, is_right = rng.choice([("inner", False), ("inner", True), ("left", False)])
+    rows = query.rows.select(k=mr.col(source)).group_by("k").agg(n=mr.count())
+    sql = f'SELECT "{source}" AS k, count(*) AS n FROM ({query.sql}) GROUP BY ALL'
+    for _round in range(rng.choice([2, 3, 4])):
+        if is_right:
+            joined = rows.select("k", "n").join(query.rows.with_columns(k=mr.col(source)), on="k")
+        else:
+            joined = query.rows.join(rows.select("k", "n"), how=how, left_on=source, right_on="k")
+        shares = joined.select(k=mr.col(target), n=mr.col("n") % 7, m=mr.col(value))
+        rows = shares.group_by("k").agg(n=mr.sum("n"), m=mr.max("m"))
+        sql = (
+            f'SELECT l."{target}" AS k, CAST(sum(r.n % 7) AS BIGINT) AS n, max(l."{value}") AS m '
+            f'FROM ({query.sql}) l {HOWS[how]} ({sql}) r ON l."{source}" = r.k GROUP BY ALL'
+        )
+    fields = {"k": query.fields[target], "n": Field("int", calm=True), "m": query.fields[value]}
+    made = Query(rows, sql, fields, numbered=False, key=("k",), most=query.most)
+    return group(rng, made, made) if rng.random() < 0.5 else made
+
+
+def needless_sort(rng: random.Random, query: Query, _: Query) -> Query:
+    """A sort before an aggregation, or by its keys after it."""
+    if rng.random() < 0.3:
+        return group(rng, sort(rng, query, query, may_limit=False), query)
+    groups = group(rng, query, query)
+    groups = where(rng, groups, groups) if rng.random() < 0.3 else groups
+    if not groups.key:
+        return groups
+    order = ", ".join(f'"{name}" ASC NULLS FIRST' for name in groups.key)
+    made = groups.with_rows(groups.rows.sort_by(*groups.key), f"SELECT * FROM ({groups.sql}) ORDER BY {order}")
+    return made._replace(numbered=False, sorted=True)
+
+
+def make_rewritten_query(rng: random.Random, left: Query, right: Query, is_empty: Callable[[str], bool]) -> Query:
+    """Returns a query of a shape that the planner treats specially, and that random steps rarely have."""
+    if rng.random() < 0.3:
+        left = rng.choice([where, compute, join, union])(rng, left, right)
+    shape = rng.choice([filtered_join, filtered_join, shared_rows, loop, needless_sort])
+    for _ in range(3):
+        if not is_empty((made := shape(rng, left, right if rng.random() < 0.6 else left)).sql):
+            break
+    return made
