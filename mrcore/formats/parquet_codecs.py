@@ -31,13 +31,11 @@ class Codec(NamedTuple):
         ratio_max: no compressed byte stands for more bytes than this.
         decompress: fills its second argument from the first, and returns whether the page is valid and has that size.
             None for the codecs that the kernel has itself.
-        copies: how many copies of a page the library holds meanwhile.
     """
 
     number: int
     ratio_max: int
     decompress: Decompress | None = None
-    copies: int = 0
 
     @staticmethod
     def crc32(body: memoryview) -> int:
@@ -55,7 +53,7 @@ def codec_of(codec: int) -> Codec | None:
     if codec == GZIP:
         return Codec(codec, 1032, _gunzip)  # a match of 258 bytes takes 2 bits
     if codec == LZ4_RAW:
-        return Codec(codec, 255, _decompress_lz4, copies=2)
+        return Codec(codec, 255, _decompress_lz4)
     if codec != ZSTD:
         return None
     decompress = _zstandard() or _standard_zstd()

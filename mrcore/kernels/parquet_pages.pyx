@@ -29,6 +29,7 @@ from mrcore.errors import BudgetError, InputError
 cdef enum:
     UNCOMPRESSED = 0          # numbers of codecs
     SNAPPY = 1
+    LZ4_RAW = 7
     READ_AHEAD = 64 << 10     # a read of this size costs little more than its system call
     HEADER_BYTES = 1 << 10    # read for a page header at first; only statistics of long strings make one larger
     HEADER_MAX = 16 << 20     # as in parquet-cpp
@@ -387,6 +388,39 @@ cdef bint is_compressed(ColumnCursor cursor, const mr_parquet_header *header) ex
     return header.is_compressed and header.size > header.levels_size and cursor.codec_number != UNCOMPRESSED
 
 
+cdef size_t lz4_length(size_t length, const uint8_t *block, size_t block_size, size_t *at) noexcept:
+    """Adds the bytes that continue a length of 15."""
+    cdef bint continues = length == 15
+    while continues and at[0] < block_size:
+        length, continues = length + block[at[0]], block[at[0]] == 255
+        at[0] += 1
+    return length
+
+
+cdef bint decompress_lz4(const uint8_t *block, size_t block_size, uint8_t *out, size_t out_size) noexcept:
+    """Decodes an LZ4 block without any other memory. Returns whether it is valid and has that size."""
+    cdef size_t at = 0, made = 0, token, length, offset, step
+    while at < block_size:
+        token = block[at]
+        at += 1
+        length = lz4_length(token >> 4, block, block_size, &at)
+        if length > block_size - at or length > out_size - made:
+            return False
+        memcpy(out + made, block + at, length)
+        at, made = at + length, made + length
+        if block_size - at < 2:  # the last sequence has only literals
+            return at == block_size and made == out_size
+        offset, at = block[at] | <size_t>block[at + 1] << 8, at + 2
+        length = lz4_length(token & 15, block, block_size, &at) + 4
+        if not 0 < offset <= made or length > out_size - made:
+            return False
+        while length:  # a match that overlaps its source repeats it
+            step = min(length, offset)
+            memcpy(out + made, out + made - offset, step)
+            made, length, offset = made + step, length - step, offset + step
+    return False
+
+
 cdef PageBuffer decompress(ColumnCursor cursor, const mr_parquet_header *header, PageBuffer body, size_t start,
                            size_t behind):
     """Returns a buffer with the values of a page, and ``behind`` more bytes."""
@@ -400,8 +434,8 @@ cdef PageBuffer decompress(ColumnCursor cursor, const mr_parquet_header *header,
     if cursor.codec_number == SNAPPY:
         with nogil:
             is_valid = _c.mr_snappy_decompress(body.at + start, stored, made.at, size) == _c.MR_OK
-    elif size * cursor.codec.copies > max(cursor.pool.limit - cursor.pool.used, <size_t>LIBRARY_BYTES):
-        raise budget_error(cursor, size * cursor.codec.copies)
+    elif cursor.codec_number == LZ4_RAW and 2 * size > max(cursor.pool.limit - cursor.pool.used, <size_t>LIBRARY_BYTES):
+        is_valid = decompress_lz4(body.at + start, stored, made.at, size)  # the library would hold two more copies
     else:
         is_valid = cursor.codec.decompress(memoryview(body)[start : start + stored], memoryview(made)[:size])
     if not is_valid:

@@ -61,10 +61,11 @@ def test_native_code_writes_what_functions_write(tmp_path, monkeypatch, batches,
         (source,) = (tmp_path / "again").glob("part-*")
     read, batches[:] = getattr(mr, f"read_{form}"), []
     native = [written(STEPS[steps](read(source)), writer, tmp_path / writer) for writer in WRITERS]
-    assert batches == [True] * 3
+    count = 1 if (steps, form) == ("nothing", "parquet") else 3  # the scan filters, except for Parquet output
+    assert batches == [True] * count
     by_functions(monkeypatch)
     assert [written(STEPS[steps](read(source)), writer, tmp_path / f"f{writer}") for writer in WRITERS] == native
-    assert len(batches) == 3
+    assert len(batches) == count
 
 
 @pytest.fixture

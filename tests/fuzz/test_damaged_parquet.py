@@ -1,7 +1,8 @@
 """Mutations of generated Parquet: reading gives rows or an error that names the file, and nothing else happens.
 
-A seed stands for the mutations of one column chunk, and of one file, mostly in its footer. The buffers of a chunk have
-exactly their size, so that under the sanitizers (``tests/sanitize/run``) no overrun goes unseen.
+A seed stands for the mutations of one column chunk, and of one file, mostly in its footer (Thrift), which is read
+with and without conditions in the scan. The buffers of a chunk have exactly their size, so that under the sanitizers
+(``tests/sanitize/run``) no overrun goes unseen.
 ``make soak`` tries new seeds there for 30 minutes, or as many as ``MRCORE_FUZZ_MINUTES`` says, from
 ``MRCORE_FUZZ_SEED`` on if there is one.
 """
@@ -20,7 +21,10 @@ import time
 import pytest
 from parquet_chunks import KINDS, encodings_of, opened, random_chunk, random_values, read_rows, varint
 
+from mrcore import col
+from mrcore.engine.row_spec import Where
 from mrcore.engine.scan.parquet_rows import ParquetReader
+from mrcore.engine.scan.pushdown import Pushdown
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import BudgetError, InputError
 from mrcore.formats.arrow_library import NeedsArrow
@@ -92,7 +96,7 @@ def check_chunks(seed: int, mutations: int) -> collections.Counter:
     return ends
 
 
-def rows_of_file(path, columns: tuple[Column, ...]) -> list | str:
+def rows_of_file(path, columns: tuple[Column, ...], steps: tuple[Where, ...] = ()) -> list | str:
     """Returns the rows of a file after asking its footer what a plan does, or the name of the error."""
     name, size = os.fsencode(path), path.stat().st_size
     try:
@@ -102,13 +106,17 @@ def rows_of_file(path, columns: tuple[Column, ...]) -> list | str:
             for group in footer.row_groups:
                 footer.ranges(group, known)
         reader = ParquetReader(RowSource((), Parquet(), columns), BUFFER_MAX)
+        if steps:
+            reader.push_down(Pushdown(columns, steps), ())
         spans = [Span(name, start, stop, size, raw=True) for start, stop in ((0, size // 3), (size // 3, size))]
         return [row for span in spans for _ in reader.batches(span) for row in reader.rows_at()[0]]
     except InputError as error:
         assert path.name in str(error)
         return "InputError"
-    finally:
-        path.unlink()
+
+
+def is_accepted(a, b, c) -> bool:
+    return a is not None and (b is None or c is not None)
 
 
 def check_files(seed: int, mutations: int, folder) -> collections.Counter:
@@ -119,12 +127,16 @@ def check_files(seed: int, mutations: int, folder) -> collections.Counter:
     pq.write_table(table, file, 25, store_schema=dice.random() < 0.5, write_page_checksum=dice.random() < 0.5)
     sound, columns = file.getvalue(), tuple(Column(kind, KINDS[kind].leaf["type"]) for kind in kinds)
     footer = len(sound) - 8 - int.from_bytes(sound[-8:-4], "little")
+    a, b, c = map(col, kinds)
+    steps = (Where(((a == a) & (b.is_null() | (c <= c))).made),)  # on one column, so by code, and on two
     for number in range(mutations):
         start = dice.choice([0, footer, footer, footer])
         path = folder / f"{seed}-{number}.parquet"  # a new name, because footers are cached
         path.write_bytes(sound[:start] + mutated(dice, sound[start:]) if number else sound)
-        found = rows_of_file(path, columns)
+        found, filtered = rows_of_file(path, columns), rows_of_file(path, columns, steps)
+        path.unlink()
         assert number or found == table.to_pylist(), seed
+        assert number or filtered == [row for row in found if is_accepted(*row.values())], seed
         ends["rows" if isinstance(found, list) else found] += 1
     return ends
 

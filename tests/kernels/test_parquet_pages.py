@@ -187,6 +187,24 @@ def test_a_large_page_stays_within_the_pool_or_overflows(codec):
     assert read_all(chunk, overflowing) == values and max(small.peak, overflowing.peak) <= 1 << 20
 
 
+def test_an_lz4_page_that_is_too_large_for_its_library_overflows():
+    dice = random.Random(10)
+    pieces = [dice.randbytes(dice.choice([1, 3, 15, 300])) * dice.choice([1, 2, 19, 900]) for _ in range(400)]
+    values = [b"".join(pieces) + bytes(5 << 20)]
+    chunk = written(pa.array(values), BINARY, codec="lz4")
+    assert read_all(chunk, exact_pool()) == values
+    run = b"\x1f\0\1\0" + b"\xff" * 20_000 + b"\0"  # a zero, and a match of 5,100,019 more
+
+    def page(block):
+        return Chunk(data_page(block, 1, size=5_100_021), 1, INT, CODECS["lz4"])
+
+    assert read_all(page(run + b"\x10\0"), exact_pool()) == [0]
+    offsets = [run.replace(b"\1", offset) + b"\x10\0" for offset in (b"\0", b"\2")]
+    for block in (run, run[:-1], run + b"\x10", run + b"\0", run + b"\x20\0\0", run + b"\x10\0\1\0", *offsets):
+        with pytest.raises(InputError, match="does not decompress"):
+            read_all(page(block), exact_pool())
+
+
 @pytest.fixture
 def without(monkeypatch):
     """Hides a library from the codecs."""
