@@ -219,8 +219,9 @@ static uint8_t *put_float_sum(const uint64_t *words, uint8_t *out)
     uint64_t found[MR_SUM_TERMS];
     unsigned count = mr_sum_expand(sum, found);
     out = mr_varint_put(out, (uint64_t)count << 3 | sum->flags);
-    for (unsigned i = 0; i < count; i++)
-        out = mr_double_put(out, found[i]);
+    const uint64_t *stored = count > MR_SUM_TERMS ? (const uint64_t *)(uintptr_t)sum->low : found;
+    for (unsigned i = 0; i < (count > MR_SUM_TERMS ? MR_SUM_LIMBS : count); i++)
+        out = mr_double_put(out, stored[i]);
     return out;
 }
 
@@ -267,11 +268,28 @@ uint8_t *mr_states_encode(const mr_states *states, const uint64_t *row, uint8_t 
     return out;
 }
 
+/* Merges a sum that is stored as its limbs, because its expansion would be too long. */
+static __attribute__((noinline)) const uint8_t *merge_limbs(const uint8_t *at, const uint8_t *end, uint64_t head,
+                                                            mr_sum *sum, mr_state_arena *arena)
+{
+    uint64_t limbs[MR_SUM_LIMBS];
+    if (head >> 3 != MR_SUM_TERMS + 1 || (size_t)(end - at) < sizeof limbs)
+        return 0;
+    for (unsigned i = 0; i < MR_SUM_LIMBS; i++, at += 8)
+        limbs[i] = mr_double_get(at);
+    const mr_sum more = {(uint64_t)(uintptr_t)limbs, 0, MR_SUM_WIDE, (uint32_t)head & 7};
+    while (sum && mr_sum_merge(sum, &more) != MR_OK)
+        mr_sum_widen(sum, take_words(arena, MR_SUM_LIMBS));
+    return at;
+}
+
 static const uint8_t *merge_float_sum(const uint8_t *at, const uint8_t *end, uint64_t *words, mr_state_arena *arena)
 {
     uint64_t head;
     at = mr_varint_get(at, end, &head);
-    if (!at || head >> 3 > MR_SUM_TERMS || (size_t)(end - at) < 8 * (head >> 3))
+    if (at && head >> 3 > MR_SUM_TERMS)
+        return merge_limbs(at, end, head, (mr_sum *)(void *)words, arena);
+    if (!at || (size_t)(end - at) < 8 * (head >> 3))
         return 0;
     for (; words && head >> 3; head -= 8, at += 8)
         add_to_sum(words, mr_double_get(at), arena);

@@ -25,6 +25,7 @@
  *   state  := LEB128                                   rows, nulls
  *           | LEB128 of low, LEB128 of high            sum of ints: the halves of its zigzag form
  *           | LEB128 of (count << 3 | flags), double*  sum of floats: its expansion, and MR_SUM_HAS_... flags
+ *           | LEB128 of (42 << 3 | flags), u64{34}     the same as its limbs, if the expansion has over 41 terms
  *           | 00 | 01 LEB128 (zigzag int) | 01 double  min, max, first, last
  *           | LEB128 of (size + 1) | 00, string        the same of strings
  *           | 00 | LEB128 of (number + 1), state       first and last as another column counts, which has no negative ones

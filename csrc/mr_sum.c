@@ -230,7 +230,8 @@ unsigned mr_sum_expand(const mr_sum *sum, uint64_t terms[MR_SUM_TERMS])
             rest.low = (uint64_t)(uintptr_t)memcpy(limbs, limbs_of(sum), sizeof limbs);
         while (count < MR_SUM_TERMS && mr_sum_take(&rest, &terms[count]))
             count++;
-        return count;
+        uint64_t more;
+        return count + (count == MR_SUM_TERMS && mr_sum_take(&rest, &more));
     }
     uint64_t sign = sum->high & MR_SUM_SIGN;
     for (uint128 size = window_size(sum); size;) {

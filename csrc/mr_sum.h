@@ -22,7 +22,7 @@
 #include "mr_status.h"
 
 #define MR_SUM_LIMBS 34
-#define MR_SUM_TERMS 41 /* most doubles of an expansion: each takes 53 of the sum's bits, or more */
+#define MR_SUM_TERMS 41 /* doubles that are enough for a sum up to the largest double: each takes 53 of its bits */
 
 #define MR_SUM_SIGN ((uint64_t)1 << 63)
 #define MR_SUM_FRACTION_BITS 52
@@ -76,7 +76,8 @@ void mr_sum_widen(mr_sum *sum, uint64_t *limbs);
  * if nothing was left. The flags stay. */
 int mr_sum_take(mr_sum *sum, uint64_t *bits);
 
-/* Writes the bits of all that mr_sum_take() would take, and returns how many doubles they are. */
+/* Writes the bits of all that mr_sum_take() would take, and returns how many doubles they are. Returns more than
+ * MR_SUM_TERMS if they do not fit: the sum is then wide, and beyond the largest double. */
 unsigned mr_sum_expand(const mr_sum *sum, uint64_t terms[MR_SUM_TERMS]);
 
 /* Writes the bits of the double nearest to the sum divided by `count`, ties to even. MR_OVERFLOW: that is an

@@ -1,5 +1,6 @@
 """Aggregations through buckets give the bytes that sorted runs give, with and without the table."""
 
+import math
 import os
 import random
 
@@ -99,3 +100,12 @@ def test_quantiles_of_a_group_that_exceeds_the_memory(tmp_path, monkeypatch, nam
         wanted = [group[0], group[count // 4 - 1], group[count * 9 // 10 - 1], group[-1]]
         assert [row[name] for name in places] == wanted
         assert row["m"] == (group[count // 2 - 1] + group[count // 2]) / 2
+
+
+@pytest.mark.parametrize("split", [None, 300])
+def test_partial_sums_far_beyond_the_largest_float_stay_exact(tmp_path, split):
+    values = {"cancels": [1.5e308] * 200 + [0.25] + [-1.5e308] * 200, "huge": [-1e308] * 500}
+    (tmp_path / "x.csv").write_text("k,v\n" + "".join([f"{k},{v}\n" for k in values for v in values[k]]))
+    groups = mr.read_csv(tmp_path / "x.csv").group_by("k").agg(s=mr.sum("v"), m=mr.mean("v"))
+    found = groups.write_csv(tmp_path / "out", executor=mr.Inline(), split=split).read()
+    assert [(row["s"], row["m"]) for row in found] == [(0.25, 0.25 / 401), (-math.inf, -1e308)]
