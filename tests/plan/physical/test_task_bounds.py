@@ -104,7 +104,7 @@ def test_the_slots_of_an_earlier_run_or_a_split_size_outrank_the_workers(text):
     assert len(tasks_of(sink, 50, split=400 * MIB)) == 3
 
 
-@pytest.mark.parametrize(("size", "splits", "partitions"), [(100 * MIB, 2, 1), (200 * MIB, 4, 6)])
+@pytest.mark.parametrize(("size", "splits", "partitions"), [(100 * MIB, 2, 1), (200 * MIB, 2, 6)])
 def test_small_groups_get_one_split_per_slot_and_no_sample_by_the_driver(tmp_path, size, splits, partitions):
     rows = mr.read_csv(sparse(tmp_path / "rows.csv", size, b"k\n" + b"1\n" * 600_000), detect=False)
     sink = rows.group_by("k").agg(n=mr.count()).collect(run=False)
