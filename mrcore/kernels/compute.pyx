@@ -303,7 +303,8 @@ cdef class Computer:
         for index in range(self.results.count):
             self.results.column[index] = self.result(index)[0]
             self.results.column[index].nulls = <uint32_t>min(self.results.column[index].nulls, self.computer.rows)
-        self.results.rows, self.results.owner = self.computer.rows, (self, columns)
+        # With `self` as the owner, a reference cycle would keep the input's buffers until a garbage collection.
+        self.results.rows, self.results.owner = self.computer.rows, (self.memory, self.made, self.texts, columns)
         self.results.decode = columns.decode
         return self.results
 

@@ -1,5 +1,6 @@
 """The promise about memory: RssAnon + RssShmem of all processes stay within 1.1 budgets and 32 MiB a process."""
 
+import gc
 import itertools
 import os
 import random
@@ -7,6 +8,9 @@ import subprocess
 
 import pytest
 from each import some
+
+import mrcore as mr
+from mrcore.kernels.memory import mapped_bytes
 
 MIB = 1 << 20
 BUDGET = 16 * MIB
@@ -131,3 +135,20 @@ def test_it_is_kept_for_a_join_with_a_hot_key(shell, watch, odd_row):
     check(watch("join", "--on", "k", "--to", "jsonl", "--memory", "16MiB", "-j", "0", "left.csv", "right.jsonl"))
     with open(shell.folder / "stdout", "rb") as file:
         assert sum(1 for _ in file) == 2 * (40_000 + bool(odd_row))
+
+
+@pytest.mark.parametrize("query", [
+    lambda rows: rows.group_by("k").top(2, "v"), lambda rows: rows.sort_by("v"),
+    lambda rows: rows.map(lambda row: (row["k"], row["v"])).group_by_key().map(lambda group: group[0]),
+    lambda rows: rows.map(lambda row: (row["k"], row["v"])).reduce_by_key(max),
+], ids=["top", "sort", "groups", "reduce"])  # fmt: skip
+def test_buffers_of_tasks_are_freed_without_the_garbage_collector(tmp_path, query):
+    """Native code creates few objects, so a collection may not run before later tasks have taken their own memory."""
+    (tmp_path / "a.csv").write_text("k,v\n1,2\n1,3\n")
+    gc.disable()
+    try:
+        before = mapped_bytes()
+        query(mr.read_csv(tmp_path / "a.csv")).collect(mr.Inline(memory="32MiB"))
+        assert mapped_bytes() - before < MIB
+    finally:
+        gc.enable()

@@ -157,12 +157,20 @@ class _Task:
 def run_python_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a map task with users' functions; see :func:`mrcore.engine.task.run_task`."""
     task = _Task(spec, env)
-    if isinstance(spec.target, ShuffleWrite):
+    try:
+        if isinstance(spec.target, PartWrite):
+            return _run_part(task, spec.target)
+        assert isinstance(spec.target, ShuffleWrite)
         if isinstance(task.program.shuffle, RowShuffle):
             return _run_flat(task, spec.target, task.program.shuffle)
         return _run_pairs(task, spec.target)
-    target = spec.target
-    assert isinstance(target, PartWrite)
+    finally:
+        # The context and the feed refer to each other, which would keep the buffers until a garbage collection.
+        task.ctx.open(None, lambda: 0)
+
+
+def _run_part(task: _Task, target: PartWrite) -> TaskResult:
+    spec, env = task.spec, task.env
     keyed = target.form != "lines"
     with PythonOutput(
         env.output, columns=task.program.columns if not keyed else 0, keyed=keyed, sync=spec.sync,
@@ -200,9 +208,11 @@ def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
         bytes_in, records_in = _run_source(task, collector.sink)
         with UserCode(task.where, spec.memory):
             collector.finish()
+    pairs = collector.writer.pairs
+    collector.close()
     env.give(store)
     return TaskResult(
-        spec.task, env.output, bytes_in, run.size, records_in, run.records, run.check, collector.writer.pairs,
+        spec.task, env.output, bytes_in, run.size, records_in, run.records, run.check, pairs,
         collector.spills, memory=collector.memory_peak, key_type=collector.keys.type,
         counters=task.ctx.counts(), skipped=task.skipped, pruned=task.pruned, raw_bytes=run.raw_bytes,
         samples=run.samples,

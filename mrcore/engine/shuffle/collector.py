@@ -189,6 +189,10 @@ class Collector:
         self._empty_table(0)
         self._write()
 
+    def close(self) -> None:
+        """Drops the writer, whose callbacks would keep this object and its store until a garbage collection."""
+        del self.writer, self.sink, self._floats
+
     def _write(self) -> None:
         leave_if_forked(self._pid)
         buffer = self.store.buffer
