@@ -328,6 +328,7 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
         splitters: keys at which ranges begin; None: a hash divides the keys into partitions.
         sample_splitters_online: the task chooses up to ``partitions`` ranges from its first keys, because nothing is
             known of a stream before it is read.
+        known: unused; the specs in coordinator logs have the fields by their positions.
         samples: the task indexes the file and samples at least so many keys, so that reduce tasks can read key ranges.
         buckets: the records are only distributed to these; None: the segments are sorted.
         compress: whether blocks are compressed where that makes them much smaller.
@@ -336,6 +337,7 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
     partitions: int
     splitters: tuple[bytes, ...] | None = None
     sample_splitters_online: bool = False
+    known: tuple[bytes, ...] = ()
     samples: int = 0
     buckets: Buckets | None = None
     compress: bool = True

@@ -83,9 +83,9 @@ def _fork(control: int, page: int, variables: Mapping[str, str], release: Callab
 
             def work() -> None:
                 release()
-                _kept = _reset_signals(), _reset_descriptors((control, page))
-                _reset_interpreter(variables)
                 try:
+                    _kept = _reset_signals(), _reset_descriptors((control, page))
+                    _reset_interpreter(variables)
                     from mrcore.executors import worker
                 except OSError:  # such as too many open files, which the program will report
                     os._exit(1)
