@@ -220,7 +220,7 @@ def test_clones_end_with_their_parent(tmp_path):
     workers = [int(pid) for pid in process.stdout.readline().split()]
     process.kill()
     process.communicate()
-    assert len(workers) == 3, "the template and its clones"
+    assert len(workers) == 2, "the template, which works too, and its clone"
     assert all(map(gone, workers))
 
 
