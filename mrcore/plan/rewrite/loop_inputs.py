@@ -55,7 +55,7 @@ def partition_loop_inputs(plan: Node) -> Node:
     unordered = unordered_nodes(nodes)
     readers = Counter(below.digest for node in nodes for below in node.inputs)
     found = {node.digest: list(_candidates(node, readers)) for node in nodes if _may_finish_in_place(node)}
-    uses = Counter(key for candidates in found.values() for key in {one.key for one in candidates})
+    uses = Counter(key for candidates in found.values() for key in dict.fromkeys(one.key for one in candidates))
     chosen: dict[bytes, _Candidate] = {}  # by its join
     grouped = set[bytes]()
     for digest, candidates in found.items():
