@@ -176,8 +176,7 @@ def test_strings_with_long_prefixes_take_no_more_memory_than_a_megabyte_or_their
 
 @pytest.mark.parametrize("codec", CODECS)
 def test_a_large_page_stays_within_the_pool_or_overflows(codec):
-    if codec_of(CODECS[codec]) is None:
-        pytest.skip("its library is missing")
+    assert codec_of(CODECS[codec]) is not None
     values = [random.Random(6).randbytes(300_000) + bytes(1 << 20)]
     chunk, small, large = written(pa.array(values), BINARY, codec=codec), PagePool(1 << 20), PagePool(4 << 20)
     with pytest.raises(BudgetError, match=r"t\.parquet, column a: 1,3.* raise --memory"):
@@ -216,8 +215,7 @@ def without(monkeypatch):
 @pytest.mark.parametrize(("codec", "hidden"), [("gzip", "zstandard"), ("zstd", "zstandard"), ("zstd", "backports")])
 def test_pages_that_a_library_gets_in_pieces(codec, hidden, without):
     without(hidden)
-    if codec_of(CODECS[codec]) is None:
-        pytest.skip("its library is missing")
+    assert codec_of(CODECS[codec]) is not None
     dice = random.Random(8)
     for size, alphabet in (((256 << 10) - 4, 1), ((512 << 10) - 4, 256), (1_100_000, 256), (1_100_000, 128)):
         values = [dice.randbytes(size).translate(bytes(byte % alphabet for byte in range(256)))]
