@@ -41,7 +41,7 @@ from mrcore.executors.worker_process import MARK_VARIABLE
 from mrcore.formats.arrow_library import NumPy
 from mrcore.ids import FileKind, kind_of_file
 from mrcore.kernels.process import clone, die_with_parent, end_children, mark_process
-from mrcore.net.unix_socket import connect
+from mrcore.net.unix_socket import connect, receive_with_descriptors
 from mrcore.storage import standard_input
 from mrcore.storage.budget import DiskQuota
 from mrcore.wire.frames import FrameDecoder, encode_frame
@@ -83,7 +83,7 @@ class Worker:
                     break
 
     def _receive(self) -> bytes:
-        data, fds, _, _ = socket.recv_fds(self._control, 1 << 16, 2 * CLONES_MAX, socket.MSG_CMSG_CLOEXEC)
+        data, fds = receive_with_descriptors(self._control, 1 << 16, 2 * CLONES_MAX)
         self._passed += fds
         return data
 

@@ -93,6 +93,14 @@ def is_ours(peer: socket.socket) -> bool:
     return bool(user == os.geteuid())
 
 
+def receive_with_descriptors(peer: socket.socket, size: int, count: int) -> tuple[bytes, list[int]]:
+    """Receives up to ``size`` bytes, and up to ``count`` descriptors, which programs do not inherit."""
+    data, fds, _, _ = socket.recv_fds(peer, size, count)  # which would ignore MSG_CMSG_CLOEXEC
+    for fd in fds:
+        os.set_inheritable(fd, False)
+    return data, fds
+
+
 def _abstract_address(folder: bytes) -> bytes:
     import hashlib
 

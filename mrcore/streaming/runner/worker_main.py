@@ -24,6 +24,7 @@ from mrcore.errors import MrcoreError
 from mrcore.executors.beginning import bind_to, take_no_requests
 from mrcore.executors.worker_process import MARK_VARIABLE
 from mrcore.kernels.process import clone, end_children, mark_process
+from mrcore.net.unix_socket import receive_with_descriptors
 from mrcore.streaming.epochs.events import Cut, Read
 from mrcore.streaming.runner.worker_messages import (
     Answer,
@@ -102,7 +103,7 @@ class Link:
         return any(fd == self._peer.fileno() for fd, _ in poll.poll(wait_ms))
 
     def _receive(self) -> None:
-        data, fds, _, _ = socket.recv_fds(self._peer, 1 << 18, WORKERS_MAX)
+        data, fds = receive_with_descriptors(self._peer, 1 << 18, WORKERS_MAX)
         if not data:
             raise Gone
         self.fds += fds

@@ -1,5 +1,6 @@
 """The thread that minds processes: warm ones are taken again, but only where they suit."""
 
+import contextlib
 import errno
 import importlib
 import os
@@ -136,6 +137,17 @@ def test_a_process_that_just_ended_a_job_answers_questions(pool, tmp_path):
         decode_answer(answers.get(timeout=30))
 
 
+def inheritable(pid):
+    """What the descriptors of a process lead to that a program would inherit, beside the standard three."""
+    found = set()
+    for fd in os.listdir(f"/proc/{pid}/fd"):
+        with contextlib.suppress(FileNotFoundError), open(f"/proc/{pid}/fdinfo/{fd}") as info:
+            flags = next(int(line.split()[1], 8) for line in info if line.startswith("flags:"))
+            if int(fd) > 2 and not flags & os.O_CLOEXEC:
+                found.add(os.readlink(f"/proc/{pid}/fd/{fd}"))
+    return found
+
+
 def test_a_process_that_looks_at_files_makes_clones_of_itself(pool, tmp_path):
     """Each is a child of this process, answers for itself, and stays when another one is killed."""
     parquet = pytest.importorskip("pyarrow.parquet")
@@ -160,6 +172,7 @@ def test_a_process_that_looks_at_files_makes_clones_of_itself(pool, tmp_path):
         assert one.is_alive() and resources.children(one.pid) == []
         assert resources.children(os.getpid()).count(one.pid) == 1
         assert resources.processes_with(f"MRCORE_WORKER={one._line.mark}") == [one.pid]
+        assert inheritable(one.pid) <= inheritable(os.getpid()), "programs of users' functions would get them"
         on(pool, one.close)
         assert gone(one.pid)
 
