@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import base64
 import importlib
 import os
@@ -86,13 +85,19 @@ def _parse(text: bytes, kind: str | None, load: Callable[[bytes], Any]) -> Any:
     if text.startswith(PICKLE_MARK):
         return load(base64.b64decode(text[2:], validate=True))
     if text.startswith(rb"\:"):
-        return ast.literal_eval(_unescape(text[2:]).decode())
+        return _literal(_unescape(text[2:]))
     if kind in NUMBERS:  # only an int is written as digits alone
         return int(text) if text.removeprefix(b"-").isdigit() else float(text)
     plain = _unescape(text)
     if kind == "bytes":
         return plain
-    return plain.decode() if kind == "str" else ast.literal_eval(plain.decode())
+    return plain.decode() if kind == "str" else _literal(plain)
+
+
+def _literal(text: bytes) -> Any:
+    import ast
+
+    return ast.literal_eval(text.decode())
 
 
 def _load(data: bytes) -> Any:

@@ -4,8 +4,6 @@
 nothing else changes the ledger. Fields are only ever added at the end, with a default.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from mrcore.ids import AttemptId

@@ -1,7 +1,5 @@
 """What the scheduler is told about a job: its stages and its options; and the check of both."""
 
-from __future__ import annotations
-
 import msgspec
 
 _S = 1_000_000_000

@@ -4,8 +4,6 @@ A coordinator asks drivers for the blobs of their jobs, and workers ask the coor
 after piece, so that other messages get through between them, and neither side holds much of it in memory.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -4,8 +4,6 @@ A reader checks the bounds while it decodes a message, before it allocates anyth
 characters, and a character takes at most four bytes.
 """
 
-from __future__ import annotations
-
 import enum
 from typing import Annotated
 

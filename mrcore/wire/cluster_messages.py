@@ -16,8 +16,6 @@ anything new that the older one cannot do without (:attr:`mrcore.wire.handshake.
 as a new value of an enumeration, need a new major version.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -6,8 +6,6 @@ parts they have, and are told which of them to make, to copy and to drop. The by
 (:mod:`mrcore.wire.fetch_messages`).
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from typing import Annotated

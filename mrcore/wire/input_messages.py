@@ -4,8 +4,6 @@ The driver asks the coordinator, who asks a worker on that machine. The worker l
 and answers the same way. After that, everybody who reads the files asks the worker's data port.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

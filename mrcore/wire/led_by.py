@@ -1,7 +1,5 @@
 """How a worker or a driver hears that another coordinator leads its cluster."""
 
-from __future__ import annotations
-
 import msgspec
 
 from mrcore.wire.cluster_fields import Text

@@ -1,8 +1,6 @@
 """How workers get the key with which the members of a cluster speak to each other (:mod:`mrcore.wire.member_messages`).
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

@@ -3,6 +3,9 @@
 A codec belongs to one direction of a conversation: it knows the messages of that direction, and how large they may be.
 Whatever the bytes are, decoding gives a message or a ProtocolError. The codec checks the bounds that the message types
 declare (msgspec's ``Meta``) before it allocates anything for them.
+
+Modules with the messages of every job do without ``from __future__ import annotations``: a decoder would compile each
+annotation from its text, in every process.
 """
 
 from __future__ import annotations

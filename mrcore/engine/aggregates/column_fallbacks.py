@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import heapq
 from decimal import Context, Decimal, localcontext
-from fractions import Fraction
 from typing import Any
 
 from mrcore.engine.aggregates import Mean, Several, Sum
@@ -43,7 +42,10 @@ class Total(Several):
         if type(held[0]) is not tuple:
             return self._numbers.result(held)
         total = _sum([one for one, _ in held])
-        return total if isinstance(self._numbers, Sum) else float(Fraction(total) / sum(count for _, count in held))
+        if isinstance(self._numbers, Sum):
+            return total
+        numerator, denominator = total.as_integer_ratio()
+        return numerator / (denominator * sum(count for _, count in held))
 
 
 def _sum(values: list[Decimal]) -> Decimal:

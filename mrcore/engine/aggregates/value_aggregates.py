@@ -8,7 +8,6 @@ from __future__ import annotations
 import bisect
 import itertools
 import math
-from fractions import Fraction
 from typing import Any
 
 from xxhash import xxh3_64_intdigest
@@ -22,6 +21,7 @@ from mrcore.kernels.chain import YieldError
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from fractions import Fraction
 
 QUANTILE_DIGITS = 18
 _MASK = (1 << 64) - 1
@@ -29,6 +29,8 @@ _MASK = (1 << 64) - 1
 
 def fraction_of(quantile: float | str) -> Fraction:
     """Returns a quantile as the fraction that its decimal digits say, of which 18 behind the point count."""
+    from fractions import Fraction
+
     whole = 10**QUANTILE_DIGITS
     return Fraction(round(Fraction(str(quantile)) * whole), whole)
 
@@ -116,6 +118,8 @@ def between(a: Any, b: Any, part: Fraction) -> float:
         b = a
     if a - a != 0 or b - b != 0:
         return float(a) + float(b) if part else float(a)
+    from fractions import Fraction
+
     exact = Fraction(a) * (1 - part) + Fraction(b) * part
     return nearest(exact.numerator, exact.denominator)
 

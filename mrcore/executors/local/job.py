@@ -9,7 +9,6 @@ all other events.
 from __future__ import annotations
 
 import time
-import traceback
 
 from mrcore.errors import JobCancelledError, MrcoreError
 from mrcore.executors.base import error_of
@@ -292,9 +291,8 @@ class LocalJob(Observer):
         """See :class:`mrcore.net.event_loop.LoopClient`."""
         if error is None:
             return
-        text = "".join(traceback.format_exception(error))
         for tasks in self._steps.values():
-            tasks.inbox.put(("failed", error_of("", f"{type(error).__name__}: {error}", text)))
+            tasks.inbox.put(("failed", _defect(error)))
 
     def _work(self, now_ns: int) -> None:
         assert self._supply is not None
@@ -343,7 +341,7 @@ class LocalJob(Observer):
         except MrcoreError as wrong:
             error = wrong
         except Exception as wrong:  # a defect of ours
-            error = error_of("", f"{type(wrong).__name__}: {wrong}", traceback.format_exc())
+            error = _defect(wrong)
         self._is_over = True
         for tasks in self._steps.values():
             tasks.error = tasks.error or error
@@ -353,3 +351,9 @@ class LocalJob(Observer):
 def _number_of(step: str) -> int:
     found = parse_step(step)
     return -1 if found is None else found[0]
+
+
+def _defect(error: BaseException) -> MrcoreError:
+    import traceback
+
+    return error_of("", f"{type(error).__name__}: {error}", "".join(traceback.format_exception(error)))
