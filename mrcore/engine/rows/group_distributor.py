@@ -2,6 +2,7 @@
 
 If nearly every row has a new key, rows bypass the table, and each becomes a record. A sketch of their keys shows when
 the table would pay again. Exact quantiles of numbers need no series table: their values are logged, and sent in packs.
+While the keys ascend, the table is emptied after each trial: its groups will not come again, and it stays in the cache.
 
 All decisions follow from the rows and the spec, so a repeated attempt writes the same file.
 """
@@ -56,6 +57,7 @@ class GroupDistributor:
             self._series = SeriesTable(by, layout.series, series_bytes, numbers=numbers)
         self._values_max = series_bytes // VALUE_BYTES
         self._tables_peak = 0
+        self._has_int_key = len(by) == 1 and grouping.columns[by[0]].type in ("int", "date", "timestamp")
 
     @property
     def spills(self) -> int:
@@ -72,7 +74,7 @@ class GroupDistributor:
         self._buckets.begin(run)
         self._task, self._rows = task, 0
         self._trials = {number: SeriesTrial(self._values_max) for number in self._counted}
-        self._bypasses = False
+        self._bypasses, self._may_ascend, self._greatest = False, self._has_int_key, None
         self._begin_trial(TRIAL_ROWS)
 
     def add(self, columns: Columns) -> None:
@@ -171,7 +173,17 @@ class GroupDistributor:
         if new > NEW_MAX * rows and (self._emptied or expected > most):
             self._empty(self._groups)  # so that the states of a group stay in the order of its rows
             self._bypasses = True
+        elif self._may_ascend and self._ascends():
+            self._empty(self._groups)
         self._begin_trial(TRIAL_ROWS)
+
+    def _ascends(self) -> bool:
+        """Whether the keys of the last trial lie above those before. If they once do not, nobody asks again."""
+        count, least, most = self._groups.bounds()
+        before, self._greatest = self._greatest, most
+        if before is not None:  # the table has the groups of the first trial until the end of the second
+            self._may_ascend = most - before > (before - least) // 2 if self._before else least >= before
+        return self._may_ascend and before is not None and count > 0
 
     def _judge_bypass(self) -> None:
         """Returns to the table if it would have paid. It then has as many rows to show that."""

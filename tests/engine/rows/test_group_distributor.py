@@ -109,3 +109,26 @@ def test_partial_sums_far_beyond_the_largest_float_stay_exact(tmp_path, split):
     groups = mr.read_csv(tmp_path / "x.csv").group_by("k").agg(s=mr.sum("v"), m=mr.mean("v"))
     found = groups.write_csv(tmp_path / "out", executor=mr.Inline(), split=split).read()
     assert [(row["s"], row["m"]) for row in found] == [(0.25, 0.25 / 401), (-math.inf, -1e308)]
+
+
+ORDERS = {
+    "ascending": (lambda at: at // 4 * 3 - 500, range(5, 10)),
+    "ascending twice": (lambda at: at % 4500 // 4, range(2, 5)),
+    "scattered": (lambda at: at * 7919 % 300, [1]),
+}
+
+
+@pytest.mark.parametrize("name", ORDERS)
+def test_the_table_is_emptied_while_keys_ascend(tmp_path, monkeypatch, bypassed, name):
+    key, times = ORDERS[name]
+    emptied, empty = [], GroupDistributor._empty
+    monkeypatch.setattr(
+        GroupDistributor, "_empty", lambda self, table: (emptied.append(table is self._groups), empty(self, table))
+    )
+    rows_of(tmp_path / "x.csv", lambda rng, at: key(at))
+    rows = mr.read_csv(tmp_path / "x.csv", schema="key int, part int, f float, i int, s string")
+    groups = rows.group_by("key").agg(**every_aggregate())
+    found = parts_of(groups, tmp_path / "buckets")
+    assert sum(emptied) in times and not any(bypassed)
+    monkeypatch.setattr(group_tasks, "is_distributed", lambda grouping: False)
+    assert found == parts_of(groups, tmp_path / "sorted")
