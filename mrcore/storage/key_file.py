@@ -6,7 +6,7 @@ these files have small blocks as they are, and readers map them.
 Grammar, all integers little-endian::
 
     file    := "mrckey" version:u16 kind:u64 block* entry* word* trailer
-    version := 1
+    version := 1 | 2 (kind 2, in whose states a sum may be stored as its limbs)
     kind    := 0 (values are sums) | 2 (values are bytes)
     block   := record+       of csrc/mr_record.h; a block ends with the record that makes it 512 bytes or more
     entry   := offset:u64 check:u64
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-VERSION = 1
+VERSION_SUMS, VERSION = 1, 2
 PIECE_BLOCKS = 4, 256
 """How many blocks a scan reads at first, and at most. Most scans end after a few rows."""
 
@@ -66,7 +66,7 @@ def write_key_file(path: bytes, pieces: Iterable[Buffer], *, is_sum: bool, sync:
     Raises:
         OutputExistsError, DiskFullError: it cannot be written.
     """
-    head = _HEAD.pack(b"mrckey", VERSION, 0 if is_sum else 2)
+    head = _HEAD.pack(b"mrckey", VERSION_SUMS, 0) if is_sum else _HEAD.pack(b"mrckey", VERSION, 2)
     index, heads, left, records = bytearray(), bytearray(), b"", 0
     with PartWriter(path, sync=sync) as file:
 
@@ -154,8 +154,8 @@ class KeyFile:
         except ValueError as error:  # it became shorter just now
             raise CorruptionError(damage) from error
         _, version, kind = _HEAD.unpack(head)
-        if version != VERSION:
-            raise CorruptionError(f"key file has version {version}, expected {VERSION}: {shown(path)}: {remedy}")
+        if version not in (VERSION_SUMS, VERSION):
+            raise CorruptionError(f"key file has version {version}, expected 1 or 2: {shown(path)}: {remedy}")
         index, blocks, self.records, common_size, common, check = _TRAILER.unpack(trailer)
         is_whole = index + blocks * (_ENTRY_SIZE + _WORD_SIZE) + _TRAILER.size == self.size
         if not is_whole or kind != (0 if is_sum else 2) or check != xxh3_64_intdigest(head + trailer[:-8]):

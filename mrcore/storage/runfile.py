@@ -9,6 +9,7 @@ Grammar, all integers little-endian::
     file     := head (block+ index?)* footer trailer
     head     := "mrcrun" version:u16 kind:u64
     version  := 3 | 4 (adds kinds 4 to 6; each segment of another kind than 4 and 5 ends with an index)
+              | 5 (kind 3 without indexes; as in version 4, a sum may be stored as its limbs)
                 version 2 has no kind 3, and is read, too
     kind     := 0 (values are sums) | 1 (values are postings) | 2 (values are byte strings)
               | 3 (values are states of aggregates) | 4 (unsorted sums) | 5 (unsorted lines) | 6 (buckets)
@@ -62,7 +63,7 @@ if TYPE_CHECKING:
     from mrcore.storage.run_index import RunIndexer
 
 BLOCK_SIZE = 64 << 10  # intended raw bytes of a block; LZ4's window is as large
-VERSION, VERSION_INDEXED, READABLE = 3, 4, (2, 3, 4)
+VERSION, VERSION_INDEXED, VERSION_STATES, READABLE = 3, 4, 5, (2, 3, 4, 5)
 KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines", "buckets")  # numbered from 0
 UNSORTED = KINDS[4:6]
 LZ4_ACCELERATION = 8  # on sorted words 970 MB/s and 80 % of the size, against 460 MB/s and 62 % at 1
@@ -121,7 +122,8 @@ class RunWriter:
             file = open(path, "xb", _WRITE_BUFFER, opener=open_apart)  # noqa: SIM115 - closed in __exit__
             self._file: BufferedWriter = file  # type: ignore[assignment]  # known for a literal buffer size only
         try:
-            version = VERSION_INDEXED if samples or kind in UNSORTED else VERSION
+            plain = VERSION_STATES if kind == "states" else VERSION
+            version = VERSION_INDEXED if samples or kind in UNSORTED else plain
             self._head = _HEAD.pack(b"mrcrun", version, KINDS.index(kind))
             self._write(self._head)
         except BaseException:
@@ -299,11 +301,11 @@ class RunReader:
             raise self.corrupt(0, "not a run file")
         self.version = struct.unpack_from("<H", head, 6)[0]
         if self.version not in READABLE:
-            raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 to 4")
+            raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 to 5")
         if self.size < _HEAD.size + _TRAILER.size or len(head) < _HEAD.size:
             raise self.corrupt(self.size, "the file ends inside its trailer")
         self.head, kind = head, _HEAD.unpack(head)[2]
-        if kind >= {2: 3, 3: 4}.get(self.version, len(KINDS)):
+        if kind >= {2: 3, 3: 4, 5: 4}.get(self.version, len(KINDS)):
             raise self.corrupt(8, f"values of an unknown kind {kind}")
         self.kind = KINDS[kind]
         self._is_indexed = self.version == VERSION_INDEXED and self.kind not in UNSORTED

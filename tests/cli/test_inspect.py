@@ -218,5 +218,5 @@ def test_states_are_shown_as_bytes(shell):
     with RunWriter(os.fsencode(shell.folder / "run"), 1, kind="states", sync=False) as run:
         run.segment(0, [encode_bytes_record(b"\x19\x05", b"\x03\x00")], lambda: 1)
     lines = shown(shell, "run", "--records")
-    assert lines[0].startswith("run file, version 3, kind states: ")
+    assert lines[0].startswith("run file, version 5, kind states: ")
     assert lines[-1] == "  \\x19\\x05\t03 00"
