@@ -161,3 +161,20 @@ def test_an_interrupted_loop_resumes(in_place, monkeypatch, share):
     found = ranks.write_csv("out/", executor=workers, resume=True).read()
     assert {row["source"]: row["rank"] for row in found} == plain_ranks(edges)
     assert in_place == [True] * (ROUNDS - 1)
+
+
+def test_a_long_loop_of_joins_does_not_keep_the_files_of_all_rounds(in_place):
+    with open("nodes.csv", "w") as file:
+        file.writelines(["k,v\n", *[f"{n},{n * 7919 % 10**9}\n" for n in range(20_000)]])
+    nodes = mr.read_csv("nodes.csv")
+
+    def once(last):
+        return nodes.join(last.select("k", w=col("v")), on="k").select("k", v=col("v") + col("w"))
+
+    def peak(rounds):
+        total = nodes.iterate(once, rounds).with_columns(all=1).group_by("all").agg(v=mr.sum("v"))
+        result = total.write_csv(f"{rounds}/", executor=mr.Inline())
+        assert [row["v"] for row in mr.read_csv(f"{rounds}/").collect()] == [(rounds + 1) * 7919 * sum(range(20_000))]
+        return result.used["tmp_peak"]
+
+    assert peak(60) < 1.5 * peak(15)

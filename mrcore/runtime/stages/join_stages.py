@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.table_steps import Table
 
 CHAIN_MAX = 32  # joins in one pipeline; each takes a batch of all columns
+STALE_MAX = 8  # deferred stages whose files are kept although their rows have been written again
 HOPELESS = 8  # an input whose estimated size is so many times the limit is not tried as a build side
 REDUCTION = 4  # a build side in column files is written again, with fewer rows, if it is so many times the other
 SHUFFLE_COST = 3  # of a row, about, in units of adding it to a table
@@ -74,7 +75,7 @@ class JoinStages:
         inputs = {at: rows for at, rows in found.items() if rows is not None}
         if len(inputs) == len(join.inputs) and (joined := self._broadcast(index, join, inputs)) is not None:
             self._steps.counters.add_broadcast_join()
-            if may_defer(self._graph, index):
+            if may_defer(self._graph, index) and not self._ends_chain(index, joined):
                 self._steps.left.defer(index, joined)
                 return 0
             parts = self._write(index, joined)
@@ -86,6 +87,12 @@ class JoinStages:
     @functools.cached_property
     def _limit(self) -> int:
         return table_limit(self._steps)
+
+    def _ends_chain(self, index: int, joined: Pipeline) -> bool:
+        """Whether to write the joined rows, so that the files of the deferred stages before them can be removed."""
+        left, lines = self._steps.left, self._graph.stages[index].lines
+        chain = sum(left.deferred(stage) is not None for stage in set(left.inputs_of(index)))
+        return lines is not None and lines.grouped is None and chain >= len(joined.scan.sides) + STALE_MAX
 
     def _broadcast(self, index: int, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> Pipeline | None:
         """Returns the joined rows; None if no table fits. It replaces the inputs that it has written."""
