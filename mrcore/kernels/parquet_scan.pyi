@@ -4,6 +4,8 @@ from mrcore.kernels.columns import Columns
 from mrcore.kernels.parquet_pages import ColumnCursor
 from mrcore.kernels.scan_filter import Filter
 
+BATCH_BYTES: int
+
 class FilteredColumns(Columns): ...
 
 class Scan:

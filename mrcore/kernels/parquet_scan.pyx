@@ -10,7 +10,10 @@ from mrcore.kernels.scan_filter cimport Filter
 
 cdef enum:
     BATCH = 1024
+    BYTES_MAX = 2 << 20
 assert BATCH == _c.MR_BATCH
+
+BATCH_BYTES = BYTES_MAX  # of rows that are so long that fewer of them make a batch: later steps copy batches
 
 
 cdef struct Window:
@@ -32,6 +35,14 @@ cdef void fill_nulls(mr_column *column, size_t rows) noexcept nogil:
 
 class FilteredColumns(Columns):
     """A batch to which the scan has applied its conditions."""
+
+
+cdef size_t coded_rows_max(ColumnCursor cursor) noexcept:
+    """Returns how many rows a batch may have if the cursor's page has codes, from the mean size of their entries."""
+    cdef uint64_t size = cursor.dictionary_header.size, entries = cursor.dictionary_header.count
+    if cursor.header.encoding != _c.MR_PARQUET_RLE_DICTIONARY or not cursor.has_dictionary or not size or not entries:
+        return BATCH
+    return max(<uint64_t>1, BYTES_MAX * entries // size)
 
 
 cdef class Scan:
@@ -128,6 +139,8 @@ cdef class Scan:
                     self.copy_strings(index, filled)
                     available = cursor.available(0)
                 window = min(window, available)
+                if not self.period:
+                    window = min(window, max(coded_rows_max(cursor), filled) - filled)
         if not window and not filled and self.next < self.stop:
             raise ValueError(f"a cursor ends at row {self.next}, before row {self.stop}")
         for cursor in self.cursors:

@@ -32,7 +32,7 @@ from mrcore.engine.udf.record_page import RecordPage, offsets_of
 from mrcore.engine.udf.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.encodings import BOM, is_signed
-from mrcore.formats.row_form import Csv, Parquet
+from mrcore.formats.row_form import Columnar, Csv, Parquet
 from mrcore.kernels.chain import Chain
 from mrcore.kernels.output import elements_of
 from mrcore.kernels.pairs import ElementFeed, RecordFeed
@@ -195,10 +195,19 @@ def _run_part(task: _Task, target: PartWrite) -> TaskResult:
     )  # fmt: skip
 
 
+def _held_by_input(spec: TaskSpec) -> int:
+    """Returns the bytes that decompressors and the pages of columnar files may take."""
+    source = spec.source
+    if isinstance(source, RowSource) and isinstance(source.form, Columnar):
+        from mrcore.engine.scan.row_reader import held_by_reader
+
+        return min(held_by_reader(source.form, source.spans, spec.memory), spec.memory * 3 // 4)
+    return 0 if isinstance(source, ElementSource | RunSource) else held_by_unpacking(source, spec.memory)
+
+
 def _run_pairs(task: _Task, target: ShuffleWrite) -> TaskResult:
     spec, env = task.spec, task.env
-    held = 0 if isinstance(spec.source, ElementSource | RunSource) else held_by_unpacking(spec.source, spec.memory)
-    scheme = scheme_of(task.program, target.partitions, spec.memory - held)
+    scheme = scheme_of(task.program, target.partitions, spec.memory - _held_by_input(spec))
     store = env.take(PairStore, scheme)
     with RunWriter(
         env.output, target.partitions, kind="values", sync=spec.sync, disk=env.disk, samples=target.samples,
@@ -228,9 +237,8 @@ def _run_flat(task: _Task, target: ShuffleWrite, shuffle: RowShuffle) -> TaskRes
 
     spec, env, pairing = task.spec, task.env, task.program.rows
     packer: RowPacker | TopPacker | None = None
-    held = 0 if isinstance(spec.source, ElementSource | RunSource) else held_by_unpacking(spec.source, spec.memory)
     tables = _tables(task, pairing) if isinstance(pairing, RowPairing) else ()
-    memory = spec.memory - held - sum(table.memory_bytes for table in tables)
+    memory = spec.memory - _held_by_input(spec) - sum(table.memory_bytes for table in tables)
     top_bytes = min(TOP_BYTES, memory // 3) if shuffle.best else 0
     writer = env.take(BucketWriter, (target.partitions, memory - memory // 16 - top_bytes))
     run = _OwnRunWriter(

@@ -24,7 +24,7 @@ from mrcore.formats.row_form import Columnar, Parquet, file_format
 from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.hash import drawn
 from mrcore.kernels.parquet_pages import BadValueError, ColumnCursor, PagePool
-from mrcore.kernels.parquet_scan import FilteredColumns, Scan
+from mrcore.kernels.parquet_scan import BATCH_BYTES, FilteredColumns, Scan
 from mrcore.storage.byte_ranges import FileRanges
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
@@ -45,7 +45,6 @@ if TYPE_CHECKING:
     from mrcore.storage.byte_ranges import ByteRanges
     from mrcore.storage.mapped_out import FileBuffers
 
-BATCH_BYTES = 2 << 20  # of rows that are so long that fewer of them make a batch: later steps copy batches
 SAMPLE_BATCHES = 2  # at each place of a file that is sampled
 SAMPLE_ROWS = 1 << 16  # most rows that are read for them, if the source keeps only a fraction
 _DAY_US = 86_400_000_000
