@@ -16,6 +16,7 @@ from typing import Any
 from mrcore.engine.expr.expressions import (
     IS_IN,
     OPERATIONS,
+    PARSES,
     Call,
     Col,
     Expression,
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
 
 COLUMNS_MAX = 4  # of a condition; with more, the combinations would be too many
 UNKNOWN = ""  # stands for a computed column
-_MAY_FAIL = {"add", "subtract", "multiply", "floor", "remainder", "absolute", "days_after", "parse_int", "parse_float"}
+_MAY_FAIL = {"add", "subtract", "multiply", "floor", "remainder", "absolute", "round", "days_after", "to_int", *PARSES}
 _ANY = frozenset((True, False, None))
 Results = frozenset[bool | None]
 

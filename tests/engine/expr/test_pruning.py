@@ -116,5 +116,7 @@ def test_conditions_end_before_a_step_that_may_fail():
     computed = [Where(wanted[0]), Select((("j", (mr.col("i") * 2).made),)), Where((mr.col("j") > 1).made)]
     assert conditions_of(computed) == (wanted[0],)
     assert conditions_of([Where((mr.col("i") + 1 > 2).made), Where(wanted[0])]) == ()
+    for failing in (mr.col("f").cast(int), mr.col("i").round(-18)):
+        assert conditions_of([Where((failing > 2).made), Where(wanted[0])]) == ()
     found = conditions_of([renamed, Where((mr.col("x") > 2).made), Where(Col("y"))])
     assert found == (wanted[2], Col(""))
