@@ -26,6 +26,7 @@ from mrcore.errors import CorruptionError, InputError, plain_text, shown
 from mrcore.formats.growing import Snapshot
 from mrcore.plan.nodes import Hooks
 from mrcore.plan.physical.describe import describe
+from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.stages import Earlier, Fold, LeftRows, Lines, Rows, Runs, Shuffled, Stored, Text
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
@@ -113,6 +114,8 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
         if any(revisions):
             parts.append(f"revisions {revisions}")
         parts += _strategies(graph, index)
+        if stage.grouping is not None and stage.left_columns is not None and decides_parts(graph, index):
+            parts.append("measures its rows")
         for source in stage.sources:
             read = source.read
             if isinstance(read, Text):

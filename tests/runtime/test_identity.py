@@ -318,3 +318,12 @@ def test_every_change_of_an_expression_a_join_or_a_sort_changes_a_digest(tmp_pat
     }  # fmt: skip
     assert len({digests()[-1], *[digests(**{name: value})[-1] for name, value in changes.items()]}) == 1 + len(changes)
     assert digests() == digests(memory=1 << 30)
+
+
+def test_groups_that_decide_the_number_of_parts_have_another_digest(tmp_path):
+    """Only then do their tasks measure their rows."""
+    (tmp_path / "rows.csv").write_text("a,b\n1,2\n")
+    rows = mr.read_csv(tmp_path / "rows.csv").group_by("a").agg(n=mr.count()).sort_by("n")
+    ends = [rows.write_csv(tmp_path / "out", reducers=reducers, run=False).end for reducers in (None, 2, 3)]
+    measured, two, three = [stage_digests(graph_of(end))[0] for end in ends]
+    assert measured != two == three
