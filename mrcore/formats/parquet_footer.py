@@ -214,14 +214,21 @@ class Footer:
 
     def magnitude(self, group: RowGroup, path: tuple[str, ...]) -> tuple[int, int] | None:
         """Returns the largest absolute int or unscaled decimal of a chunk, and its number of values; None: unknown."""
-        found = [leaf for leaf in self.schema.leaves if leaf.path == path]
-        if len(found) != 1:
+        if (leaf := self._leaves.get(path)) is None:
             return None
-        statistics = self.statistics(group, found[0])
+        statistics = self.statistics(group, leaf)
         if statistics.nulls == statistics.values or not group.rows:
             return 0, statistics.values
-        ends = counts_of(statistics, found[0], self.writer)
+        ends = counts_of(statistics, leaf, self.writer)
         return ends and (max(map(abs, ends)), statistics.values)
+
+    @functools.cached_property
+    def _leaves(self) -> dict[tuple[str, ...], Leaf | None]:
+        """By path; None where several have the same."""
+        found: dict[tuple[str, ...], Leaf | None] = {}
+        for leaf in self.schema.leaves:
+            found[leaf.path] = None if leaf.path in found else leaf
+        return found
 
     # ---- what mrcore.formats.table_columns asks of a file; each may raise NeedsArrow ----------------
 
