@@ -603,6 +603,8 @@ class Dataset(Generic[T_co]):
         from mrcore.dataflow.expressions import Expr
         from mrcore.plan.text_numbers import fit_expression
 
+        if isinstance(condition, str):
+            raise UsageError(f"where() needs an expression, such as mr.col('n') > 1, or a function, got {condition!r}")
         if not isinstance(condition, Expr):
             return self._transform(nodes.Apply, "filter", function_of("where", condition))
         made = fit_expression(self._plan, condition.made)
@@ -676,12 +678,17 @@ class Dataset(Generic[T_co]):
         Raises:
             UsageError: a column does not exist, the key types differ, or two output columns have the same name.
         """
+        from mrcore.dataflow.expressions import Expr
         from mrcore.dataflow.grouped import check_keys_of
         from mrcore.plan import joins
         from mrcore.plan.text_numbers import NO_COLUMNS, fit_columns, tell_of_keys
 
         if how not in joins.HOWS:
             raise UsageError(f"unknown join type {how!r}: use one of {', '.join(joins.HOWS)}")
+        if not isinstance(other, Dataset):
+            raise UsageError(f"join() needs a dataset, such as mr.read_parquet(path), got {other!r}")
+        if computed := [one for one in (on, left_on, right_on) if isinstance(one, Expr)]:
+            raise UsageError(f"join() needs column names, got {computed[0]!r}: compute a key with with_columns() first")
         keys = [(one,) if isinstance(one, str) else tuple(one) for one in ((on, on) if on else (left_on, right_on))]
         if not keys[0] or len(keys[0]) != len(keys[1]):
             raise UsageError("join() needs a key: pass on='column', or left_on and right_on of equal length")

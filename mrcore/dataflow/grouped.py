@@ -93,7 +93,7 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
                 raise UsageError(f"no value of {column!r} in the first MiB: declare its type {_as_floats(column)}")
             if types is not None and made.definition.takes == "numbers" and types[column] not in _NUMERIC:
                 why = why_text((schema_of(plan) or NO_COLUMNS)[column])
-                remedy = why or f"read it as numbers {_as_floats(column)}"
+                remedy = why or f"read it as numbers {_as_floats(column)}; in Parquet, convert it with cast(float)"
                 raise UsageError(f"{made.name}={given!r} needs a numeric column: {remedy}")
     return plan, aggregates
 

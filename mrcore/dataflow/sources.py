@@ -193,7 +193,7 @@ def read_parquet(
     pyarrow: ``pip install '.[arrow]'`` in the checkout.
 
     Args:
-        paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns.
+        paths: a file, a folder with its subfolders, a glob pattern, or a list. Their columns are merged by name.
         schema: as for :func:`read_csv`; the types are those that the files have. Ints may be ``float`` or ``string``,
             and ``string`` and ``binary`` may each be the other.
         follow: read each new file once it is complete. Otherwise as for :func:`read_csv`.
@@ -201,7 +201,7 @@ def read_parquet(
 
     Raises:
         UsageError: the files need pyarrow, which is missing.
-        InputError: a file cannot be read, is damaged, or has other columns.
+        InputError: a file cannot be read, is damaged, or has a type that conflicts with another file's.
     """
     found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     return _columnar(found, "parquet", schema)

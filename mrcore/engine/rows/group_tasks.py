@@ -271,7 +271,8 @@ def _part(
 def _too_large(grouping: Grouping, result: int) -> MrcoreError:
     column = grouping.aggregates[result - len(grouping.by)]
     return MrcoreError(
-        f"a sum overflowed int64: {column.name}: read its column as floats, with --type {column.column}=float"
+        f"a sum overflowed int64: {column.name}: read its column as floats, with --type {column.column}=float, "
+        "or convert it with cast(float)"
     )
 
 

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from mrcore.config import show_size
 from mrcore.plan.nodes import Counting, Postings
-from mrcore.plan.physical.stages import Files, Number, Objects, Runs, Shuffled, Text, Top
+from mrcore.plan.physical.native_rows import columns_read
+from mrcore.plan.physical.stages import Number, Objects, Runs, Shuffled, Text, Top
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
     from mrcore.plan.physical.parquet_scans import ParquetScan
     from mrcore.plan.physical.sizing import Sizing
-    from mrcore.plan.physical.stages import Rows, Stage, StageGraph
+    from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 
 def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False) -> str:
@@ -51,12 +52,10 @@ def _show_inputs(graph: StageGraph, sizing: Sizing) -> list[str]:
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
     lines += [f"input      {len(found.items):,} in-memory items" for found in items]
     for (index, number), splits in sizing.splits.items():
-        read = graph.stages[index].sources[number].read
-        assert isinstance(read, Files)
         bound = "about" if splits.is_equal else "at most"
         size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
-        made = _show_made(graph.stages[index])
-        lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {_show_files(read)}{made}")
+        source, made = graph.stages[index].sources[number], _show_made(graph.stages[index])
+        lines.append(f"map        {_tasks(len(splits.tasks))}, {size}: {_show_files(source)}{made}")
         if splits.scan is not None:
             lines.append(f"scan       {_show_scan(splits.scan, len(splits.inputs))}")
     return lines
@@ -69,10 +68,11 @@ def _show_scan(scan: ParquetScan, files: int) -> str:
     return f"pyarrow{some}: {scan.reason}"
 
 
-def _show_files(read: Text | Rows) -> str:
+def _show_files(source: Source) -> str:
+    read = source.read
     if isinstance(read, Text):
         return _show_keys(read.keys) + ("" if read.column is None else f" of column {read.column.name}")
-    return "rows of " + (", ".join(f"{column.name} {column.type}" for column in read.columns) or "no column")
+    return "rows of " + (", ".join(f"{column.name} {column.type}" for column in columns_read(source)[0]) or "no column")
 
 
 def _show_made(stage: Stage) -> str:
