@@ -268,6 +268,7 @@ class Limit(Step, frozen=True, eq=False):
     """The first ``limit`` elements, in the order of :class:`Collect`."""
 
     limit: int
+    columns: tuple[Column, ...] = ()  # of many rows that column files can hold; set by choose_tiers()
 
 
 class Sample(Step, frozen=True, eq=False):

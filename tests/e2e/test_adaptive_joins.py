@@ -6,7 +6,8 @@ import pytest
 from each import thinned
 
 import mrcore as mr
-from mrcore.plan.rewrite import broadcast_joins
+from mrcore.plan.physical import lower
+from mrcore.plan.rewrite import broadcast_joins, tiers
 from mrcore.runtime.stages import table_steps
 from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -56,6 +57,7 @@ CASES = {  # with the number of joins that are broadcast
     "no rows": (1, lambda sales, few: by_day(sales.join(few.where(mr.col("id") < 0), on="id", how="anti"))),
     "sorted": (1, lambda sales, few: sales.join(few, on="id").select("day", "paid").sort_by("paid", "day")),
     "loop": (6, looped),
+    "union": (2, lambda sales, few: by_day(sales.join(few, "id", how="semi").union(sales.join(few, "id", how="anti")))),
 }  # fmt: skip
 LIMITS = {
     "private": {}, "mapped": {"PRIVATE_BYTES": -1}, "shuffled": {"TABLE_BYTES": 0}, "tight": {"TABLE_BYTES": 4000},
@@ -168,3 +170,28 @@ def test_a_resumed_job_repeats_a_join_whose_order_of_rows_has_come_to_matter(tab
         written(joined.sort_by("day", "paid"), monkeypatch, "mapped", "out", executor=workers)
     text, _ = written(joined.sort_by("day"), monkeypatch, "mapped", "out", executor=workers, resume=True)
     assert text.splitlines() == written(joined.sort_by("day"), monkeypatch, "mapped", "whole")[0].splitlines()
+
+
+BETWEEN_STAGES = {
+    "union": lambda sales, few: sales.join(few, "id", how="semi").union(sales.sort_by("amount")),
+    "both joins": lambda sales, few: sales.join(few, "text", how="anti").union(sales.join(few, "text", how="semi")),
+    "limit": lambda sales, few: sales.where(mr.col("id") > 5).limit(1777),
+    "limit of all": lambda sales, few: sales.limit(5000),
+    "limit of none": lambda sales, few: sales.where(mr.col("id") < 0).limit(20),
+    "limit of a union": lambda sales, few: sales.union(sales).limit(3001),
+}
+
+
+@pytest.mark.parametrize("case", BETWEEN_STAGES)
+def test_rows_reach_unions_and_limits_without_python_objects(tables, monkeypatch, case):
+    monkeypatch.setattr(tiers, "FEW_ROWS", 0)
+    rows = BETWEEN_STAGES[case](*tables)
+    plan = by_day(rows).explain()
+    assert "Python objects" not in plan and "paid" not in plan.split("\n\n")[1]
+    found = []
+    for name, how in {"a": {}, "b": {"split": "9KiB", "executor": mr.Inline(memory="200MiB")}}.items():
+        rows.write_csv(f"{name}.csv", single=True, **{"executor": mr.Inline(), **how})
+        found.append(mr.read_csv(f"{name}.csv", schema="id int, text string, amount float, day string").collect())
+    groups = by_day(rows).collect(mr.Inline())
+    monkeypatch.setattr(lower, "choose_tiers", lambda plan, native: tiers.choose_tiers(plan, native=False))
+    assert found == [rows.collect(mr.Inline())] * 2 and groups == by_day(rows).collect(mr.Inline())

@@ -146,6 +146,7 @@ class _Lowering:
         self._consumers = Counter(one.digest for node in found for one in node.inputs)
         self._ordered = in_order(found)
         self._timed = below_clocks(found)
+        self._has_pipe = any(isinstance(node, nodes.Table) and node.size is None for node in found)
         self._found: dict[bytes, OpenStage] = {}
         self._closed: dict[tuple[bytes, bool, int | None], OpenStage] = {}
         for node in found:
@@ -153,9 +154,18 @@ class _Lowering:
             # Joins with a common input share its shuffle instead; see share_shuffles().
             stays_open = isinstance(node, _NOT_CLOSED) or (isinstance(node, nodes.KeyRows) and node.key.is_of_join)
             is_shared = self._consumers[node.digest] > 1 and not stays_open and not made.is_materialized
-            if is_shared and not made.native and node.digest not in self._timed:
+            if is_shared and not made.native and node.digest not in self._timed and not self._is_repeated(node, made):
                 made = self._close(made, ordered=node.digest in self._ordered)
             self._found[node.digest] = made
+
+    def _is_repeated(self, node: Node, stage: OpenStage) -> bool:
+        """Whether each of several joins of the same inputs reads them itself. Shared groups would be Python objects."""
+        keys = [source.chain.key for source in stage.sources]
+        if self._has_pipe or not isinstance(node, nodes.Group) or stage.after != Chain():
+            return False
+        from mrcore.plan.physical.native_rows import is_taken
+
+        return all(key and key.is_of_join and key.columns for key in keys) and all(map(is_taken, stage.sources))
 
     def _input(self, node: Node, consumer: Node) -> OpenStage:
         """Returns the stage that a node reads.
@@ -233,7 +243,7 @@ class _Lowering:
             self.verify |= isinstance(node, nodes.Verify)
             return stage
         if isinstance(node, nodes.Limit):
-            return self._limit(stage, node.limit)
+            return self._limit(stage, node)
         if isinstance(node, nodes.Materialized):
             if node.partition_by and stage.exchange is not None:  # only map tasks partition their rows
                 stage = self._materialize(stage, node.columns)
@@ -265,8 +275,11 @@ class _Lowering:
             return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell)
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
 
-    def _limit(self, stage: OpenStage, limit: int) -> OpenStage:
-        """Lowers a limit. The first rows of a sort stay rows, which a single reduce task leaves."""
+    def _limit(self, stage: OpenStage, node: nodes.Limit) -> OpenStage:
+        """Lowers a limit. Many rows of a scan stay rows. So do the first ones of a sort, in a single reduce task."""
+        limit = node.limit
+        if node.columns and stage.exchange is None and not stage.is_materialized:
+            return self._limited(self._materialize(stage, node.columns, ordered=True), limit)
         if stage.after.operator is not None and limit <= TOP_ROWS_MAX:
             from mrcore.plan.physical.native_rows import merged_columns
             from mrcore.plan.physical.operators import RowSort
@@ -274,11 +287,15 @@ class _Lowering:
             if isinstance(stage.after.operator, RowSort) and stage.after.operator.key.columns:
                 columns = merged_columns(Stage(stage.sources, stage.exchange, stage.fold, stage.after))
                 if columns and can_be_left(columns):
-                    read = self._materialize(stage._replace(exchange=Exchange(partitions=1)), columns, ordered=True)
-                    replace, made = msgspec.structs.replace, self.stages[-1]
-                    self.stages[-1] = replace(made, emit=replace(made.emit, limit=limit))
-                    return read
+                    stage = stage._replace(exchange=Exchange(partitions=1))
+                    return self._limited(self._materialize(stage, columns, ordered=True), limit)
         return self._close(stage, Elements(limit), ordered=True)
+
+    def _limited(self, reader: OpenStage, limit: int) -> OpenStage:
+        """Gives the last stage a limit, and returns its reader."""
+        replace, made = msgspec.structs.replace, self.stages[-1]
+        self.stages[-1] = replace(made, emit=replace(made.emit, limit=limit))
+        return reader
 
     def _keyed(self, key: ShuffleKey, stage: OpenStage) -> OpenStage:
         """Lowers the map side of an operator. Rows from a shuffle are materialized, so that native code keys them."""

@@ -18,6 +18,7 @@ from mrcore.plan.nodes import (
     Join,
     LateForDays,
     LateForSessions,
+    Limit,
     Materialized,
     Node,
     Order,
@@ -31,9 +32,10 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.properties import can_be_left, columns_of, has_all_columns, is_native
+from mrcore.plan.properties import before_steps, can_be_left, columns_of, has_all_columns, is_native
 
 _OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size
+FEW_ROWS = 10_000  # the first of which may as well be Python objects
 _MAKES_ROWS = Where | Select | Join | Order | Best | Union
 
 
@@ -71,15 +73,23 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
 
 
 def _materialize_shared(plan: Node) -> Node:
-    """Returns the plan in which rows with several readers are left in column files, and not as Python objects."""
+    """Returns the plan in which rows with several readers are left in column files, and not as Python objects.
+
+    So are those that go from a join or a sort into a union, and many first rows: both get a stage of their own.
+    """
     nodes = walk(plan)
     readers = Counter(below.digest for node in nodes for below in node.inputs)
     shared = {node.digest for node in nodes if readers[node.digest] > 1 and isinstance(node, _MAKES_ROWS)}
-    if not shared or any(isinstance(node, Clocked) for node in nodes):  # event time needs the rows' files
+    branches = [one for node in nodes if isinstance(node, Union) and columns_of(node) for one in node.branches]
+    shared |= {one.digest for one in branches if isinstance(before_steps(one), Join | Order | Best)}
+    limits = {node.digest for node in nodes if isinstance(node, Limit) and node.limit > FEW_ROWS}
+    if not (shared or limits) or any(isinstance(node, Clocked) for node in nodes):  # event time needs the rows' files
         return plan
     made: dict[bytes, Node] = {}
     for node in nodes:
         new = node.reading(tuple([made[one.digest] for one in node.inputs]))
-        columns = columns_of(node) if node.digest in shared and has_all_columns(node) else None
-        made[node.digest] = Materialized(new, columns) if columns and can_be_left(columns) else new
+        is_left = (node.digest in shared or node.digest in limits) and has_all_columns(node)
+        if is_left and (columns := columns_of(node)) and can_be_left(columns):
+            new = Limit(new.input, new.limit, columns) if isinstance(new, Limit) else Materialized(new, columns)
+        made[node.digest] = new
     return made[plan.digest]

@@ -1,10 +1,10 @@
-"""Leaves columns that nobody reads out of the rows that are joined or sorted, so that no shuffle carries them."""
+"""Leaves columns that nobody reads out of rows, so that no shuffle and no file between stages carries them."""
 
 from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
-from mrcore.plan.nodes import Best, GroupBy, InSessions, Join, Limit, Node, Order, Select, Where, walk
+from mrcore.plan.nodes import Best, GroupBy, InSessions, Join, Limit, Node, Order, Select, Union, Where, walk
 from mrcore.plan.properties import columns_of
 
 TYPE_CHECKING = False
@@ -14,13 +14,13 @@ if TYPE_CHECKING:
     Names = dict[str, None]
     Wanted = Names | None  # names of columns; None: all that there are
 
-_SHUFFLES = Join, Order, Best, InSessions
+_WRITE_ROWS = Join, Order, Best, InSessions, Union, Limit
 
 
 def leave_out_columns(plan: Node) -> Node:
-    """Returns the plan with a ``select()`` in front of joins and sorts whose rows have more columns than are wanted."""
+    """Returns the plan with a ``select()`` in front of joins, sorts, unions and limits with unwanted columns."""
     nodes = walk(plan)
-    if not any(isinstance(node, _SHUFFLES) for node in nodes):
+    if not any(isinstance(node, _WRITE_ROWS) for node in nodes):
         return plan
     wanted: dict[bytes, Wanted] = {plan.digest: None}  # of each node, by all of its readers together
     edges: dict[tuple[bytes, int], Wanted] = {}
@@ -32,7 +32,7 @@ def leave_out_columns(plan: Node) -> Node:
     made: dict[bytes, Node] = {}
     for node in nodes:
         inputs = [made[below.digest] for below in node.inputs]
-        if isinstance(node, _SHUFFLES):
+        if isinstance(node, _WRITE_ROWS):
             inputs = [_only(below, edges[node.digest, index]) for index, below in enumerate(inputs)]
         made[node.digest] = node.reading(tuple(inputs))
     return made[plan.digest]
@@ -53,10 +53,10 @@ def _wanted_below(node: Node, wanted: Wanted) -> list[Wanted]:
         return [None if wanted is None else read | {name: None for name in wanted if name not in computed}]
     if isinstance(node, Join):
         return _wanted_of_sides(node, wanted)
-    if wanted is None or not isinstance(node, Where | Order | Best | Limit):
+    if isinstance(node, Union | Limit) and wanted is not None and (columns := columns_of(node)):
+        return [wanted or {columns[0].name: None}] * len(node.inputs)
+    if wanted is None or not isinstance(node, Where | Order | Best):
         return [None] * len(node.inputs)
-    if isinstance(node, Limit):
-        return [wanted]
     if isinstance(node, Best):
         return [wanted | _named([*node.by, *[name for name, _ in node.order]])]
     return [wanted | (columns_in(node.condition) if isinstance(node, Where) else _named(name for name, _ in node.by))]

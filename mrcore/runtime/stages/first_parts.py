@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.runtime.stages.left_parts import LeftPart, left_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ def first_parts(
     read, others = list[LeftPart](), list[bytes]()
     for part in parts:
         if part.records_out <= limit and (limit or not read):
-            read.append(LeftPart(part.output, part.bytes_out, part.payload or part.bytes_out))
+            read.append(left_part(part)._replace(payload=part.raw_bytes or part.payload or part.bytes_out))
             limit -= part.records_out
             continue
         if limit or not read:

@@ -91,7 +91,7 @@ class JoinStages:
     def _ends_chain(self, index: int, joined: Pipeline) -> bool:
         """Whether to write the joined rows, so that the files of the deferred stages before them can be removed."""
         left, lines = self._steps.left, self._graph.stages[index].lines
-        chain = sum(left.deferred(stage) is not None for stage in set(left.inputs_of(index)))
+        chain = sum(left.deferred(stage) is not None for stage in dict.fromkeys(left.inputs_of(index)))
         return lines is not None and lines.grouped is None and chain >= len(joined.scan.sides) + STALE_MAX
 
     def _broadcast(self, index: int, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> Pipeline | None:

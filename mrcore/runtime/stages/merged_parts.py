@@ -134,9 +134,23 @@ class PartMerger:
             file.finish()
         return LeftPart(path, file.size, file.text_bytes, raw_bytes=file.raw_bytes, rows=file.rows)
 
-    def first(self, part: TaskResult, path: bytes, limit: int) -> LeftPart:
-        """Copies the first elements of a part, which need not have keys."""
-        return self._write(path, 1, _first(_blocks_of(part), limit))
+    def first(self, part: TaskResult, path: bytes, limit: int, columns: tuple[Column, ...] | None = None) -> LeftPart:
+        """Copies the first elements of a part, which need not have keys; or the first rows of a column file."""
+        if columns is None:
+            return self._write(path, 1, _first(_blocks_of(part), limit))
+        from mrcore.engine.rows.column_part import ColumnPart
+        from mrcore.kernels.columns import Columns
+        from mrcore.storage.column_file import read_batches
+
+        batch = Columns([column.type for column in columns])
+        with ColumnPart(path, columns, sync=False, disk=self._disk) as file:
+            for _ in read_batches(part.output, [column.name for column in columns], batch):
+                batch.keep(list(range(min(batch.rows, limit))))
+                file.add(batch)
+                if not (limit := limit - batch.rows):
+                    break
+            file.finish()
+        return LeftPart(path, file.size, file.raw_bytes, raw_bytes=file.raw_bytes, rows=file.rows)
 
     def _write(self, path: bytes, slices: int, blocks: Iterable[tuple[Buffer, int, int]]) -> LeftPart:
         """Writes blocks, each with the numbers of records, and bytes of elements, that there are up to its end."""

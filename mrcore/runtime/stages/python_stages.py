@@ -149,20 +149,20 @@ class PythonStages:
         left, limit = self._steps.left, self._graph.stages[index].limit
         path = self._steps.execution.work.file(f"merged-{index}")
         remove_file(path, self._steps.execution.disk)  # left by the run that this one resumes
-        fetch = self._steps.executor.fetch
+        fetch, columns = self._steps.executor.fetch, self._graph.stages[index].left_columns
 
         def first(part: TaskResult, count: int) -> LeftPart:
             fetch([part.output])
-            return merger.first(part, path, count)
+            return merger.first(part, path, count, columns)
 
-        if limit is not None and not by_key and self._graph.stages[index].left_columns is None:
+        if limit is not None and not by_key:
             read, others = first_parts(parts, limit, first)
             left.put(index, read)
             left.drop(index, others)
             return
         if by_key:
             fetch([part.output for part in parts])
-        if by_key and (columns := self._graph.stages[index].left_columns) is not None:
+        if by_key and columns is not None:
             left.put(index, [merger.merged_rows(parts, path, columns)])
             left.drop(index, [part.output for part in parts])
             return
