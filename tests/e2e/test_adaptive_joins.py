@@ -186,8 +186,10 @@ BETWEEN_STAGES = {
 def test_rows_reach_unions_and_limits_without_python_objects(tables, monkeypatch, case):
     monkeypatch.setattr(tiers, "FEW_ROWS", 0)
     rows = BETWEEN_STAGES[case](*tables)
-    plan = by_day(rows).explain()
-    assert "Python objects" not in plan and "paid" not in plan.split("\n\n")[1]
+    assert "Python objects" not in by_day(rows).explain()
+    tables[0].write_parquet("sales", executor=mr.Inline())
+    days = BETWEEN_STAGES[case](*[mr.read_parquet("sales")] * 2).group_by("day").agg(n=mr.count())
+    assert ("amount" in days.explain().split("\n\n")[1]) == (case == "union"), "only a sort reads that column"
     found = []
     for name, how in {"a": {}, "b": {"split": "9KiB", "executor": mr.Inline(memory="200MiB")}}.items():
         rows.write_csv(f"{name}.csv", single=True, **{"executor": mr.Inline(), **how})
@@ -195,3 +197,17 @@ def test_rows_reach_unions_and_limits_without_python_objects(tables, monkeypatch
     groups = by_day(rows).collect(mr.Inline())
     monkeypatch.setattr(lower, "choose_tiers", lambda plan, native: tiers.choose_tiers(plan, native=False))
     assert found == [rows.collect(mr.Inline())] * 2 and groups == by_day(rows).collect(mr.Inline())
+
+
+def test_a_limit_counts_the_same_rows_whichever_columns_are_read_later(tmp_path):
+    (tmp_path / "x.csv").write_text("k,v\n0,0\n1,x\n2,2\n3,3\n")
+    rows = mr.read_csv(tmp_path / "x.csv", types={"v": int}).limit(3).select("k")
+    assert rows.collect(mr.Local(workers=1, skip_bad=1)) == [{"k": 0}, {"k": 2}, {"k": 3}]
+
+
+def test_rows_keep_what_a_filter_has_added(tables, monkeypatch):
+    monkeypatch.setattr(tiers, "FEW_ROWS", 0)
+    marked = tables[1].filter(lambda row: row.setdefault("seen", True))
+    shared = marked.where(mr.col("id") < 9)
+    for rows in marked.limit(5).map(dict), shared.union(shared):
+        assert {row.get("seen") for row in rows.collect(mr.Inline())} == {True}

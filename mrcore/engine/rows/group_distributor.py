@@ -74,7 +74,8 @@ class GroupDistributor:
         self._buckets.begin(run)
         self._task, self._rows = task, 0
         self._trials = {number: SeriesTrial(self._values_max) for number in self._counted}
-        self._bypasses, self._may_ascend, self._greatest = False, self._has_int_key, None
+        self._bypasses, self._may_ascend = False, self._has_int_key
+        self._greatest: int | None = None  # key at the end of the last trial
         self._begin_trial(TRIAL_ROWS)
 
     def add(self, columns: Columns) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 
 from mrcore.plan.nodes import (
+    Apply,
     Best,
     Clocked,
     Distinct,
@@ -29,6 +30,7 @@ from mrcore.plan.nodes import (
     Tokens,
     Union,
     Where,
+    cached_in_nodes,
     rebuild,
     walk,
 )
@@ -88,8 +90,14 @@ def _materialize_shared(plan: Node) -> Node:
     made: dict[bytes, Node] = {}
     for node in nodes:
         new = node.reading(tuple([made[one.digest] for one in node.inputs]))
-        is_left = (node.digest in shared or node.digest in limits) and has_all_columns(node)
+        is_left = (node.digest in shared or node.digest in limits) and has_all_columns(node) and not _is_filtered(node)
         if is_left and (columns := columns_of(node)) and can_be_left(columns):
             new = Limit(new.input, new.limit, columns) if isinstance(new, Limit) else Materialized(new, columns)
         made[node.digest] = new
     return made[plan.digest]
+
+
+@cached_in_nodes()
+def _is_filtered(node: Node) -> bool:
+    """Whether a Python function has had the rows, and may have changed them."""
+    return isinstance(node, Apply) or (not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs)))

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
-from mrcore.plan.nodes import Best, GroupBy, InSessions, Join, Limit, Node, Order, Select, Union, Where, walk
+from mrcore.formats.row_form import Columnar
+from mrcore.plan.nodes import Best, GroupBy, InSessions, Join, Limit, Node, Order, Select, Table, Union, Where, walk
 from mrcore.plan.properties import columns_of
 
 TYPE_CHECKING = False
@@ -14,25 +15,31 @@ if TYPE_CHECKING:
     Names = dict[str, None]
     Wanted = Names | None  # names of columns; None: all that there are
 
-_WRITE_ROWS = Join, Order, Best, InSessions, Union, Limit
+_SHUFFLES = Join, Order, Best, InSessions
 
 
 def leave_out_columns(plan: Node) -> Node:
-    """Returns the plan with a ``select()`` in front of joins, sorts, unions and limits with unwanted columns."""
+    """Returns the plan with a ``select()`` in front of joins, sorts, unions and limits with unwanted columns.
+
+    Unions and limits of text files keep theirs: ``skip_bad`` must skip the rows with bad values in any of them.
+    """
     nodes = walk(plan)
-    if not any(isinstance(node, _WRITE_ROWS) for node in nodes):
+    is_typed = all(isinstance(node.form, Columnar) for node in nodes if isinstance(node, Table))
+    narrowed = (*_SHUFFLES, Union, Limit) if is_typed else _SHUFFLES
+    if not any(isinstance(node, narrowed) for node in nodes):
         return plan
     wanted: dict[bytes, Wanted] = {plan.digest: None}  # of each node, by all of its readers together
     edges: dict[tuple[bytes, int], Wanted] = {}
     for node in reversed(nodes):
-        for index, (below, names) in enumerate(zip(node.inputs, _wanted_below(node, wanted[node.digest]), strict=True)):
+        here = None if isinstance(node, Union) and not is_typed else wanted[node.digest]
+        for index, (below, names) in enumerate(zip(node.inputs, _wanted_below(node, here), strict=True)):
             known = wanted.get(below.digest, {})
             wanted[below.digest] = None if known is None or names is None else known | names
             edges[node.digest, index] = names
     made: dict[bytes, Node] = {}
     for node in nodes:
         inputs = [made[below.digest] for below in node.inputs]
-        if isinstance(node, _WRITE_ROWS):
+        if isinstance(node, narrowed):
             inputs = [_only(below, edges[node.digest, index]) for index, below in enumerate(inputs)]
         made[node.digest] = node.reading(tuple(inputs))
     return made[plan.digest]
