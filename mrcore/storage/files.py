@@ -251,3 +251,11 @@ def return_to(directory: int) -> None:
         os.fchdir(directory)
     finally:
         os.close(directory)
+
+
+def absolute_place(place: str) -> str:
+    """Returns the absolute path of an entry of ``sys.path``; the entry itself if the current directory is gone."""
+    try:
+        return os.path.abspath(place)
+    except FileNotFoundError:
+        return place

@@ -17,6 +17,8 @@ import types
 from importlib.machinery import BuiltinImporter, FrozenImporter, ModuleSpec, PathFinder
 from typing import Any
 
+from mrcore.storage.files import absolute_place
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -34,7 +36,7 @@ def shadowing(folder: str, path: Sequence[str]) -> tuple[str, ...]:
     except OSError:
         return ()
     modules = [name.removesuffix(".py") for name in found if _is_module(folder, name)]
-    elsewhere = [place for place in path if os.path.abspath(place) != folder]
+    elsewhere = [place for place in path if absolute_place(place) != folder]
     return tuple([name for name in modules if name not in _FIRST and _is_elsewhere(name, elsewhere, folder)])
 
 

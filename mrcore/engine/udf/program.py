@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from mrcore.storage.files import absolute_place
 from mrcore.storage.partfile import PartWriter, read_part
 from mrcore.tuples import NamedTuple
 
@@ -187,19 +188,11 @@ def read_program(code: Code, path: bytes = b"") -> Program:
 
 def places_of_modules() -> tuple[bytes, ...]:
     """Returns this process's ``sys.path``, for :func:`find_modules` in another one."""
-    return tuple([os.fsencode(_absolute(place)) for place in sys.path])  # "": where we are
+    return tuple([os.fsencode(absolute_place(place)) for place in sys.path])  # "": where we are
 
 
 def find_modules(places: tuple[bytes, ...]) -> None:
     """Has this process import the modules that the caller's process would; no places: as it is."""
     found = [os.fsdecode(place) for place in places]
-    if found and found not in (sys.path, [_absolute(place) for place in sys.path]):
+    if found and found not in (sys.path, [absolute_place(place) for place in sys.path]):
         sys.path[:] = found
-
-
-def _absolute(place: str) -> str:
-    """Returns the absolute path of an entry of ``sys.path``; the entry itself if the current directory is gone."""
-    try:
-        return os.path.abspath(place)
-    except FileNotFoundError:
-        return place
