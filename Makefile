@@ -1,9 +1,10 @@
 # What a developer runs; .ci/run does the same from nothing. VENV names another environment.
 VENV ?= .venv
 PYTHON ?= python3
+SERVERS ?= build/servers
 BIN = $(abspath $(VENV))/bin
 
-.PHONY: develop test outside soak mutants lint sanitize bench deps wheel constraints clean
+.PHONY: develop test outside stores soak mutants lint sanitize bench deps wheel constraints clean
 
 develop: # an environment with mrcore built in place; again after a change to csrc/ or a .pyx
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
@@ -15,6 +16,11 @@ test: # the README's tests, and the slow ones
 outside: # the service, in Debian's chromium and with requests that are made from its OpenAPI document
 	$(BIN)/python .ci/requirements.py outside | xargs -d '\n' $(BIN)/python -m pip install --quiet
 	$(BIN)/pytest -q -m outside tests/service
+
+stores: # object stores, on real servers on loopback, which are installed in SERVERS
+	$(BIN)/python .ci/requirements.py stores | xargs -d '\n' $(BIN)/python -m pip install --quiet hdfs-native fsspec paramiko
+	tests/stores/install $(SERVERS)
+	MRCORE_TEST_SERVERS=$(abspath $(SERVERS)) $(BIN)/pytest -q -n auto --dist loadgroup -m stores tests/stores
 
 soak: # what takes long, once before a release; its counts go to build/soak.md
 	$(BIN)/python .ci/requirements.py soak | xargs -d '\n' $(BIN)/python -m pip install --quiet

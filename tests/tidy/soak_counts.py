@@ -4,6 +4,7 @@
 - ``sampled(n)``: of the cases of a parametrized test, every n-th runs by default, and the others are ``slow``.
 - ``soak``: repetitions with more seeds, sizes or combinations. Only ``-m soak`` runs them, as ``make soak`` does.
 - ``outside``: needs a browser or the extra of that name. Only ``-m outside`` runs them.
+- ``stores``: needs the servers that ``tests/stores/install`` installs. Only ``-m stores`` runs them.
 
 A soak test reports its counts with ``record_property("soak", "10,000 seeds: ...")``; ``--soak-counts=FILE`` lists them.
 """
@@ -15,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+ON_REQUEST = ("soak", "outside", "stores")
 HEAD = """# Soak
 
 | test | seconds | counted |
@@ -44,8 +46,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                 item.add_marker("slow")
             cases[test] += 1
     expression = config.getoption("markexpr")
-    has_slow = config.getoption("--slow") or "soak" in expression or "outside" in expression
-    for marker in ("soak", "outside", *(() if has_slow else ("slow",))):
+    has_slow = config.getoption("--slow") or any(marker in expression for marker in ON_REQUEST)
+    for marker in (*ON_REQUEST, *(() if has_slow else ("slow",))):
         left_out = [item for item in items if item.get_closest_marker(marker)]
         if left_out and marker not in expression:
             items[:] = [item for item in items if not item.get_closest_marker(marker)]

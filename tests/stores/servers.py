@@ -1,0 +1,358 @@
+"""Real object stores on loopback, for tests and benchmarks.
+
+``tests/stores/install DIR`` installs them, and the variable ``MRCORE_TEST_SERVERS`` names that folder. Each function in
+``SERVERS`` is a context manager that starts one server with empty storage and made-up keys, and then removes it.
+``python -m tests.stores.servers minio azurite`` starts some, prints ``export`` lines, and waits for a signal.
+
+The helpers of a :class:`Server` use neither mrcore nor its clients. So they are an independent check, and the calling
+process can still fork: obstore hangs in a child once the parent has made a request.
+"""
+
+from __future__ import annotations
+
+import abc
+import argparse
+import base64
+import contextlib
+import copy
+import email.utils
+import hmac
+import http.client
+import json
+import os
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+import uuid
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Self
+from urllib.parse import quote, urlencode, urlsplit
+from xml.etree import ElementTree
+
+from tests.net.ports import reserved_port
+
+FOLDER_VARIABLE = "MRCORE_TEST_SERVERS"
+BUCKET = "bucket"
+KEY_ID, SECRET = "testkey", "testsecret123"
+ACCOUNT, ACCOUNT_KEY = "testacct", base64.b64encode(b"a made-up key for Azurite").decode()
+START_S = 120
+
+
+class Server(abc.ABC):
+    """A running server, with one bucket, container or directory. Keys are relative to ``url``.
+
+    Attributes:
+        endpoint: where it listens, such as ``http://127.0.0.1:9000``.
+        url: of the bucket, without a final slash, such as ``s3://bucket``.
+        env: the variables that a client needs.
+        prefix: the part of ``url`` behind the bucket, with a final slash; empty except after :meth:`fresh`.
+    """
+
+    def __init__(self, endpoint: str, url: str, env: dict[str, str]) -> None:
+        self.endpoint, self.url, self.env, self.prefix = endpoint, url, env, ""
+
+    def fresh(self) -> Self:
+        """Returns the same server with a new, empty prefix as its root, so that tests do not see each other's keys."""
+        name, view = uuid.uuid4().hex[:12], copy.copy(self)
+        view.url, view.prefix = f"{self.url}/{name}", f"{self.prefix}{name}/"
+        return view
+
+    def put(self, key: str, data: bytes) -> None:
+        """Creates or replaces an object."""
+        self._put(self.prefix + key, data)
+
+    def get(self, key: str) -> bytes:
+        """Returns the content of an object, or raises FileNotFoundError."""
+        return self._get(self.prefix + key)
+
+    def keys(self, prefix: str = "") -> list[str]:
+        """Returns the keys that start with a string, at any depth, sorted."""
+        prefix = self.prefix + prefix
+        return sorted(key.removeprefix(self.prefix) for key in self._keys(prefix) if key.startswith(prefix))
+
+    def delete(self, key: str) -> None:
+        """Deletes an object, if it exists."""
+        with contextlib.suppress(FileNotFoundError):
+            self._delete(self.prefix + key)
+
+    @abc.abstractmethod
+    def _put(self, key: str, data: bytes) -> None: ...
+
+    @abc.abstractmethod
+    def _get(self, key: str) -> bytes: ...
+
+    @abc.abstractmethod
+    def _keys(self, prefix: str) -> Iterator[str]: ...
+
+    @abc.abstractmethod
+    def _delete(self, key: str) -> None: ...
+
+
+class S3(Server):
+    """An S3 server. ``client`` is a botocore client, for what the helpers do not cover."""
+
+    def __init__(self, port: int) -> None:
+        import botocore.config
+        import botocore.session
+
+        endpoint = f"http://127.0.0.1:{port}"
+        super().__init__(endpoint, f"s3://{BUCKET}", {
+            "AWS_ENDPOINT_URL": endpoint, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": KEY_ID,
+            "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_EC2_METADATA_DISABLED": "true",
+        })  # fmt: skip
+        no_file = (None, None, os.devnull, None)
+        session = botocore.session.Session(
+            {"profile": (None, None, None, None), "config_file": no_file, "credentials_file": no_file}
+        )
+        config = botocore.config.Config(
+            s3={"addressing_style": "path"}, proxies={}, retries={"total_max_attempts": 1}, defaults_mode="legacy",
+            request_checksum_calculation="when_required", response_checksum_validation="when_required",
+        )  # fmt: skip
+        self.client = session.create_client(
+            "s3", "us-east-1", endpoint_url=endpoint, aws_access_key_id=KEY_ID, aws_secret_access_key=SECRET,
+            config=config,
+        )  # fmt: skip
+
+    def _put(self, key: str, data: bytes) -> None:
+        self.client.put_object(Bucket=BUCKET, Key=key, Body=data)
+
+    def _get(self, key: str) -> bytes:
+        try:
+            return self.client.get_object(Bucket=BUCKET, Key=key)["Body"].read()
+        except self.client.exceptions.NoSuchKey:
+            raise FileNotFoundError(key) from None
+
+    def _keys(self, prefix: str) -> Iterator[str]:
+        for page in self.client.get_paginator("list_objects_v2").paginate(Bucket=BUCKET, Prefix=prefix):
+            yield from (entry["Key"] for entry in page.get("Contents", ()))
+
+    def _delete(self, key: str) -> None:
+        self.client.delete_object(Bucket=BUCKET, Key=key)
+
+
+class Azure(Server):
+    """A server of Azure's blob protocol. As with all emulators, the account is a part of the endpoint."""
+
+    def __init__(self, port: int) -> None:
+        endpoint = f"http://127.0.0.1:{port}/{ACCOUNT}"
+        super().__init__(endpoint, f"az://{BUCKET}", {
+            "AZURE_STORAGE_ACCOUNT_NAME": ACCOUNT, "AZURE_STORAGE_ACCOUNT_KEY": ACCOUNT_KEY,
+            "AZURE_STORAGE_ENDPOINT": endpoint,
+        })  # fmt: skip
+
+    def request(self, method: str, key: str = "", data: bytes = b"", **query: str) -> bytes:
+        """Sends a request about a blob, or without a key about the container, signed with the account's key."""
+        path = f"/{ACCOUNT}/{BUCKET}" + (f"/{quote(key)}" if key else "")
+        headers = {
+            "x-ms-blob-type": "BlockBlob",
+            "x-ms-date": email.utils.formatdate(usegmt=True),
+            "x-ms-version": "2023-11-03",
+        }
+        signed = [
+            method, "", "", str(len(data) or ""), *[""] * 8,  # of eleven standard headers, only the length is sent
+            *(f"{name}:{value}" for name, value in headers.items()),
+            f"/{ACCOUNT}{path}",
+            *(f"{name}:{value}" for name, value in sorted(query.items())),
+        ]  # fmt: skip
+        signature = hmac.digest(base64.b64decode(ACCOUNT_KEY), "\n".join(signed).encode(), "sha256")
+        headers["Authorization"] = f"SharedKey {ACCOUNT}:{base64.b64encode(signature).decode()}"
+        return _http(method, f"{self.endpoint.removesuffix(f'/{ACCOUNT}')}{path}", query, data, headers)
+
+    def _put(self, key: str, data: bytes) -> None:
+        self.request("PUT", key, data)
+
+    def _get(self, key: str) -> bytes:
+        return self.request("GET", key)
+
+    def _keys(self, prefix: str) -> Iterator[str]:
+        query = {"restype": "container", "comp": "list"} | ({"prefix": prefix} if prefix else {})
+        while True:
+            page = ElementTree.fromstring(self.request("GET", **query))
+            yield from (name.text for name in page.iterfind("Blobs/Blob/Name"))
+            if not (marker := page.findtext("NextMarker")):
+                return
+            query["marker"] = marker
+
+    def _delete(self, key: str) -> None:
+        self.request("DELETE", key)
+
+
+class Sftp(Server):
+    """An sftp server. The helpers use its directory; ``options`` are fsspec's, and ``env`` holds them too."""
+
+    def __init__(self, port: int, root: Path) -> None:
+        self.options = {"username": KEY_ID, "password": SECRET, "allow_agent": False, "look_for_keys": False}
+        endpoint = f"sftp://127.0.0.1:{port}"
+        super().__init__(endpoint, f"{endpoint}/{BUCKET}", {"FSSPEC_SFTP": json.dumps(self.options)})
+        self._root = root
+
+    def _put(self, key: str, data: bytes) -> None:
+        (self._root / key).parent.mkdir(parents=True, exist_ok=True)
+        (self._root / key).write_bytes(data)
+
+    def _get(self, key: str) -> bytes:
+        return (self._root / key).read_bytes()
+
+    def _keys(self, prefix: str) -> Iterator[str]:
+        return (path.relative_to(self._root).as_posix() for path in self._root.rglob("*") if path.is_file())
+
+    def _delete(self, key: str) -> None:
+        (self._root / key).unlink()
+
+
+def _http(method: str, url: str, query: Mapping[str, str], data: bytes, headers: Mapping[str, str]) -> bytes:
+    """Returns the body of the answer, or raises OSError. It uses no proxy, whatever the environment says."""
+    parts = urlsplit(url)
+    with contextlib.closing(http.client.HTTPConnection(parts.netloc, timeout=60)) as connection:
+        connection.request(method, f"{parts.path}?{urlencode(query, quote_via=quote)}", data or None, headers)
+        answer = connection.getresponse()
+        body = answer.read()
+    if answer.status >= 300:
+        raise (FileNotFoundError if answer.status == 404 else OSError)(f"{method} {url}: {answer.status} {body!r}")
+    return body
+
+
+def _installed(path: str) -> str:
+    """Returns the full path of a file that ``tests/stores/install`` has made."""
+    advice = f"run `tests/stores/install DIR`, and set {FOLDER_VARIABLE}=DIR"
+    if not os.environ.get(FOLDER_VARIABLE):
+        raise RuntimeError(f"the servers' folder is unknown: {advice}")
+    found = os.path.abspath(os.path.join(os.environ[FOLDER_VARIABLE], path))
+    if not os.path.exists(found):
+        raise RuntimeError(f"{found} is missing: {advice}")
+    return found
+
+
+def _program(name: str) -> str:
+    """Returns the installed copy of Node.js or Java, or else that on the PATH."""
+    path = os.pathsep.join([_installed("conda/bin"), *os.get_exec_path()])
+    return shutil.which(name, path=path) or _installed(f"conda/bin/{name}")
+
+
+class _Launcher:
+    """Runs a server in a temporary folder, which is also its home. The stack ends the one and removes the other."""
+
+    def __init__(self, stack: contextlib.ExitStack) -> None:
+        self.port = reserved_port()
+        self.address = f"127.0.0.1:{self.port}"
+        self.home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="store-")))
+        self.data = self.home / "data"
+        self.data.mkdir()
+        self._stack = stack
+
+    def start(self, command: Sequence[str | Path], **variables: str) -> None:
+        """Starts it without the user's settings for such servers. The variables of the tests' own plugins stay."""
+        env = {name: value for name, value in os.environ.items() if name == "PATH" or name.startswith("MRCORE_TEST_")}
+        env |= {"HOME": os.fspath(self.home), "TMPDIR": os.fspath(self.home), "LANG": "C.UTF-8"} | variables
+        with open(self.home / "log", "wb") as log:
+            process = subprocess.Popen(command, cwd=self.home, env=env, stdin=subprocess.PIPE, stdout=log, stderr=log)
+        self._process = self._stack.enter_context(process)
+        self._stack.callback(process.kill)
+
+    def wait_until(self, works: Callable[[], object]) -> None:
+        """Calls a function until it raises nothing. If the server ends or takes too long, the error shows its log."""
+        end = time.monotonic() + START_S
+        while True:
+            try:
+                works()
+                return
+            except Exception as error:
+                if self._process.poll() is not None or time.monotonic() > end:
+                    log = (self.home / "log").read_text(errors="replace")[-4000:]
+                    raise RuntimeError(f"{self._process.args[0]} did not start:\n{log}") from error
+            time.sleep(0.05)
+
+    def wait_until_writable(self, server: Server) -> None:
+        self.wait_until(lambda: server.put("probe", b"x"))
+        server.delete("probe")
+
+
+@contextlib.contextmanager
+def minio() -> Iterator[S3]:
+    """MinIO, which honours conditional writes."""
+    with contextlib.ExitStack() as stack:
+        launcher = _Launcher(stack)
+        launcher.start(
+            [_installed("conda/bin/minio"), "server", "--quiet", "--address", launcher.address, launcher.data],
+            MINIO_ROOT_USER=KEY_ID, MINIO_ROOT_PASSWORD=SECRET, MINIO_UPDATE="off", MINIO_BROWSER="off",
+            MINIO_CALLHOME_ENABLE="off",
+        )  # fmt: skip
+        server = S3(launcher.port)
+        stack.callback(server.client.close)
+        launcher.wait_until(lambda: server.client.create_bucket(Bucket=BUCKET))
+        launcher.wait_until_writable(server)
+        yield server
+
+
+@contextlib.contextmanager
+def azurite() -> Iterator[Azure]:
+    """The blob service of Azurite, Microsoft's emulator."""
+    with contextlib.ExitStack() as stack:
+        launcher = _Launcher(stack)
+        launcher.start(
+            [
+                _program("node"), _installed("node_modules/azurite/dist/src/blob/main.js"), "--blobHost", "127.0.0.1",
+                "--blobPort", str(launcher.port), "--location", launcher.data, "--disableTelemetry",
+                "--skipApiVersionCheck", "--silent",
+            ],
+            AZURITE_ACCOUNTS=f"{ACCOUNT}:{ACCOUNT_KEY}",
+        )  # fmt: skip
+        server = Azure(launcher.port)
+        launcher.wait_until(lambda: server.request("PUT", restype="container"))
+        yield server
+
+
+def _start_rclone(launcher: _Launcher, protocol: str, *options: str) -> None:
+    (launcher.data / BUCKET).mkdir()
+    serve = [_installed("conda/bin/rclone"), "serve", protocol, "--addr", launcher.address, "--dir-cache-time", "0s"]
+    launcher.start([*serve, *options, launcher.data])
+
+
+@contextlib.contextmanager
+def rclone_s3() -> Iterator[S3]:
+    """rclone's S3 server, which ignores the condition of a create-only PUT."""
+    with contextlib.ExitStack() as stack:
+        launcher = _Launcher(stack)
+        _start_rclone(launcher, "s3", "--auth-key", f"{KEY_ID},{SECRET}")
+        server = S3(launcher.port)
+        stack.callback(server.client.close)
+        launcher.wait_until_writable(server)
+        yield server
+
+
+@contextlib.contextmanager
+def sftp() -> Iterator[Sftp]:
+    """rclone's sftp server, with a new host key."""
+    with contextlib.ExitStack() as stack:
+        launcher = _Launcher(stack)
+        _start_rclone(launcher, "sftp", "--user", KEY_ID, "--pass", SECRET, "--authorized-keys", "")
+        launcher.wait_until(lambda: socket.create_connection(("127.0.0.1", launcher.port)).close())
+        yield Sftp(launcher.port, launcher.data / BUCKET)
+
+
+SERVERS = {start.__name__: start for start in (minio, azurite, rclone_s3, sftp)}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Starts servers, prints their variables, and waits for a signal.")
+    parser.add_argument("names", nargs="+", choices=SERVERS)
+    names = parser.parse_args().names
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    with contextlib.suppress(KeyboardInterrupt), contextlib.ExitStack() as stack:
+        for name in names:
+            server = stack.enter_context(SERVERS[name]())
+            for variable, value in (server.env | {f"{name.upper()}_URL": server.url}).items():
+                print(f"export {variable}={shlex.quote(value)}")
+        print("# ready", flush=True)
+        while True:
+            signal.pause()
+
+
+if __name__ == "__main__":
+    main()
