@@ -59,6 +59,12 @@ def azurite() -> Iterator[servers.Azure]:
 
 
 @pytest.fixture(scope="session")
+def hdfs() -> Iterator[servers.Hdfs]:
+    with servers.hdfs() as server:
+        yield server
+
+
+@pytest.fixture(scope="session")
 def rclone_s3() -> Iterator[servers.S3]:
     with servers.rclone_s3() as server:
         yield server

@@ -31,7 +31,7 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Self
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 from xml.etree import ElementTree
 
 from tests.net.ports import reserved_port
@@ -40,6 +40,7 @@ FOLDER_VARIABLE = "MRCORE_TEST_SERVERS"
 BUCKET = "bucket"
 KEY_ID, SECRET = "testkey", "testsecret123"
 ACCOUNT, ACCOUNT_KEY = "testacct", base64.b64encode(b"a made-up key for Azurite").decode()
+USER = "tester"
 START_S = 120
 
 
@@ -182,11 +183,45 @@ class Azure(Server):
         self.request("DELETE", key)
 
 
+class Hdfs(Server):
+    """A NameNode and a DataNode. The helpers use WebHDFS, as the user who owns the directory and is no superuser."""
+
+    def __init__(self, port: int, web_port: int) -> None:
+        endpoint = f"hdfs://127.0.0.1:{port}"
+        super().__init__(endpoint, f"{endpoint}/{BUCKET}", {"HADOOP_USER_NAME": USER})
+        self._web = f"http://127.0.0.1:{web_port}/webhdfs/v1/{BUCKET}"
+
+    def request(self, method: str, key: str, op: str, data: bytes = b"", **query: str) -> bytes:
+        """Sends a request of WebHDFS, such as ``request("PUT", key, "SETPERMISSION", permission="000")``."""
+        url, query = f"{self._web}/{quote(key)}", {"op": op, "user.name": USER} | query
+        if op in ("CREATE", "OPEN"):  # the NameNode names the DataNode that has the content
+            location = urlsplit(json.loads(_http(method, url, query | {"noredirect": "true"}, b"", {}))["Location"])
+            url, query = f"http://127.0.0.1:{location.port}{urlsplit(url).path}", dict(parse_qsl(location.query))
+        return _http(method, url, query, data, {})
+
+    def _put(self, key: str, data: bytes) -> None:
+        self.request("PUT", key, "CREATE", data, overwrite="true")
+
+    def _get(self, key: str) -> bytes:
+        return self.request("GET", key, "OPEN")
+
+    def _keys(self, prefix: str) -> Iterator[str]:
+        folder = prefix[: prefix.rfind("/") + 1]
+        with contextlib.suppress(FileNotFoundError):
+            for entry in json.loads(self.request("GET", folder, "LISTSTATUS"))["FileStatuses"]["FileStatus"]:
+                key = folder + entry["pathSuffix"]
+                if entry["pathSuffix"] and key.startswith(prefix):  # a file lists itself, without a name
+                    yield from self._keys(f"{key}/") if entry["type"] == "DIRECTORY" else [key]
+
+    def _delete(self, key: str) -> None:
+        self.request("DELETE", key, "DELETE")
+
+
 class Sftp(Server):
     """An sftp server. The helpers use its directory; ``options`` are fsspec's, and ``env`` holds them too."""
 
     def __init__(self, port: int, root: Path) -> None:
-        self.options = {"username": KEY_ID, "password": SECRET, "allow_agent": False, "look_for_keys": False}
+        self.options = {"username": USER, "password": SECRET, "allow_agent": False, "look_for_keys": False}
         endpoint = f"sftp://127.0.0.1:{port}"
         super().__init__(endpoint, f"{endpoint}/{BUCKET}", {"FSSPEC_SFTP": json.dumps(self.options)})
         self._root = root
@@ -307,6 +342,27 @@ def azurite() -> Iterator[Azure]:
         yield server
 
 
+@contextlib.contextmanager
+def hdfs() -> Iterator[Hdfs]:
+    """Apache's MiniDFSCluster, with blocks of 8 MiB. Its superuser is called ``hdfs``."""
+    with contextlib.ExitStack() as stack:
+        launcher, web_port = _Launcher(stack), reserved_port()
+        launcher.start(
+            [
+                _program("java"), "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
+                f"-Djava.io.tmpdir={launcher.home}", "--class-path", f"{_installed('hdfs')}/*",
+                Path(__file__).absolute().with_name("hdfs") / "Cluster.java", launcher.data, str(launcher.port),
+                str(web_port),
+            ],
+            HADOOP_USER_NAME="hdfs",
+        )  # fmt: skip
+        server, superuser = Hdfs(launcher.port, web_port), {"user.name": "hdfs"}
+        launcher.wait_until(lambda: server.request("PUT", "", "MKDIRS", **superuser))
+        server.request("PUT", "", "SETOWNER", owner=USER, **superuser)
+        launcher.wait_until_writable(server)
+        yield server
+
+
 def _start_rclone(launcher: _Launcher, protocol: str, *options: str) -> None:
     (launcher.data / BUCKET).mkdir()
     serve = [_installed("conda/bin/rclone"), "serve", protocol, "--addr", launcher.address, "--dir-cache-time", "0s"]
@@ -330,12 +386,12 @@ def sftp() -> Iterator[Sftp]:
     """rclone's sftp server, with a new host key."""
     with contextlib.ExitStack() as stack:
         launcher = _Launcher(stack)
-        _start_rclone(launcher, "sftp", "--user", KEY_ID, "--pass", SECRET, "--authorized-keys", "")
+        _start_rclone(launcher, "sftp", "--user", USER, "--pass", SECRET, "--authorized-keys", "")
         launcher.wait_until(lambda: socket.create_connection(("127.0.0.1", launcher.port)).close())
         yield Sftp(launcher.port, launcher.data / BUCKET)
 
 
-SERVERS = {start.__name__: start for start in (minio, azurite, rclone_s3, sftp)}
+SERVERS = {start.__name__: start for start in (minio, azurite, hdfs, rclone_s3, sftp)}
 
 
 def main() -> None:

@@ -11,5 +11,10 @@
       <artifactId>hadoop-client-minicluster</artifactId>
       <version>3.4.2</version>
     </dependency>
+    <dependency> <!-- WebHDFS needs it, and Java has not included it since version 11 -->
+      <groupId>javax.xml.bind</groupId>
+      <artifactId>jaxb-api</artifactId>
+      <version>2.3.1</version>
+    </dependency>
   </dependencies>
 </project>
