@@ -30,6 +30,8 @@ _HOMES = {
     "Client": "mrcore.client.client",
     "from_items": "mrcore.dataflow.sources",
     "data_file": "mrcore.storage.attachments",
+    **dict.fromkeys(("ObjectInfo", "Store", "StoreSettings"), "mrcore.storage.stores.base"),
+    **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
     "listen": "mrcore.dataflow.listening",
     **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.stream_ends"),
     "serve": "mrcore.dataflow.view_ends",
@@ -143,6 +145,11 @@ if TYPE_CHECKING:
     from mrcore.runtime.results import JobResults as JobResults
     from mrcore.runtime.results import PipelineResult as PipelineResult
     from mrcore.storage.attachments import data_file as data_file
+    from mrcore.storage.stores.base import ObjectInfo as ObjectInfo
+    from mrcore.storage.stores.base import Store as Store
+    from mrcore.storage.stores.base import StoreSettings as StoreSettings
+    from mrcore.storage.stores.settings import configure_store as configure_store
+    from mrcore.storage.stores.settings import register_store as register_store
     from mrcore.version import __version__ as __version__
     from mrcore.windowing.windows import Sessions as Sessions
     from mrcore.windowing.windows import Sliding as Sliding

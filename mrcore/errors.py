@@ -45,6 +45,7 @@ class OutputExistsError(MrcoreError):
     """The output already exists, or its location is not writable."""
 
     exit_code = 4
+    is_final = False  # another attempt of a task would meet it, too
 
 
 class BudgetError(MrcoreError):

@@ -1,4 +1,8 @@
-"""Refuses a URL in the place of a path. The system would take ``s3://bucket/key`` for a local folder named ``s3:``."""
+"""URLs in the place of paths. The system would take ``s3://bucket/key`` for a local folder named ``s3:``.
+
+A URL is ``ROOT/KEY``, and its root is ``scheme://authority``. Keys are literal: nothing is percent-decoded, and ``?``
+and ``#`` are ordinary characters. Only HTTP URLs follow RFC 3986. ``cluster:NAME`` and ``HOST:PATH`` are no URLs.
+"""
 
 from __future__ import annotations
 
@@ -9,24 +13,85 @@ from mrcore.errors import UsageError, shown
 
 _URL = r"(?s)((?:[A-Za-z][A-Za-z0-9+.-]*::)*[A-Za-z][A-Za-z0-9+.-]*)://(.*)"  # fsspec chains schemes with ::
 _FOLDED = r"^(s3a?|gs|gcs|az|abfss?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
-_PASSWORD = r"^[^/@]*@"
+_PASSWORD = r"(?<=://)[^/@\s]*:[^/\s]*@"
+_QUERY = r"(?i)(\bhttps?://[^?\s]*)\?[^\s'\"]+"
+
+
+def is_url(path: str | bytes) -> bool:
+    """Whether a path begins with ``scheme://``."""
+    if isinstance(path, bytes):
+        return b"://" in path and is_url(os.fsdecode(path))
+    return isinstance(path, str) and "://" in path and re.match(_URL, path) is not None
+
+
+def is_http(url: str) -> bool:
+    """Whether a URL is one of HTTP or HTTPS."""
+    return url.startswith(("http://", "https://"))
+
+
+def split_url(url: str) -> tuple[str, str]:
+    """Returns the root and the key of a URL."""
+    slash = url.find("/", url.index("://") + 3)
+    return (url, "") if slash < 0 else (url[:slash], url[slash + 1 :])
+
+
+def is_under_url(url: str, prefix: str) -> bool:
+    """Whether a URL is a prefix or lies below it, by whole names. ``s3://`` is a prefix of all its buckets."""
+    if prefix.endswith("://"):
+        return url.startswith(prefix)
+    return f"{url}/".startswith(prefix.rstrip("/") + "/")
+
+
+def unfolded(path: str | bytes | os.PathLike[str]) -> str | bytes:
+    """Returns a path as str or bytes. A URL gets back the slash that ``pathlib`` has removed."""
+    if isinstance(path, str | bytes):
+        return path
+    text = os.fspath(path)
+    return re.sub(_FOLDED, r"\1://", text) if isinstance(text, str) and ":/" in text else text
+
+
+def without_secrets(text: str) -> str:
+    """Returns a text without the passwords and the HTTP queries of its URLs. A query may be a signature."""
+    return re.sub(_QUERY, r"\1?...", re.sub(_PASSWORD, "...@", text)) if "://" in text else text
+
+
+def checked_url(path: str | bytes, what: str) -> str:
+    """Returns a URL with its scheme in lower case.
+
+    Args:
+        what: the role of the path, for the message: ``input`` or ``output``.
+
+    Raises:
+        UsageError: no store can have it, or it contains a password.
+    """
+    scheme, _, rest = os.fsdecode(path).partition("://")
+    url = f"{scheme.lower()}://{rest}"
+    root, key = split_url(url.partition("?")[0] if is_http(url) else url)
+    if scheme.lower() == "file":
+        raise UsageError(f"{what} is a file URL: {shown(url)}: use the plain path: /{shown(key)}")
+    if "::" in scheme:
+        why = "chained URLs are not supported: name the object itself"
+    elif re.search(_PASSWORD, root):
+        why = "it contains a password, which others could see: pass that in the options of mr.configure_store()"
+    elif not url.isprintable() and re.search(r"[\0-\x1f\x7f\ud800-\udfff]", url):
+        why = "it contains a control character, or is not UTF-8: rename the object"
+    elif root.endswith("://") and scheme.lower() != "hdfs":
+        why = f"it names no bucket or host: write {root}NAME/PATH"
+    elif not is_http(url) and key and not {"", ".", ".."}.isdisjoint(key.removesuffix("/").split("/")):
+        why = "it contains //, . or .. as a name: remove that"
+    else:
+        return url
+    raise UsageError(f"invalid {what} URL: {shown(without_secrets(url))}: {why}")
 
 
 def refuse_url(path: str | bytes | os.PathLike[str], what: str = "path") -> None:
-    """Raises UsageError if a path begins with ``scheme://``. ``cluster:NAME`` and ``HOST:PATH`` are no URLs.
+    """Raises UsageError if a path that has to be local is a URL.
 
     Args:
-        what: the role of the path, for the message: ``input``, ``output``, or the option that names it.
+        what: the role of the path, for the message, such as the option that names it.
     """
-    text = os.fsdecode(path)
-    if not isinstance(path, str | bytes):
-        text = re.sub(_FOLDED, r"\1://", text)
-    if "://" not in text or (found := re.fullmatch(_URL, text)) is None:
-        return
-    scheme, rest = found.groups()
-    if scheme.lower() == "file":
-        remedy = f"use the plain path: /{shown(rest.partition('/')[2])}"
-    else:
-        remedy = "mrcore reads and writes local files: use a local path, and copy the data with another tool"
-    url = f"{scheme}://{re.sub(_PASSWORD, '...@', rest)}"
-    raise UsageError(f"{what} is a URL: {shown(url)}: {remedy}; for a local folder named {scheme}: put ./ before it")
+    if is_url(text := os.fsdecode(unfolded(path))):
+        scheme, key = text.partition("://")[0], split_url(text)[1]
+        remedy = f"use the plain path: /{shown(key)}" if scheme.lower() == "file" else "use a local path"
+        local = f"for a local folder named {scheme}: put ./ before it"
+        raise UsageError(f"{what} cannot be a URL: {shown(without_secrets(text))}: {remedy}; {local}")

@@ -179,9 +179,9 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
             dataset, single=single, overwrite=overwrite, resume=resume, spelling=spelling, note=write_note
         )
     if path and not target.single:
-        from mrcore.runtime.sinks.directory import DirectorySink
+        from mrcore.runtime.sinks.directory import parts_sink
 
-        return DirectorySink(path, overwrite=overwrite, resume=resume)
+        return parts_sink(path, overwrite=overwrite, resume=resume)
     sink: FileSink | DescriptorSink = DescriptorSink(stdout)
     if path:
         sink = single_sink(path, overwrite=overwrite, stdout=stdout, inherited=True, spelling=spelling)

@@ -14,6 +14,14 @@ def add_all_files(group: argparse._ActionsContainer) -> None:
     group.add_argument("--all-files", action="store_true", help="also read hidden files, metadata files and READMEs")
 
 
+def add_store(group: argparse._ActionsContainer) -> None:
+    """Adds the option that says how to reach URLs."""
+    group.add_argument(
+        "--store", action="append", metavar="PREFIX,...",
+        help="settings for URLs: s3://b,endpoint=URL,region=R,profile=P,anonymous",
+    )  # fmt: skip
+
+
 def add_hive_partitioning(group: argparse._ActionsContainer) -> None:
     """Adds the option that says which folders are columns."""
     group.add_argument(
@@ -23,7 +31,7 @@ def add_hive_partitioning(group: argparse._ActionsContainer) -> None:
 
 
 def input_paths(arguments: argparse.Namespace, *, is_table: bool) -> Paths:
-    """Returns the paths of a verb with its options. A note about them is printed once, however often this is called."""
+    """Returns the paths of a verb with its options. All of them share their notes and their listing of URLs."""
     from mrcore.formats.paths import table_paths, text_paths
 
     all_files = getattr(arguments, "all_files", False)
@@ -33,4 +41,5 @@ def input_paths(arguments: argparse.Namespace, *, is_table: bool) -> Paths:
     else:
         paths = text_paths(arguments.paths, all_files=all_files)
     paths.is_from_shell, paths.told = True, vars(arguments).setdefault("told_of_paths", [])
+    paths.listing = vars(arguments).setdefault("listing_of_paths", [])
     return paths

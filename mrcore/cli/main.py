@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     Perform = Callable[[argparse.Namespace, set[int]], int]
 
 _SIGINT = 2  # the module `signal` takes longer to load than the help page to print
-_PLACES = ("output", "state", "tmp", "skipped", "dir", "folder", "out", "jobs_dir", "token_file")  # for writing
+_PLACES = ("output", "state", "tmp", "dir", "folder", "out", "jobs_dir", "token_file")  # for writing
 
 
 def main(argv: list[str] | None = None, requests: Requests | None = None, instead: Perform | None = None) -> int:
@@ -59,8 +59,13 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.urls import refuse_url
 
     for name in _PLACES:
-        if isinstance(path := getattr(arguments, name, None), str):
-            refuse_url(path, "output" if name == "output" else f"--{name.replace('_', '-')}")
+        is_result = name == "output" and "store" in arguments and not getattr(arguments, "follow", False)
+        if isinstance(path := getattr(arguments, name, None), str) and not is_result:
+            refuse_url(path, f"--{name.replace('_', '-')}")
+    for text in getattr(arguments, "store", None) or ():
+        from mrcore.storage.stores.settings import configure_from_text
+
+        configure_from_text(text)
     if arguments.verb != "submit":  # whose job runs elsewhere
         _get_ready(arguments)
     status: int = arguments.run(arguments, closed)

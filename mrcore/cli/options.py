@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.input_options import add_all_files, add_hive_partitioning
+from mrcore.cli.input_options import add_all_files, add_hive_partitioning, add_store
 from mrcore.cli.output_options import add_output_format
 from mrcore.cli.parser import Commands, Parser, add_command
 from mrcore.errors import InputError, UsageError
@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from mrcore.plan.options import ClusterPlace, EnginePlace, Options
 
 INPUT_HELP = """\
-PATH is a file, a directory (read recursively), a quoted glob pattern, or - for standard input. With --executor cluster,
-HOST:PATH is a file on a worker and cluster:NAME is a cluster dataset. Text need not be valid UTF-8.
+PATH is a file, a directory (read recursively), a quoted glob pattern, the URL of any of these, or - for standard input.
+With --executor cluster, HOST:PATH is a file on a worker and cluster:NAME is a dataset. Text need not be valid UTF-8.
 
 In a SIZE, K, M, G, KiB, MiB and GiB are powers of 1024; KB, MB and GB are powers of 1000.
 """
@@ -91,7 +91,7 @@ def add_common(parser: Parser, *, parts: bool = True) -> None:
         parts: without them, the result is a number or a short list.
     """
     common, where = parser.common, parser.group("output")
-    what = "a file such as out.csv.gz, a directory of part files, or cluster:NAME" if parts else "output file"
+    what = "a file such as out.csv.gz, a directory, a URL or cluster:NAME" if parts else "output file"
     common.add_argument("-o", "--output", metavar="PATH", help=f"{what} (default: standard output)")
     common.add_argument("--overwrite", action="store_true", help="replace existing output")
     if parts:
@@ -156,6 +156,7 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
 def add_compression(group: argparse._ArgumentGroup) -> None:
     """Adds the options that say which files of folders to read, and whether to decompress them."""
     add_all_files(group)
+    add_store(group)
     group.add_argument(
         "--compression", choices=("auto", "none"), default="auto",
         help="auto (default): decompress, decode UTF-16 and reject binary formats; none: read the raw bytes",

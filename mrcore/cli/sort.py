@@ -7,6 +7,7 @@ import os
 import re
 
 from mrcore.cli.gnu_options import parse_gnu
+from mrcore.cli.input_options import add_store
 from mrcore.cli.options import add_execution
 from mrcore.cli.output_options import add_output_compression, add_raw_control_chars
 from mrcore.cli.parser import Commands, Parser, add_command
@@ -129,6 +130,7 @@ def _add_files(parser: Parser) -> None:
         help="sort records by the B bytes from offset A, which counts from 0; may be repeated",
     )
     add("--compression", choices=("auto", "none"), default="auto", help="none: do not decompress the input")
+    add_store(parser.group("input"))
     output = parser.group("output")
     output.add_argument("--reducers", type=int, metavar="N", help="part files in -o DIR/ (default: one per 256 MiB)")
     output.add_argument("--overwrite", action="store_true", help="replace existing output in -o DIR/")

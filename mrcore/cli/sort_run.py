@@ -19,7 +19,7 @@ from mrcore.formats.paths import Operands
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import STDIN, open_input, shown_name
-from mrcore.storage.remote_files import dataset_of, reader_from
+from mrcore.storage.remote_files import dataset_of, expect_samples, reader_from
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -199,14 +199,15 @@ def _read_small(inputs: Sequence[Input], order: LineOrder, bytes_max: int, budge
     if sum(source.bytes for source in inputs) > bytes_max:
         return None
     texts, size = list[bytes](), 0
-    for source in inputs:
-        pieces = []
-        with contextlib.closing(_blocks(source, order)) as blocks:
-            for block in blocks:
-                if (size := size + len(block)) > bytes_max:
-                    return None
-                pieces.append(bytes(block))
-        texts.append(b"".join(pieces))
+    with expect_samples((source.path, 0, source.size or 0) for source in inputs):
+        for source in inputs:
+            pieces = []
+            with contextlib.closing(_blocks(source, order)) as blocks:
+                for block in blocks:
+                    if (size := size + len(block)) > bytes_max:
+                        return None
+                    pieces.append(bytes(block))
+            texts.append(b"".join(pieces))
     copies, line_bytes = _TEXT_COPIES + len(order.keys), _LINE_BYTES * (1 + len(order.keys))
     if size * (copies + line_bytes) <= budget:  # even if all lines are empty, so they need not be counted
         return texts
@@ -248,9 +249,9 @@ def _single_sink(arguments: argparse.Namespace) -> FileSink | DescriptorSink:
     sink: FileSink | DescriptorSink = DescriptorSink(1)
     if path:
         sink = single_sink(path, overwrite=True, inherited=True, spelling=_SPELLING)
-    if isinstance(sink, FileSink):
+    if type(sink) is FileSink:
         sink = ReplacingSink(path, _SPELLING)
-    else:
+    elif isinstance(sink, DescriptorSink):
         sink.is_raw, sink.spelling = arguments.raw_control_chars, _SPELLING
     sink.compression = target_of(path, _SPELLING, single=True, compression=arguments.output_compression).compression
     if sink.compression and not path and os.isatty(1):

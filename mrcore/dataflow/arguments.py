@@ -9,7 +9,7 @@ from typing import Any
 
 from mrcore.errors import UsageError
 from mrcore.storage.remote_files import host_and_place
-from mrcore.urls import refuse_url
+from mrcore.urls import refuse_url, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -32,17 +32,18 @@ def whole_number(value: object, least: int, what: str) -> int:
     return min(value, sys.maxsize)
 
 
-def path_of(path: Path) -> str | bytes:
+def path_of(path: Path, *, may_be_url: bool = False) -> str | bytes:
     """Returns a path as str or bytes.
 
     Raises:
-        UsageError: it is no path, or a URL.
+        UsageError: it is no path, or a URL where none may be.
     """
     try:
-        found = os.fspath(path)
+        found = unfolded(path)
     except TypeError:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
-    refuse_url(path)
+    if not may_be_url:
+        refuse_url(found, "this path")
     return found
 
 
@@ -58,7 +59,7 @@ def paths_of(paths: Path | Iterable[Path]) -> tuple[str | bytes, ...]:
         several = list(paths)
     except TypeError:
         raise UsageError(f"not a path: {paths!r}: write str, bytes, an os.PathLike, or a list of them") from None
-    found = tuple(path_of(path) for path in several)
+    found = tuple(path_of(path, may_be_url=True) for path in several)
     if any(host_and_place(os.fsencode(path)) for path in found):
         from mrcore.distributed.driver.input_finder import look_where_told
 

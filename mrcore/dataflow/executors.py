@@ -183,7 +183,7 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
         parse_bytes(local.tmp_limit),
         retries.skipping(local.skip_bad),
         parse_resources(local.resources),
-        None if local.skipped is None else os.fsencode(path_of(local.skipped)),
+        None if local.skipped is None else os.fsencode(path_of(local.skipped, may_be_url=True)),
         _place_of(executor),
         attachments=_attachments_of(local),
     )

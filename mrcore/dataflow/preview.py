@@ -25,7 +25,7 @@ from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.rules import forget_times
 from mrcore.plan.rewrite.samples import place_samples
 from mrcore.plan.rewrite.tiers import choose_tiers
-from mrcore.storage.remote_files import find_remote, read_at
+from mrcore.storage.remote_files import is_remote, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -145,7 +145,7 @@ def _elements(node: Table | Scan, source: Input) -> Generator[Any, None, None]:
             yield from _rows(node, Span(source.path, 0, source.bytes, source.bytes, raw=True))
         return
     with open_head(source, BYTES, encoding) as text:
-        file = b"" if find_remote(source.path) is not None else b"/proc/self/fd/%d" % text.fd
+        file = b"" if is_remote(source.path) and not (source.packing or encoding) else b"/proc/self/fd/%d" % text.fd
         span = Span(source.path, 0, min(BYTES, text.size), text.size, raw=True, file=file)
         if isinstance(node, Table):
             yield from _rows(node, span)

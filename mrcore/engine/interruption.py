@@ -42,3 +42,14 @@ def uninterrupted(signals: tuple[signal.Signals, ...] = ASKING) -> Iterator[None
         yield
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+@contextlib.contextmanager
+def interruptible() -> Iterator[None]:
+    """Lets signals through during a long wait inside :func:`uninterrupted`. The body cleans up after itself."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    try:
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, ASKING)
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)

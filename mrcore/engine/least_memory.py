@@ -13,6 +13,18 @@ COMBINER_LEAST = 4 << 20
 EXPANDED_BYTES = 1 << 20  # for the buffers into which expanders write keys before they are counted
 GROUPS_SHARE = 2  # the groups that a reduce task makes of its rows may take half of the memory
 SESSION_SHARES = 3  # for the merge, for the sort buffer, and for rows of a key whose session is not decided
+READ_AHEAD_LEAST, READ_AHEAD_MOST, READ_AHEAD_SHARE = 2 << 20, 96 << 20, 8
+UPLOAD_BYTES = 20 << 20  # the parts of an upload that are in flight, when the task holds nothing else
+
+
+def read_ahead_bytes(memory: int) -> int:
+    """Returns how much of its memory a task that reads objects takes for that."""
+    return min(READ_AHEAD_MOST, max(READ_AHEAD_LEAST, memory // READ_AHEAD_SHARE))
+
+
+def with_read_ahead(least: int) -> int:
+    """Returns the memory of which so many bytes are left beside :func:`read_ahead_bytes`."""
+    return least + min(READ_AHEAD_MOST, max(READ_AHEAD_LEAST, least // (READ_AHEAD_SHARE - 1) + 1))
 
 
 def combiner_least(partitions: int) -> int:

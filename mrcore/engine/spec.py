@@ -61,12 +61,13 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     entry: tuple[int, int] | None = None  # before a piece, where decompression can begin: offsets in file and text
     file: bytes = b""  # a file to read instead, which has the same text at the same places
     rows: int = -1  # how many rows are before the span, if that is known
-    copy: bytes = b""  # a copy of the file, where a task cannot open the file itself
+    copy: bytes = b""  # a copy of the file, or a reference to it, where a task cannot open the file by its path
     cut: str = ""  # the error of a compressed file that ends too early, behind the span; rows before may be taken
     is_growing: bool = False  # the packed text may end in the middle of a line, which is left out
     continues: bool = False  # event time goes on from the span before it, which is of the same rotated log
     balanced_bytes: int = 0  # of Parquet: the size of equal splits; see mrcore.engine.scan.parquet_splits
     reader_bytes: int = 0  # of Parquet: about what the native scan holds; 0: pyarrow may read it
+    schemas: tuple[int, ...] = ()  # of an object: the digests that its column names may have; empty: any
 
     @property
     def place(self) -> bytes:
@@ -424,6 +425,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
         folder: a :class:`mrcore.storage.marked_folder.MarkedFolder`, into which a worker on another machine moves the
             output if it can; None: the output stays in the job's folder.
         sync_after_s: an output that is complete sooner than this after the task's start is not synced.
+        upload: the URL of a folder into which the output is uploaded (:mod:`mrcore.engine.store_tasks`).
     """
 
     task: int
@@ -434,6 +436,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
     sync: bool = True
     folder: tuple[bytes, bytes, bytes] | None = None
     sync_after_s: float = 0.0
+    upload: str = ""
 
     @property
     def operator(self) -> Operator:
@@ -505,6 +508,12 @@ class TaskResult(msgspec.Struct, frozen=True):
     samples: tuple[KeySample, ...] | None = None  # of its run file, if that has indexes
     keys: KeyRange | None = None  # as in its spec
     sizes: tuple[int, ...] = ()  # of each partition: bytes of the lines of a sort, or rows of a column file
+    uploaded: int | None = None  # bytes that it has written to a store; its output is then a receipt for them
+
+    @property
+    def written(self) -> int:
+        """Bytes of its output, or of what the receipt stands for."""
+        return self.bytes_out if self.uploaded is None else self.uploaded
 
 
 def encode_spec(spec: TaskSpec) -> bytes:

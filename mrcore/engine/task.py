@@ -29,6 +29,7 @@ from mrcore.engine.text import map_task, reduce_task  # noqa: F401
 from mrcore.errors import BudgetError
 from mrcore.findings import Findings
 from mrcore.storage.files import write_error
+from mrcore.storage.remote_files import is_object
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -77,7 +78,12 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     env.left_out = SkipLog()
     try:
         with Findings() as findings:
-            result = _runner_of(spec)(spec, env)
+            if spec.upload or any(is_object(span.copy) for span in spec.spans):
+                from mrcore.engine.store_tasks import run_with_stores
+
+                result = run_with_stores(_runner_of(spec), spec, env)
+            else:
+                result = _runner_of(spec)(spec, env)
         return msgspec.structs.replace(result, left_out=env.left_out.report(), findings=findings.take(), keys=spec.keys)
     except MemoryError as error:
         raise BudgetError(f"out of memory: {_phase_of(spec)} task {spec.task}: lower --memory or -j") from error

@@ -20,6 +20,7 @@ from mrcore.errors import (
     DiskFullError,
     InputError,
     MrcoreError,
+    OutputExistsError,
     SerializationError,
     UsageError,
     UserCodeError,
@@ -232,7 +233,7 @@ def class_of(error: MrcoreError) -> FailureClass:
         return FailureClass.DISK_FULL
     if isinstance(error, BudgetError) and isinstance(error.__cause__, MemoryError):
         return FailureClass.OUT_OF_MEMORY
-    if isinstance(error, _FINAL):
+    if isinstance(error, _FINAL) or (isinstance(error, OutputExistsError) and error.is_final):
         return FailureClass.BAD_INPUT
     return FailureClass.DEFECT
 

@@ -174,7 +174,8 @@ class Worker:
             self._session = peer.fileno()
             WorkerClient(peer, attach, runner, self._log).serve()
         self._session = -1
-        if end_children() or threading.active_count() > 1 or (runner.has_user_code and self._state != process_state()):
+        threads = [thread for thread in threading.enumerate() if thread.name != "mrcore-store"]  # which end when idle
+        if end_children() or len(threads) > 1 or (runner.has_user_code and self._state != process_state()):
             depart(0)  # users' functions left something behind: the next job gets a clean process
         self._log.direct(b"")
         runner.forget()

@@ -23,6 +23,7 @@ from mrcore.formats.flatbuffers import child, scalar, target_of
 from mrcore.formats.parquet import BATCH_ROWS, RowGroup, TableFile
 from mrcore.formats.registry import ARROW_MEMORY, has_trailer
 from mrcore.formats.table_writer import TableWriter
+from mrcore.storage.remote_files import expect_samples, object_of, read_at, size_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -44,16 +45,17 @@ class ArrowFile(TableFile):
 
     def __init__(self, fd: int, path: bytes) -> None:
         super().__init__(path)
-        self._fd, self._size = fd, os.fstat(fd).st_size
-        self._is_stream = os.pread(fd, len(MAGIC), 0) != MAGIC
-        self._is_old = os.pread(fd, 4, 0 if self._is_stream else 8) != b"\xff" * 4  # of 2019 or before
+        self._fd, self._size = fd, size_of(fd)
+        self._is_stream = read_at(fd, len(MAGIC), 0) != MAGIC
+        self._is_old = read_at(fd, 4, 0 if self._is_stream else 8) != b"\xff" * 4  # of 2019 or before
         self._file = self._try(lambda: self._open(None))
         self.schema = self._file.schema
 
     def _open(self, columns: Sequence[str] | None) -> Any:
         """Returns what reads some columns, or all of them."""
-        arrow, place = self._arrow, f"/proc/self/fd/{self._fd}"
-        source = arrow.memory_map(place) if self._size > MAP_BYTES else arrow.OSFile(place)
+        arrow, source = self._arrow, self._source(self._fd)
+        if isinstance(source, str):
+            source = arrow.memory_map(source) if self._size > MAP_BYTES else arrow.OSFile(source)
         # Before version 25, pyarrow cannot choose columns of old files.
         fields = None if columns is None or self._is_old else [self.schema.get_field_index(name) for name in columns]
         options = arrow.ipc.IpcReadOptions(
@@ -84,18 +86,19 @@ class ArrowFile(TableFile):
 
 def _record_batches(fd: int, size: int) -> list[RowGroup]:
     """Returns where the record batches of a file are."""
-    found, rows = [], 0
-    for index, (start, length, _) in enumerate(_blocks(fd, size)):
-        found.append(RowGroup(index, start, rows))
-        rows += _rows(os.pread(fd, length, start))
+    found, rows, blocks, one = [], 0, _blocks(fd, size), object_of(fd)
+    with expect_samples((one.reference(), start, start + length) for start, length, _ in blocks if one is not None):
+        for index, (start, length, _) in enumerate(blocks):
+            found.append(RowGroup(index, start, rows))
+            rows += _rows(read_at(fd, length, start))
     return found
 
 
 def _blocks(fd: int, size: int) -> list[tuple[int, int, int]]:
     """Returns the blocks that the footer of a file lists."""
     end = size - len(MAGIC) - 4
-    (length,) = struct.unpack("<i", os.pread(fd, 4, end))
-    footer = os.pread(fd, length, end - length)
+    (length,) = struct.unpack("<i", read_at(fd, 4, end))
+    footer = read_at(fd, length, end - length)
     at = child(footer, target_of(footer), 3)
     if not at:
         return []

@@ -84,6 +84,11 @@ def has_packed_name(path: bytes) -> bool:
     return _named(path) is not None
 
 
+def packing_by_name(path: bytes) -> str:
+    """Returns the format that a file's name says, readable or not; empty if it says none."""
+    return "tar" if _TAR.search(path) else _named(path) or ""
+
+
 def packing_of(path: bytes, head: bytes) -> str:
     """Returns the packing of an input; empty if it is plain.
 

@@ -18,8 +18,8 @@ import msgspec
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
 from mrcore.formats.csv_dialect import CsvOptions, Text, describe, detect, show_dialect, with_detected
 from mrcore.formats.csv_header import HEADER_BYTES, Header, fill_row, header_in, hint, read_header, reader_of
-from mrcore.formats.decompression import CR_LINES, open_head, open_start
-from mrcore.formats.inputs import OUTPUT_MANIFEST
+from mrcore.formats.decompression import CR_LINES, expect_heads, open_head, open_start
+from mrcore.formats.inputs import OUTPUT_MANIFEST, is_beside_output, sampled
 from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
@@ -62,6 +62,13 @@ def find_dialect(
         types: by name, those that the user states.
         may_grow: somebody writes to the files.
     """
+    with expect_heads(sorted(inputs, key=lambda source: source.path)[:DIALECT_FILES_MAX], SAMPLE_BYTES):
+        return _find_dialect(inputs, form, options, types, may_grow=may_grow)
+
+
+def _find_dialect(
+    inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str], *, may_grow: bool
+) -> Csv:
     if options.detect and not may_grow and inputs and _ends_lines_in_cr(min(inputs, key=lambda one: one.path), form):
         form = with_detected(form, encoding=form.encoding + CR_LINES)
     texts = list[Text]()
@@ -147,7 +154,7 @@ def _is_own_part(path: bytes) -> bool:
     folder, name = os.path.split(path)
     while b"=" in os.path.basename(folder):
         folder = os.path.dirname(folder)
-    return name.startswith(b"part-") and os.path.exists(os.path.join(folder, OUTPUT_MANIFEST))
+    return name.startswith(b"part-") and is_beside_output(os.path.join(folder, OUTPUT_MANIFEST))
 
 
 def _with_separators(form: Csv, options: CsvOptions, texts: Sequence[Text], types: Mapping[str, str]) -> Csv:
@@ -205,7 +212,7 @@ def _argument(byte: str) -> str:
 def find_columns(
     inputs: Sequence[Input], form: Csv, types: Mapping[str, str], *, may_grow: bool = False
 ) -> tuple[Column, ...]:  # fmt: skip
-    """Returns the columns of files, in the order of the first file that has any.
+    """Returns the columns of files, in the order of the first file that has any. Of objects, it sees a sample.
 
     Args:
         types: by name, the types that the user states.
@@ -215,6 +222,14 @@ def find_columns(
         InputError: a file cannot be read, all files are empty, or one has other columns than the first.
         UsageError: ``types`` has an unknown column or type.
     """
+    some = sampled(inputs, from_start=True)
+    with expect_heads(some, SAMPLE_BYTES):
+        return _find_columns(some, form, types, may_grow=may_grow, is_all=len(some) == len(inputs))
+
+
+def _find_columns(
+    inputs: Sequence[Input], form: Csv, types: Mapping[str, str], *, may_grow: bool, is_all: bool
+) -> tuple[Column, ...]:  # fmt: skip
     found: Sample | None = None
     first, cut = b"", ""  # the file that names the columns; the error of a file that ends too early
     is_told = bool(form.title_lines or form.comment)
@@ -237,7 +252,7 @@ def find_columns(
                 head = read_at(text.fd, min(header.end + SAMPLE_BYTES, text.size), 0)
                 is_whole = text.is_whole and len(head) == text.size
                 found.read(head, header, header.end, is_whole=is_whole, is_cut=bool(text.cut))
-                found.is_whole &= is_whole
+                found.is_whole &= is_whole and is_all
             else:
                 found.is_whole = False
     if may_grow and (found is None or found.is_to_come):

@@ -31,12 +31,12 @@ from mrcore.formats.content import TABLES, content_of, packing_of_rows
 from mrcore.storage import streams
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import GROWS, STDIN, open_input, read_unchanged, shown_name
-from mrcore.storage.remote_files import reader_from
+from mrcore.storage.remote_files import expect_samples, reader_from
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.formats.inputs import Input
     from mrcore.storage.mapped import FileState
@@ -593,6 +593,11 @@ class Head(NamedTuple):
     size: int
     is_whole: bool
     cut: str = ""
+
+
+def expect_heads(inputs: Iterable[Input], size: int) -> contextlib.AbstractContextManager[None]:
+    """Fetches in parallel about so many first bytes of the text of objects, for a body that reads them in order."""
+    return expect_samples((one.path, 0, max(_PIECE, size // 2) if one.packing else size + _PIECE) for one in inputs)
 
 
 @contextlib.contextmanager

@@ -23,7 +23,7 @@ from mrcore.formats.row_form import Csv
 from mrcore.notes import note
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import GROWS, FileState, open_input, prefix_checksum
-from mrcore.storage.remote_files import count_byte, find_remote
+from mrcore.storage.remote_files import count_byte, is_remote
 from mrcore.storage.writers import being_written
 from mrcore.tuples import NamedTuple
 
@@ -171,7 +171,7 @@ def _newest(inputs: Iterable[Input]) -> list[tuple[Input, FileState]]:
     """Returns the files that may grow, each with its state. The machine of a remote file takes care of that."""
     files = [
         (one, one.state) for one in inputs
-        if one.state is not None and one.state.mtime_ns != GROWS and not one.content and find_remote(one.path) is None
+        if one.state is not None and one.state.mtime_ns != GROWS and not one.content and not is_remote(one.path)
     ]  # fmt: skip
     return files if len(files) <= FILES_MAX else sorted(files, key=lambda one: -one[1].mtime_ns)[:FILES_MAX]
 

@@ -1,7 +1,7 @@
 """Makes the list of inputs from what a user types: files, folders, globs and standard input.
 
 ``HOST:PATH`` is a file, a folder or a glob on the disk of a worker, and ``cluster:NAME`` a dataset that workers keep
-(:mod:`mrcore.storage.remote_files`).
+(:mod:`mrcore.storage.remote_files`). A URL is one of these in a store (:mod:`mrcore.formats.object_listing`).
 
 The order is part of the contract: arguments come in their order, and the files of a folder or a glob by the bytes of
 their paths. A folder is read with its subfolders. A link to a folder is followed only if an argument names it, and not
@@ -28,21 +28,35 @@ from mrcore.formats.skipping import INCLUDE, Skipping, check_unversioned, some_o
 from mrcore.storage import standard_input
 from mrcore.storage.files import read_error, reading
 from mrcore.storage.mapped import GROWS, STDIN, FileState, changed, open_input, read_unchanged, shown_name, state_of
-from mrcore.storage.remote_files import check_remote, check_whole, find_remote, host_and_place, look_there, read_at
+from mrcore.storage.remote_files import (
+    check_remote,
+    check_whole,
+    expect_samples,
+    find_remote,
+    host_and_place,
+    is_remote,
+    look_there,
+    read_at,
+    remember_object,
+)
 from mrcore.storage.replaced import REPLACED, where_it_is
 from mrcore.storage.small_files import NEW
 from mrcore.tuples import NamedTuple
-from mrcore.urls import refuse_url
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
+    from mrcore.formats.object_listing import ObjectListing
     from mrcore.formats.paths import Paths
+
+    Path = bytes  # which an attribute of Input hides
 
 _SIZE_UNSURE = 4096  # the system knows the size of larger files
 LOOK_BYTES = 256 << 10  # files of fewer bytes are looked at by the task that reads them, because there may be very many
 LOOK_FILES = 16  # so many small files of a folder are looked at all the same, to see whether it holds text
+SAMPLED_OBJECTS = 64  # at which planning looks for their columns; tasks check the others
 LOOK_REMOTE_FILES = 2  # each of these costs a connection
 EXPANSION = 4  # bytes of text for each compressed byte, about
 RECODED = "text"
@@ -76,6 +90,7 @@ class Input(NamedTuple):
     packing: str = ""  # as :mod:`mrcore.formats.compressed` has it, if that is known; or STREAM, or RECODED
     content: str = ""  # what it is instead of text, if that is known: see :mod:`mrcore.formats.content`
     is_growing: bool = False  # its text, which is packed, may end in the middle of a line, which is left out
+    copy: Path = b""  # of an object: the path under which any process can open the version that was found
 
     @property
     def bytes(self) -> int:
@@ -100,7 +115,8 @@ class Found(NamedTuple):
         try:
             if any(source.state is None or source.state.mtime_ns == GROWS for source in self.inputs):
                 check_unchanged(self.inputs)
-                return True
+                objects = {one.path: one.state for one in self.inputs if one.copy}
+                return {one.path: one.state for one in find_inputs(objects, raw=True)} == objects
             now = find_inputs(self.paths, raw=self.raw)
             return [(one.path, one.state) for one in now] == [(one.path, one.state) for one in self.inputs]
         except InputError:
@@ -117,18 +133,20 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
     Raises:
         InputError: an input does not exist or cannot be read, is compressed in a format that mrcore cannot read, or
             is not what the reader takes.
-        UsageError: it is a URL.
+        UsageError: it is an invalid URL, or a library is missing.
     """
     if isinstance(paths, Operands):
         return _find_operands(paths, raw=raw)
     options = options_of(paths)
     found = _Found(options, raw, look or options.reader == "table")
     given = [os.fsencode(path) for path in paths]
+    found.look_up(given)
     for path in given if options.all_files else without_extras(given):
         if b"\0" in path:
             raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
-        refuse_url(path, "input")
-        if path == STDIN or standard_input.is_named(path):
+        if is_url(path):
+            found.add_objects(path)
+        elif path == STDIN or standard_input.is_named(path):
             found.add_standard_input()
         elif (remote := host_and_place(path)) is not None:
             found.add_remote(*remote)
@@ -153,9 +171,10 @@ def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
     for path in map(os.fsencode, paths):
         if b"\0" in path:
             raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
-        refuse_url(path, "input")
         found = _Found(paths, raw=True, looks_at_all=False)
-        if path == STDIN or standard_input.is_named(path):
+        if is_url(path):  # no shell can expand its pattern
+            found.add_objects(path)
+        elif path == STDIN or standard_input.is_named(path):
             if not has_read_stdin:
                 found.add_standard_input()
             has_read_stdin = True
@@ -166,7 +185,10 @@ def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
         else:
             found.add(path)
         inputs += found.inputs
-    return inputs if raw else [_with_compression(source) for source in inputs]
+    if raw:
+        return inputs
+    with expect_samples([(source.path, 0, HEAD_BYTES) for source in inputs]):
+        return [_with_compression(source) for source in inputs]
 
 
 def _with_compression(source: Input) -> Input:
@@ -175,6 +197,37 @@ def _with_compression(source: Input) -> Input:
         return source._replace(raw=False)
     with open_input(source.path) as fd, reading(source.path):
         return source._replace(packing=compression_of(source.path, read_at(fd, HEAD_BYTES, 0)))
+
+
+def is_beside_output(path: bytes) -> bool:
+    """Whether a file like ``_manifest.json`` exists. One in a store can then be opened by its URL."""
+    if not is_url(path):
+        return os.path.isfile(path)
+    from mrcore.storage.stores.access import head
+
+    with contextlib.suppress(InputError):  # the rights may not reach so far
+        return (found := head(path.decode())) is not None and bool(remember_object(found))
+    return False
+
+
+def spread(inputs: Sequence[Input], count: int) -> Sequence[Input]:
+    """Returns at most so many inputs, evenly from the first to the last."""
+    return inputs if len(inputs) <= count else [inputs[at * (len(inputs) - 1) // (count - 1)] for at in range(count)]
+
+
+def sampled(inputs: Sequence[Input], *, from_start: bool = False) -> Sequence[Input]:
+    """Returns the inputs at which planning looks, in order: all files, and :data:`SAMPLED_OBJECTS` of the objects.
+
+    Args:
+        from_start: these are the first ones by name, and the first in order; else they are spread over all names.
+    """
+    objects = [source for source in inputs if source.copy and source.size]
+    if len(objects) <= SAMPLED_OBJECTS:
+        return inputs
+    ordered = sorted(objects, key=lambda source: source.path)
+    some = ordered[:SAMPLED_OBJECTS] if from_start else spread(ordered, SAMPLED_OBJECTS)
+    chosen = {source.path for source in (objects[0], *some)}
+    return [source for source in inputs if not source.copy or source.path in chosen]
 
 
 def partial_record(path: bytes, size: int, record_size: int) -> InputError:
@@ -196,11 +249,13 @@ def packing_for_others(source: Input) -> str:
 def check_unchanged(inputs: Iterable[Input]) -> None:
     """Checks that the files are still those that were found. Cost: one system call for each, about 2 µs.
 
+    Objects need no check, because each read names its version.
+
     Raises:
         InputError: a file is gone, was replaced, or was written to since it was found.
     """
     for source in inputs:
-        if source.state is None or source.state.mtime_ns == GROWS:  # whoever opens such a file checks it
+        if source.state is None or source.state.mtime_ns == GROWS or source.copy:  # whoever opens it checks it
             continue
         if (remote := find_remote(source.path)) is not None:
             check_remote(source.path, remote)
@@ -228,6 +283,41 @@ class _Found:
         self._paths, self._raw, self._looks_at_all = paths, raw, looks_at_all
         self._named: list[Input] = []  # the files that the user has named themselves
         self._seen: dict[tuple[int, int], list[bytes]] = {}  # paths by device and inode
+        self._listing: ObjectListing | None = None
+        self._urls: set[bytes] = set()
+
+    def _objects(self) -> ObjectListing:
+        from mrcore.formats.object_listing import ObjectListing
+
+        shared = [] if self._paths.listing is None else self._paths.listing
+        if self._listing is None:
+            shared += [] if shared else [ObjectListing()]
+            self._listing = shared[0]
+        return self._listing
+
+    def look_up(self, paths: Sequence[bytes]) -> None:
+        """Asks for all URLs among the paths at once."""
+        if urls := [path.decode() for path in paths if is_url(path)]:
+            self._objects().look_up(urls)
+
+    def add_objects(self, url: bytes) -> None:
+        """Adds the object that a URL names, or those of its prefix or pattern, ordered by their URLs."""
+        from mrcore.formats.object_inputs import inputs_of
+
+        listing, text = self._objects(), url.decode()
+        named = listing.named(text)
+        objects = [named] if named else listing.listed(text, self.skipping)
+        objects = [one for one in objects if one.url.encode() not in self._urls]
+        inputs = inputs_of(objects, None if self._raw else self._looked_at)
+        self._urls.update([source.path for source in inputs])
+        self.inputs += inputs
+        if self._paths.reader == "table" and not self._paths.all_files:
+            tables = [source.path.decode() for source in sampled(inputs) if source.content in TABLES]
+            listing.check_unversioned(tables, self._paths, are_named=named is not None)
+        if named is None:
+            self._check_listed(inputs)
+        else:
+            self._named += inputs
 
     def add_all(self, paths: Iterable[bytes]) -> None:
         """Adds the files of a folder or a pattern, in the order of the bytes of their paths."""
@@ -372,7 +462,7 @@ def without_extras(paths: list[bytes]) -> list[bytes]:
 
 
 def _tables_here(inputs: Iterable[Input]) -> list[bytes]:
-    return [source.path for source in inputs if source.content in TABLES and find_remote(source.path) is None]
+    return [source.path for source in inputs if source.content in TABLES and not is_remote(source.path)]
 
 
 def expand_pattern(pattern: bytes, skipping: Skipping) -> set[bytes]:

@@ -20,8 +20,8 @@ import msgspec
 from mrcore.errors import BadRecordError, InputError, MrcoreError, shown
 from mrcore.formats.csv_header import utf_16
 from mrcore.formats.csv_schema import FILES_MAX, SAMPLE_BYTES
-from mrcore.formats.decompression import open_head, open_start
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.decompression import expect_heads, open_head, open_start
+from mrcore.formats.inputs import find_inputs, sampled
 from mrcore.formats.json_documents import LOOK_BYTES, LinesOfDocuments, is_document, name_of, read_up_to
 from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.csv import is_missing
@@ -81,12 +81,19 @@ def find_json_columns(inputs: Sequence[Input], types: Mapping[str, str], nulls: 
         BadRecordError: no line that was looked at is an object.
         UsageError: ``types`` has an unknown type.
     """
+    some = sorted(sampled(inputs, from_start=True), key=lambda source: source.path)
+    with expect_heads(some, SAMPLE_BYTES):
+        return _find_json_columns(inputs, some, types, nulls)
+
+
+def _find_json_columns(
+    inputs: Sequence[Input], ordered: Sequence[Input], types: Mapping[str, str], nulls: Sequence[str]
+) -> JsonColumns:
     sample, cut, has_documents = _Sample(nulls), "", False
     # A join may hold so few rows in memory, and then keeps only their columns.
     are_few = not any(source.is_stream for source in inputs) and sum(source.bytes for source in inputs) <= SAMPLE_BYTES
-    # The files to look at do not depend on the order in which they are given.
-    ordered, count = sorted(inputs, key=lambda source: source.path), len(inputs) if are_few else FILES_MAX
-    for source in ordered[:count]:
+    count = len(ordered) if are_few else FILES_MAX
+    for source in ordered[:count]:  # which do not depend on the order in which the files are given
         text, is_changed, is_all = _first_lines(source)
         has_documents |= is_changed
         may_grow = source.state is None and not source.is_stream
@@ -134,17 +141,18 @@ def names_documents(paths: Iterable[str | bytes], *, raw: bool) -> bool:
     """
     try:
         inputs = find_inputs(paths, raw=raw, look=True)
-        return any(source.is_stream and source.path != STDIN for source in inputs) or _has_documents(inputs)
+        return any(source.is_stream and source.path != STDIN for source in inputs) or _has_documents(sampled(inputs))
     except MrcoreError:  # the job says so
         return False
 
 
-def _has_documents(inputs: Iterable[Input]) -> bool:
+def _has_documents(inputs: Sequence[Input]) -> bool:
     """Whether any of the files has an array of rows, or objects over several lines."""
-    for source in inputs:
-        with open_start(source, SAMPLE_BYTES) as read:
-            if is_document(read_up_to(read, LOOK_BYTES)):
-                return True
+    with expect_heads(inputs, LOOK_BYTES):
+        for source in inputs:
+            with open_start(source, SAMPLE_BYTES) as read:
+                if is_document(read_up_to(read, LOOK_BYTES)):
+                    return True
     return False
 
 

@@ -18,7 +18,7 @@ from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.csv_schema import SAMPLE_BYTES
 from mrcore.formats.decompression import open_head, open_text
 from mrcore.formats.row_form import BOM
-from mrcore.storage.remote_files import read_at
+from mrcore.storage.remote_files import expect_samples, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,12 +52,13 @@ def find_shapes(inputs: tuple[Input, ...], keys: tuple[str, ...], encoding: str)
     shapes: dict[str, Shape] = dict.fromkeys(keys)
     decoder = _decoder_of(shapes)
     try:
-        for piece in (piece for source in inputs for piece in _pieces(source, encoding)):
-            if decoder is None or not _fits(decoder, piece):
-                _widen(shapes, piece)
-                decoder = _decoder_of(shapes)
-            if not shapes:
-                break
+        with expect_samples((source.path, 0, source.size or 0) for source in inputs):
+            for piece in (piece for source in inputs for piece in _pieces(source, encoding)):
+                if decoder is None or not _fits(decoder, piece):
+                    _widen(shapes, piece)
+                    decoder = _decoder_of(shapes)
+                if not shapes:
+                    break
     except (_NoShapeError, InputError):  # the job says what is wrong with a file
         return {}
     return {key: _arrow_type(shape) for key, shape in shapes.items() if shape is not None}

@@ -15,6 +15,7 @@ from mrcore.formats.parquet_footer import RowGroup as RowGroup
 from mrcore.formats.parquet_schema import BYTE_ARRAY, INT96
 from mrcore.formats.row_form import WIDE_DECIMALS
 from mrcore.kernels.value import DECIMALS
+from mrcore.storage.remote_files import object_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,6 +57,14 @@ class TableFile:
     def __init__(self, path: bytes) -> None:
         self._arrow, self._path = import_pyarrow(), path
         self._paths: dict[Path | str, Path] = {}
+
+    def _source(self, fd: int) -> Any:
+        """Returns what pyarrow opens for a descriptor: a path, or the file of an object."""
+        if (one := object_of(fd)) is None:
+            return f"/proc/self/fd/{fd}"
+        from mrcore.storage.stores.object_reader import open_file
+
+        return self._arrow.PythonFile(open_file(one), mode="r")
 
     def _try(self, do: Any) -> Any:
         try:
@@ -281,7 +290,7 @@ class ParquetFile(TableFile):
     def __init__(self, fd: int, path: bytes) -> None:
         global _last
         super().__init__(path)
-        self._place, self._footer = f"/proc/self/fd/{fd}", open_footer(fd, path)
+        self._place, self._footer = self._source(fd), open_footer(fd, path)
         if (last := _last) is None or last[0] is not self._footer:  # another thread may replace it
             self._file = self._open()
             last = _last = self._footer, self._file.metadata, self._try(lambda: self._file.schema_arrow)

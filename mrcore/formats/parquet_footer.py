@@ -19,14 +19,17 @@ from mrcore.formats.parquet_schema import parse_schema
 from mrcore.formats.parquet_statistics import Statistics, counts_of, range_of, writer_version
 from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.thrift import BINARY, INT, INT_SET, STRUCTS, read_struct
-from mrcore.storage.byte_ranges import FileRanges
+from mrcore.storage.byte_ranges import ranges_of
+from mrcore.storage.remote_files import expect_samples
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterator, Sequence
+    from collections.abc import Hashable, Iterable, Iterator, Sequence
+    from contextlib import AbstractContextManager
 
     from mrcore.formats.arrow_types import FieldType
     from mrcore.formats.column_ranges import Range
+    from mrcore.formats.inputs import Input
     from mrcore.formats.parquet_schema import Leaf
     from mrcore.formats.row_form import Column
     from mrcore.storage.byte_ranges import ByteRanges
@@ -269,5 +272,10 @@ def read_footer(source: ByteRanges, path: bytes) -> Footer:
 
 
 def open_footer(fd: int, path: bytes) -> Footer:
-    """Returns the footer of a local file."""
-    return read_footer(FileRanges(fd), path)
+    """Returns the footer of an open input."""
+    return read_footer(ranges_of(fd), path)
+
+
+def expect_footers(inputs: Iterable[Input]) -> AbstractContextManager[None]:
+    """Fetches the ends of objects in parallel, for a body that reads their footers in this order."""
+    return expect_samples((one.path, (one.size or 0) - TAIL_BYTES, one.size or 0) for one in inputs)

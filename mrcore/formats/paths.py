@@ -11,10 +11,14 @@ from typing import Literal
 
 from mrcore.errors import UsageError
 from mrcore.notes import note
+from mrcore.urls import is_url, refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from typing import Self
+
+    from mrcore.formats.object_listing import ObjectListing
 
 Reader = Literal["text", "table", "copy"]
 """What is done with the files. A copy skips what text skips, and takes any content."""
@@ -29,6 +33,9 @@ class Paths(tuple[str | bytes, ...]):
         is_from_shell: several of them may be what a shell has made of a pattern.
         is_quiet: no notes are printed, because a later listing prints them.
         told: the notes about them so far.
+        listing: a list for the listing of their URLs, if all later looks are to use the first one.
+        schemas: the :func:`mrcore.formats.schema_check.digest_of_names` of each set of columns in a sample of their
+            objects, if tasks have to check the others.
     """
 
     reader: Reader = "text"
@@ -37,6 +44,11 @@ class Paths(tuple[str | bytes, ...]):
     is_followed = False
     is_from_shell = False
     is_quiet = False
+    listing: list[ObjectListing] | None = None
+    schemas: tuple[int, ...] = ()
+
+    def __new__(cls, paths: Iterable[str | bytes] = ()) -> Self:
+        return super().__new__(cls, [_accepted(path) if is_url(path) else path for path in paths])
 
     def __init__(self, paths: Iterable[str | bytes] = ()) -> None:
         self.told: list[str] = []
@@ -46,6 +58,12 @@ class Paths(tuple[str | bytes, ...]):
         if text not in self.told and not self.is_quiet:
             self.told.append(text)
             note(text)
+
+
+def _accepted(url: str | bytes) -> str:
+    from mrcore.storage.stores.settings import accepted_url
+
+    return accepted_url(url, "input")
 
 
 class AllFiles(Paths):
@@ -82,7 +100,7 @@ def table_paths(
         raise UsageError(f"hive_partitioning must be True, False or None, got {hive_partitioning!r}")
     made = text_paths(paths, all_files=all_files)
     made.reader, made.hive_partitioning, made.is_followed = "table", hive_partitioning, follow
-    return made
+    return _local(made) if follow else made
 
 
 def like(model: Iterable[str | bytes], paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
@@ -97,7 +115,13 @@ def followed_paths(model: Iterable[str | bytes], paths: Iterable[str | bytes]) -
     """Does what :func:`like` does, for a stream. That skips what is unfinished even if the model is a plain tuple."""
     made = like(model, paths) if isinstance(model, Paths) else copied_paths(paths)
     made.is_followed = True
-    return made
+    return _local(made)
+
+
+def _local(paths: Paths) -> Paths:
+    for path in paths:
+        refuse_url(path, "the input of a stream")
+    return paths
 
 
 def copied_paths(paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:

@@ -9,6 +9,7 @@ input with any option (:mod:`mrcore.formats.inputs`), nor are deleted files that
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import os
 import re
@@ -20,7 +21,7 @@ from mrcore.storage.removal import is_leftover
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from mrcore.formats.paths import Paths
 
@@ -41,6 +42,7 @@ _UNFINISHED = (b".tmp", b".part")
 _SKIPPED = "skipped as not data"
 _LOGS = {b"_delta_log": "Delta Lake", b".hoodie": "Hudi"}
 _ICEBERG = b"metadata"
+TABLE_LOGS = (*_LOGS, _ICEBERG)
 
 
 class Skipping:
@@ -50,6 +52,16 @@ class Skipping:
         self._paths, self._is_table = paths, paths.reader == "table"
         self.skipped: dict[bytes, None] = {}
         self._last: tuple[bytes, Sequence[bytes], bool] = b"", (), False  # a folder, what was asked, and the answer
+        self._names_in: Callable[[bytes], Iterable[bytes]] = os.listdir
+
+    @contextlib.contextmanager
+    def looking_at(self, names_in: Callable[[bytes], Iterable[bytes]]) -> Iterator[None]:
+        """Takes the names in folders from a function, as long as the paths are URLs."""
+        self._names_in = names_in
+        try:
+            yield
+        finally:
+            self._names_in = os.listdir
 
     def skips(self, path: bytes, *, is_folder: bool) -> bool:
         """Whether a file or folder that was found is skipped.
@@ -62,13 +74,13 @@ class Skipping:
             return True
         if self._paths.all_files:
             return False
-        if is_folder and self._is_table and (kind := _format_by_log(path)):
+        if is_folder and self._is_table and (kind := format_by_log(path, self._names_in)):
             raise _versioned(kind, folder or b".")
         is_skipped = name in _FOLDERS if is_folder else _is_bookkeeping(name)
         is_skipped |= name == b"_work" and os.path.lexists(path + b"/lock")  # of an unfinished job of mrcore
         if self._is_table and not is_skipped:
             is_skipped = is_beside_tables(name, is_folder=is_folder)
-            is_skipped |= name == _STATE and os.path.lexists(path.removesuffix(name) + _DESCRIPTION)
+            is_skipped |= name == _STATE and _DESCRIPTION in _names(path.removesuffix(name) or b".", self._names_in)
         if self._paths.is_followed and not is_skipped and not (is_folder and b"=" in name):
             is_skipped = name.endswith(_UNFINISHED) or (name.startswith((b".", b"_")) and not name.startswith(b"__"))
         if is_skipped and name != b"_SUCCESS":
@@ -139,24 +151,33 @@ def check_unversioned(files: Iterable[bytes], paths: Paths, *, are_named: bool) 
         folder = os.path.abspath(first)
         while folder not in seen and os.path.basename(folder) not in _LOGS:  # a log itself may be read
             seen.add(folder)
-            logs = [os.path.join(folder, name) for name in (*_LOGS, _ICEBERG)]
-            if kind := next(filter(None, map(_format_by_log, filter(os.path.isdir, logs))), ""):
-                if not are_named:
-                    raise _versioned(kind, folder)
-                paths.tell(f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows")
+            logs = [os.path.join(folder, name) for name in TABLE_LOGS]
+            if kind := next(filter(None, map(format_by_log, filter(os.path.isdir, logs))), ""):
+                tell_versioned(kind, folder, paths, are_named=are_named)
                 return
             folder = os.path.dirname(folder)
 
 
-def _format_by_log(folder: bytes) -> str:
+def tell_versioned(kind: str, folder: bytes, paths: Paths, *, are_named: bool) -> None:
+    """Refuses the files of a table of this format, or gives a note if the user has named them."""
+    if not are_named:
+        raise _versioned(kind, folder)
+    paths.tell(f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows")
+
+
+def format_by_log(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]] = os.listdir) -> str:
     """Returns the table format of which a folder is the log; empty if it is none."""
     name = os.path.basename(folder)
     if name != _ICEBERG:
         return _LOGS.get(name, "")
+    return "Iceberg" if any(b".metadata.json" in file for file in _names(folder, names_in)) else ""
+
+
+def _names(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]]) -> Iterable[bytes]:
     try:
-        return "Iceberg" if any(b".metadata.json" in file for file in os.listdir(folder)) else ""
+        return names_in(folder)
     except OSError:
-        return ""
+        return ()
 
 
 def _versioned(kind: str, folder: bytes) -> InputError:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from mrcore.errors import InputError, shown
 from mrcore.formats.arrow_library import NeedsArrow
 from mrcore.formats.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type, field_type, name_of, narrow_type
+from mrcore.formats.parquet_footer import expect_footers
 from mrcore.formats.parquet_schema import plain_name
 from mrcore.formats.row_form import WIDE_DECIMALS, Column
 from mrcore.kernels.value import DECIMALS
@@ -64,12 +65,13 @@ def find_table_columns(
         NeedsArrow: ``open_file`` returns footers, and these do not tell enough.
     """
     look, schemas = _Look(open_file), dict[object, _Files]()
-    for source in inputs:
-        if source.size is None:
-            raise InputError(f"columnar input from a pipe: {shown(source.path)}: save it as a file first")
-        with open_input(source.path, source.state) as fd:
-            fields = open_file(fd, source.path).fields
-        schemas.setdefault(tuple(fields.items()), _Files(fields, [])).inputs.append(source)
+    with expect_footers(inputs):
+        for source in inputs:
+            if source.size is None:
+                raise InputError(f"columnar input from a pipe: {shown(source.path)}: save it as a file first")
+            with open_input(source.path, source.state) as fd:
+                fields = open_file(fd, source.path).fields
+            schemas.setdefault(tuple(fields.items()), _Files(fields, [])).inputs.append(source)
     groups = [files for files in schemas.values() if files.fields]
     paths = dict.fromkeys(path for files in groups for path in files.fields)
     if stated:

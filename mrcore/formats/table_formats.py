@@ -9,7 +9,7 @@ from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import has_packed_name
 from mrcore.formats.content import READABLE
 from mrcore.formats.decompression import open_start
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.inputs import find_inputs, sampled
 from mrcore.formats.paths import like
 from mrcore.formats.registry import COLUMNAR, FORMATS, SUFFIXES
 
@@ -34,7 +34,7 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
     listed = like(paths, paths)
     listed.reader = "table"
     found: dict[str, bytes] = {}
-    for source in find_inputs(listed, raw=raw):
+    for source in _named_or_sampled(find_inputs(listed, raw=raw)):
         if form := _format_of(source):
             found.setdefault(form, source.path)
     if len(found) > 1:
@@ -44,6 +44,17 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool) -> str:
             "their names differ, add --format"
         )
     return next(iter(found), "csv")
+
+
+def _named_or_sampled(inputs: list[Input]) -> list[Input]:
+    """Returns the inputs without the objects whose format only a further request could tell."""
+    chosen = {source.path for source in sampled(inputs)}
+    return [one for one in inputs if one.path in chosen or one.content or _format_by_name(one.path)]
+
+
+def _format_by_name(path: bytes) -> str:
+    name = os.path.splitext(path)[0] if has_packed_name(path) else path
+    return _SUFFIXES.get(os.path.splitext(name)[1].lower(), "")
 
 
 def check_format(name: str) -> str:
@@ -57,9 +68,8 @@ def _format_of(source: Input) -> str:
     """Returns the format of a file; empty if it is empty and its name does not tell."""
     if source.content:
         return READABLE[source.content].name
-    name = os.path.splitext(source.path)[0] if has_packed_name(source.path) else source.path
-    known = _SUFFIXES.get(os.path.splitext(name)[1].lower(), "")
-    if known in COLUMNAR and name != source.path and source.packing:
+    known = _format_by_name(source.path)
+    if known in COLUMNAR and has_packed_name(source.path) and source.packing:
         raise InputError(f"{COLUMNAR[known].title} inside compressed data: {shown(source.path)}: decompress it first")
     if known or source.size == 0:
         return known

@@ -14,12 +14,13 @@ from mrcore.engine.expr.pruning import may_be_true
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.column_ranges import Range
 from mrcore.formats.folders import columns_in, value_of
-from mrcore.formats.inputs import OUTPUT_MANIFEST
+from mrcore.formats.inputs import OUTPUT_MANIFEST, is_beside_output
 from mrcore.formats.paths import options_of
 from mrcore.formats.patterns import find_matches
 from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, Column, Csv
-from mrcore.storage.mapped import sample
-from mrcore.storage.remote_files import host_and_place
+from mrcore.storage.mapped import open_input
+from mrcore.storage.remote_files import host_and_place, read_at, size_of
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -100,7 +101,7 @@ def may_have_folder_columns(paths: Iterable[str | bytes]) -> bool:
     for path in map(os.fsencode, paths):
         if os.path.isdir(path) and any(b"=" in name for name in os.listdir(path)):
             return True
-        if host_and_place(path) or (b"=" in path and os.path.lexists(path)):
+        if is_url(path) or host_and_place(path) or (b"=" in path and os.path.lexists(path)):
             return True
         if glob.has_magic(path) and next(find_matches(path), None) is not None:
             return True
@@ -108,7 +109,7 @@ def may_have_folder_columns(paths: Iterable[str | bytes]) -> bool:
 
 
 def _is_folder(path: bytes) -> bool:
-    return os.path.isdir(path) or host_and_place(path) is not None
+    return is_url(path) or os.path.isdir(path) or host_and_place(path) is not None
 
 
 def _roots_of_patterns(given: Sequence[bytes], options: Paths) -> list[bytes]:
@@ -146,10 +147,11 @@ def _written_columns(folders: Iterable[bytes]) -> dict[str, Column]:
     outputs: dict[bytes, None] = {}
     for folder in folders:
         while b"=" in os.path.basename(folder := os.path.dirname(folder)):
-            outputs[os.path.dirname(folder)] = None
+            if not is_url(folder) or b"=" not in os.path.basename(os.path.dirname(folder)):  # each costs a request
+                outputs[os.path.dirname(folder)] = None
     found: dict[str, Column] = {}
     for path in [os.path.join(output, OUTPUT_MANIFEST) for output in outputs]:
-        for column in _partition_columns(path) if os.path.isfile(path) else ():
+        for column in _partition_columns(path) if is_beside_output(path) else ():
             is_same = found.get(column.name, column).type == column.type
             found[column.name] = found.get(column.name, column) if is_same else Column(column.name, "string")
     return found
@@ -159,7 +161,8 @@ def _partition_columns(manifest: bytes) -> list[Column]:
     import json
 
     try:
-        listed = json.loads(sample(manifest, 0, min(os.path.getsize(manifest), _MANIFEST_BYTES)))["job"]["partition_by"]
+        with open_input(manifest) as fd:
+            listed = json.loads(read_at(fd, min(size_of(fd), _MANIFEST_BYTES), 0))["job"]["partition_by"]
         columns = [Column(str(one["name"]), str(one["type"]), arrow=str(one.get("arrow", ""))) for one in listed]
     except (InputError, OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return []  # another program's, or that of a release that did not record them

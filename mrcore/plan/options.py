@@ -106,6 +106,7 @@ class Options(NamedTuple):
     skipped: bytes | None = None  # a file that lists what the job left out
     cluster: ClusterPlace | EnginePlace | None = None  # None: this machine runs the job
     attachments: Attachments | None = None  # variables and data files
+    uploads: bool = False  # tasks upload parts to a store; the driver sets it
 
 
 def check_options(options: Options) -> None:

@@ -10,8 +10,9 @@ import msgspec
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.content import check_rows_are_text
 from mrcore.formats.growing import without_incomplete_lines
-from mrcore.formats.inputs import EXPANSION, find_inputs
-from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, file_format
+from mrcore.formats.inputs import EXPANSION, find_inputs, sampled
+from mrcore.formats.paths import options_of
+from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, file_format
 from mrcore.formats.time_formats import TIMES, split_types
 from mrcore.notes import note
 from mrcore.plan.folder_columns import beside_folders, find_folder_columns, may_have_folder_columns
@@ -21,7 +22,7 @@ from mrcore.storage.remote_files import host_and_place
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from typing import TypeAlias
 
     from mrcore.formats.csv_dialect import CsvOptions
@@ -70,10 +71,33 @@ def csv_table(
         form = msgspec.structs.replace(form, names=())
     folders = _folders(paths, inputs, types, stated)
     own = {name: kind for name, kind in types.items() if name not in folders}
-    columns = beside_folders(folders, stated or find_columns(inputs, form, own, may_grow=may_grow))
+    found = stated or find_columns(inputs, form, own, may_grow=may_grow)
+    if not stated and len(sampled(inputs)) < len(inputs):
+        _have_checked(paths, [[column.name for column in found]])
+    columns = beside_folders(folders, found)
     if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(f"binary column {binary[0]!r} in {encoding} text, which is decoded: state it as string")
     return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, given)
+
+
+def _have_checked(paths: tuple[str | bytes, ...], schemas: Iterable[Iterable[str]]) -> None:
+    """Has tasks check that each object has the column names of one in the sample."""
+    from mrcore.formats.schema_check import digest_of_names
+
+    options_of(paths).schemas = tuple(dict.fromkeys(map(digest_of_names, schemas)))
+
+
+def _names_in(inputs: Sequence[Input], form: ColumnarForm) -> Iterator[Iterable[str]]:
+    """Yields the column names of each columnar file."""
+    from mrcore.formats.parquet_footer import expect_footers, open_footer
+
+    with expect_footers(inputs):
+        for source in inputs:
+            with open_input(source.path) as fd:
+                if isinstance(form, Parquet):
+                    yield {leaf.path[0] for leaf in open_footer(fd, source.path).schema.leaves}
+                else:
+                    yield file_format(form).open(fd, source.path).types
 
 
 def _with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
@@ -164,18 +188,23 @@ def columnar_table(
     from mrcore.formats.table_columns import as_growing, columns_and_inner
 
     if stated := _stated(schema, types or {}, is_json=True, is_wide=True):
-        found = tuple[Column, ...]()
+        found, is_sample = tuple[Column, ...](), False
         if not may_grow:
             with contextlib.suppress(InputError):  # a job says so, if it reads the file
-                found = find(find_inputs(paths), form, stated)
+                some = sampled(inputs := find_inputs(paths))
+                found, is_sample = find(some, form, stated), len(some) < len(inputs)
         columns, inner = columns_and_inner(stated, found)
+        if is_sample:  # the other objects may lack any column
+            columns = tuple([msgspec.structs.replace(column, optional=True) for column in columns])
         return Table(paths, form, beside_folders(_folders(paths, [], {}, columns), columns), inner=inner)
     inputs = find_inputs(paths)
     if may_grow:
         inputs = [source._replace(state=None) for source in inputs if _is_complete(source, form)]
         if not inputs:
             raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
-    (columns, inner), size = columns_and_inner((), find(inputs, form, ())), _text_bytes(inputs)
+    (columns, inner), size = columns_and_inner((), find(some := sampled(inputs), form, ())), _text_bytes(inputs)
+    if len(some) < len(inputs):
+        _have_checked(paths, _names_in(some, form))
     folders = {column.name: column for column in find_folder_columns(paths, inputs, types or {}, columns)}
     if other := next((name for name in types or () if name not in folders), None):
         raise UsageError(f"--type is for CSV, JSON and partition columns: state the type of {other!r} in --schema")

@@ -14,7 +14,7 @@ import msgspec
 from mrcore.engine.expr.expressions import TIME_PARTS, Call, Col, Lit, columns_in, compact, fold, literal_of
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.growing import without_incomplete_lines
-from mrcore.formats.inputs import find_inputs
+from mrcore.formats.inputs import find_inputs, sampled
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.formats.time_formats import ORDERS, TIMES, TimeSample, type_option
 from mrcore.kernels.csv import is_missing
@@ -292,7 +292,7 @@ def _files_of(table: Table) -> list[tuple[Input, Csv | JsonLines]]:
     """Returns the files of a table that can be sampled, by name. They may grow meanwhile."""
     if not isinstance(table.form, Csv | JsonLines):
         return []
-    inputs = without_incomplete_lines(find_inputs(table.paths, raw=table.raw, look=True))
+    inputs = without_incomplete_lines(sampled(find_inputs(table.paths, raw=table.raw, look=True), from_start=True))
     inputs.sort(key=lambda source: source.path)
     return [(source._replace(state=None), table.form) for source in inputs]
 

@@ -66,7 +66,7 @@ class Counters:
             if reads_input:
                 self._add("records_in", sum(result.records_in for result in maps))
             self._add("map_pairs", sum(result.tokens for result in maps))
-        self._add("map_bytes", sum(result.bytes_out for result in maps))
+        self._add("map_bytes", sum(result.written for result in maps))
         self._add("combined_records", sum(max(0, result.tokens - result.records_out) for result in maps))
         self._add("spills", sum(result.spills for result in maps))
         self._add_all(maps, native=native)
@@ -77,7 +77,7 @@ class Counters:
         self._add("bytes_in", sum(result.bytes_in for result in maps))
         self._add("records_in", sum(result.records_in for result in maps))
         self._add("map_records", sum(result.records_out for result in maps))
-        self._add("map_bytes", sum(result.bytes_out for result in maps))
+        self._add("map_bytes", sum(result.written for result in maps))
         self._add("spills", sum(result.spills for result in maps))
         self._add("records_skipped", sum(result.skipped for result in maps))
         self._add_all(maps, native=True)

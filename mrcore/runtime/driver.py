@@ -76,9 +76,10 @@ def run_ends(
     Raises:
         MrcoreError: its class says whose fault the failure is.
     """
-    control, earlier = control or JobControl(), earlier_identity(SinkGroup(graph.ends, sinks))
+    control, earlier = control or JobControl(), earlier_identity(SinkGroup(graph.ends, sinks), options)
     snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
-    options = _with_skips_of_cuts(graph, options)
+    uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
+    options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
     with SkippedFile(options) as file, contextlib.ExitStack() as copies:
         if any(stage.line_order is not None for stage in graph.stages):
             from mrcore.runtime.spooled_inputs import spooled

@@ -13,6 +13,8 @@ import msgspec
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.inputs import OUTPUT_IDENTITY
 from mrcore.notes import note
+from mrcore.runtime.sinks.base import resumable
+from mrcore.storage.remote_files import local_copy
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -60,13 +62,10 @@ def find_finished(sinks: SinkGroup, identity: Callable[[], Identity]) -> list[Fi
     outdated = next((one for one in found if one is not None and one.outdated), None)
     if outdated is None:
         return found
-    from mrcore.runtime.sinks.directory import DirectorySink
-
     why = "because the upgrade may change the result"
     note(f"{shown(outdated.path)}: the output was written with {outdated.outdated}: it is recomputed, {why}")
-    for sink in sinks.sinks:
-        if isinstance(sink, DirectorySink):
-            sink.replace_finished()
+    for one in filter(None, map(resumable, sinks.sinks)):
+        one.replace_finished()
     return None
 
 
@@ -76,7 +75,8 @@ def _find(sink: Sink, identity: Callable[[], Identity]) -> Finished | None:
         return None
     from mrcore.runtime.identity import changed_code, difference, kept_stages, read_identity, upgraded_from
 
-    known = read_identity(os.path.join(sink.path, OUTPUT_IDENTITY), own=False)
+    with local_copy(os.path.join(sink.path, OUTPUT_IDENTITY)) as path:
+        known = read_identity(path, own=False)
     if known is None:
         raise cannot_resume(sink.path, "it is complete, but has no record of its inputs", sink.spelling.overwrite)
     known, now = _undivided(known), _undivided(identity())

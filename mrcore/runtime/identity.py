@@ -31,6 +31,7 @@ from mrcore.plan.physical.stages import Earlier, Fold, LeftRows, Lines, Rows, Ru
 from mrcore.storage.mapped import shown_name
 from mrcore.storage.partfile import file_check
 from mrcore.storage.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
+from mrcore.urls import is_url
 from mrcore.version import __version__
 
 TYPE_CHECKING = False
@@ -357,6 +358,8 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
 def _change(old: InputState, new: InputState) -> str:
     if old.size != new.size:
         return f"its size is {new.size}, was {old.size}"
+    if is_url(new.path):
+        return "it has another version, or its server reports none"
     return "it was modified" if old.mtime_ns != new.mtime_ns else "it was replaced by another file"
 
 

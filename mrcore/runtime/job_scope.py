@@ -14,18 +14,19 @@ import sys
 from mrcore.config import SMALL_INPUT
 from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import InputError, JobCancelledError, MrcoreError, UsageError, shown
-from mrcore.formats.inputs import OUTPUT_WORK
 from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.finished import cannot_resume
+from mrcore.runtime.sinks.base import resumable
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.stages.step_numbers import KeptSteps
 from mrcore.runtime.trace.context import names_collector
 from mrcore.storage.budget import RAISE, DiskBudget
 from mrcore.storage.remote_files import find_remote
 from mrcore.storage.workdir import MEMORY_BYTES_MAX, choose_tmp, default_tmp, temporary
+from mrcore.urls import is_url, without_secrets
 from mrcore.version import __version__
 
 TYPE_CHECKING = False
@@ -112,6 +113,20 @@ class JobScope:
         """The job's name in the history; empty if it has none."""
         return "" if self._record is None else self._record.id
 
+    @property
+    def _output(self) -> bytes:
+        return (self._sinks.main and self._sinks.main.path) or b""
+
+    @functools.cached_property
+    def _urls(self) -> tuple[str, ...]:
+        """One URL for each store that tasks read or write."""
+        urls = [sink.upload for sink in filter(None, map(resumable, self._sinks.sinks)) if sink.upload]
+        if not (urls := urls + [source.path.decode() for source in self._inputs if source.copy]):
+            return ()
+        from mrcore.storage.stores.access import one_for_each_store
+
+        return tuple(one_for_each_store(urls))
+
     def __enter__(self) -> JobScope:
         try:
             with uninterrupted():
@@ -132,7 +147,7 @@ class JobScope:
                 self.work = stack.enter_context(temporary(self.tmp))
             else:
                 stack.push(self._abandon_sinks)  # runs after the work directory is removed
-                left = self._left_on_cluster(main.path)
+                left = self._left_on_cluster()
                 self.work = sinks.open(self.tmp, stack)
                 self._replaced = "" if sinks.resumed else left
                 self._durable = sinks.resumed  # an error before this run begins must not remove the earlier work
@@ -151,7 +166,7 @@ class JobScope:
         """Chooses where intermediate files go; returns their limit in bytes, and the advice for when it is too low."""
         main, asked, limit = self._sinks.main, self._options.tmp, self._options.tmp_limit
         option = COMMAND.tmp if main is None else main.spelling.tmp
-        if self._sinks.is_resumable:  # the files stand beside the result, except perhaps a socket
+        if self._sinks.is_resumable:  # the files stand beside the result, except a socket, or those of a store
             self.tmp = default_tmp() if asked is None else asked
             return limit, RAISE
         small = sum(source.bytes for source in self._inputs) <= SMALL_INPUT
@@ -160,13 +175,13 @@ class JobScope:
             return limit, RAISE
         return MEMORY_BYTES_MAX, f"{shown(default_tmp())} is not writable: choose another location with {option}"
 
-    def _left_on_cluster(self, output: bytes | None) -> str:
+    def _left_on_cluster(self) -> str:
         """Returns the name of a job that an earlier run has left to a cluster; empty if there is none."""
-        if not isinstance(self._options.cluster, ClusterPlace) or not self._sinks.is_resumable or output is None:
+        if not isinstance(self._options.cluster, ClusterPlace) or (main := resumable(self._sinks.main)) is None:
             return ""
         from mrcore.distributed.driver.job_runs import name_in
 
-        return name_in(os.path.join(output, OUTPUT_WORK))
+        return name_in(main.work_path(self.tmp))
 
     def _resume(self, overwrite: str) -> int:
         """Resumes what an earlier run left, if that was the same job; returns the bytes of its intermediate files."""
@@ -180,12 +195,12 @@ class JobScope:
             return 0
         changed = difference(known, self._identity)
         if changed is not None:
-            raise cannot_resume(os.path.dirname(self.work.path), changed, overwrite)
+            raise cannot_resume(self._output, changed, overwrite)
         stages = kept_stages(known, self._identity)
         if known.slots != self._identity.slots:  # another run replaced the work while this one was planned
             stages = set()
         if upgraded_from(known, self._identity):
-            note(f"{shown(os.path.dirname(self.work.path))}: {upgrade_note(known, self._identity, stages)}")
+            note(f"{shown(self._output)}: {upgrade_note(known, self._identity, stages)}")
         self.has_whole_parts = known.whole_parts
         self._kept = KeptSteps(stages, len(known.stages), len(self._identity.stages))
         self.work.keep_steps(self._kept)
@@ -240,7 +255,7 @@ class JobScope:
         self, processes: int, places: tuple[bytes, ...] | None, graph: StageGraph | None, needs_pyarrow: bool
     ) -> None:
         """Starts workers, which load their modules while this process loads the coordinator."""
-        from mrcore.executors.job_modules import EVERY_JOB, load_protocol, modules_of
+        from mrcore.executors.job_modules import EVERY_JOB, STORES, load_protocol, modules_of
         from mrcore.executors.local.pool import forking_pool, worker_pool
 
         if places is None:
@@ -253,6 +268,7 @@ class JobScope:
         modules: tuple[str, ...] = EVERY_JOB
         if graph is not None:
             modules = modules_of(graph, packings, has_user_code=places is not None, needs_pyarrow=needs_pyarrow)
+        modules += STORES * bool(self._urls)
         pool.loop.soon(lambda: pool.prepare(processes, places, modules))
 
     def cluster_executor(self, *, streams: bool) -> ClusterExecutor:
@@ -266,9 +282,13 @@ class JobScope:
         from mrcore.distributed.driver.cluster_place import cluster_at
         from mrcore.distributed.driver.executor import ClusterExecutor
 
+        reached, stored = cluster_at(cluster), next(filter(is_url, self._sinks.folders), None)
+        if stored is not None and (reached.verify_tasks or reached.proves):
+            what = f"a job with verified results cannot write parts to a store: {shown(stored)}"
+            raise UsageError(f"{what}: write them to a local directory")
         place, task = self._place(0, streams=False), self._options.task
         executor = ClusterExecutor(
-            cluster_at(cluster), place, self._options.retries, self._history, memory_bytes=task.memory or 0,
+            reached, place, self._options.retries, self._history, memory_bytes=task.memory or 0,
             cpu=task.cpu, detaches=cluster.detaches, opener=self.control,
         )  # fmt: skip
         begun = self._stack.enter_context(executor)
@@ -276,7 +296,7 @@ class JobScope:
         if self._replaced:
             from mrcore.distributed.driver.opening import end_job
 
-            end_job(cluster_at(cluster), self._replaced)
+            end_job(reached, self._replaced)
             self._replaced = ""
         return begun
 
@@ -302,7 +322,8 @@ class JobScope:
         self._begin_record(workers)
         self._durable = is_durable
         adopt = functools.partial(self._sinks.adopt, 1 if self._identity is None else len(self._identity.stages))
-        return JobFiles(self.work.path, self.tmp, self.disk, is_durable, adopt, self._kept, self._options.attachments)
+        attachments = self._options.attachments
+        return JobFiles(self.work.path, self.tmp, self.disk, is_durable, adopt, self._kept, attachments, self._urls)
 
     def record_slots(self, slots: int) -> None:
         """Records for later runs that the job was planned again, for so many slots. Call it before the first step."""
@@ -414,7 +435,7 @@ class JobScope:
             where = {"coordinator": place.coordinator if isinstance(place, ClusterPlace) else place.address}
         return {
             **self._about,
-            "argv": list(self.control.command or sys.argv),
+            "argv": [without_secrets(word) for word in self.control.command or sys.argv],
             "cwd": _directory(),
             "pid": os.getpid(),
             **where,
@@ -441,7 +462,7 @@ class JobScope:
         else:
             self._sinks.keep(begun=self._has_run)
             if error is not None and not isinstance(error, Exception):
-                error.add_note(f": {shown(os.path.dirname(self.work.path))}: continue with --resume")
+                error.add_note(f": {shown(self._output)}: continue with --resume")
 
     def _is_kept(self, kind: type[BaseException]) -> bool:
         """Whether to leave the work for a run that resumes it: not if this run has begun and then failed."""
@@ -450,18 +471,14 @@ class JobScope:
         return self._durable and (not self._has_run or not issubclass(kind, Exception))
 
 
-def earlier_identity(sinks: SinkGroup) -> Identity | None:
+def earlier_identity(sinks: SinkGroup, options: Options) -> Identity | None:
     """Returns the identity of an interrupted run, if the job is to resume one."""
-    if not sinks.is_resumable:
-        return None
-    from mrcore.runtime.sinks.directory import DirectorySink
-
-    if not isinstance(sinks.main, DirectorySink) or not sinks.main.may_resume:
+    if (main := resumable(sinks.main)) is None or not main.may_resume:
         return None
     from mrcore.runtime.identity import read_identity
 
     try:
-        return read_identity(os.path.join(sinks.main.path, OUTPUT_WORK, _IDENTITY.encode()))
+        return read_identity(os.path.join(main.work_path(options.tmp or default_tmp()), _IDENTITY.encode()))
     except MrcoreError:  # reported when the job holds the folder
         return None
 

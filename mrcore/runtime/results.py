@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from mrcore.errors import BadRecordError, InputError, shown
-from mrcore.storage.remote_files import dataset_of
+from mrcore.storage.remote_files import dataset_of, local_copy
 
 BYTES_AT_ONCE = 1 << 18  # of lines that become elements together
 
@@ -84,7 +84,8 @@ class JobResult(NamedTuple):
         for path, read in zip(self.outputs, self.readers, strict=True):
             if (dataset := dataset_of(os.fsencode(path))) is not None:
                 raise InputError(f"stored on the workers: cluster:{shown(dataset)}: use a reader like mr.read_text()")
-            yield from read(path)
+            with local_copy(os.fsencode(path), must_exist=True) as copy:
+                yield from read(os.fsdecode(copy))
 
 
 PipelineResult = JobResult  # the result of Python functions was a class of its own in mrcore 0.1.0

@@ -11,6 +11,7 @@ from typing import Any
 from mrcore.engine.skipped_rows import first_rows, numbered
 from mrcore.formats.inputs import OUTPUT_SKIPPED
 from mrcore.storage.mapped import sample
+from mrcore.storage.remote_files import local_copy
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -55,7 +56,7 @@ def read_skipped(folder: bytes) -> tuple[dict[str, Any], ...]:
     """Returns the rows that the job left out whose output is in a folder."""
     import json
 
-    path = os.path.join(folder, OUTPUT_SKIPPED)
-    if not os.path.isfile(path):
-        return ()
-    return tuple(map(json.loads, sample(path, 0, os.path.getsize(path)).splitlines()))
+    with local_copy(os.path.join(folder, OUTPUT_SKIPPED)) as path:
+        if not os.path.isfile(path):
+            return ()
+        return tuple(map(json.loads, sample(path, 0, os.path.getsize(path)).splitlines()))

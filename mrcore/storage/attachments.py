@@ -35,6 +35,8 @@ FILES_MAX, FILES_BYTES_MAX = 100, 50 << 20  # leaves room for code in a bundle o
 VARIABLES_BYTES_MAX = 100 << 10  # Linux starts no process with a variable of 128 KiB
 FILES_VARIABLE = "MRCORE_FILES"
 """Has the path of each data file by its name, as JSON."""
+STORES_VARIABLE = "MRCORE_STORES"
+"""Has the settings of stores (:mod:`mrcore.storage.stores.settings`)."""
 _NAME_BYTES_MAX, _SALT_BYTES, _PIECE_BYTES = 200, 16, 1 << 20
 _environment_lock = threading.RLock()
 
@@ -114,7 +116,9 @@ def unpack(blob: bytes, folder: bytes) -> dict[str, str]:
             env, sizes = msgspec.msgpack.decode(header, type=tuple[dict[bytes, bytes], list[tuple[bytes, int]]])
         except msgspec.DecodeError:  # whose text may quote a value
             raise CorruptionError(f"corrupt file: {shown(blob)}: cannot decode the job's variables and files") from None
-        variables = variables_of({os.fsdecode(name): os.fsdecode(value) for name, value in env.items()})
+        given = {os.fsdecode(name): os.fsdecode(value) for name, value in env.items()}
+        stores = {STORES_VARIABLE: given.pop(STORES_VARIABLE)} if STORES_VARIABLE in given else {}
+        variables = variables_of(given) | stores
         names = {_checked_name(os.fsdecode(name)): size for name, size in sizes[:FILES_MAX]}
         copies = {name: _write(folder, name, _pieces(file, size, name)) for name, size in names.items()}
     return Attachments(variables, copies).variables()

@@ -6,6 +6,7 @@ import os
 from typing import Protocol
 
 from mrcore.storage.mapped import state_of
+from mrcore.storage.remote_files import object_of, read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -53,3 +54,26 @@ class FileRanges:
         while done < len(buffer) and (more := os.preadv(self._fd, [buffer[done:]], offset + done)):
             done += more
         return done
+
+
+class ObjectRanges:
+    """The :class:`ByteRanges` of a descriptor that stands for an object."""
+
+    def __init__(self, fd: int, size: int, version: Hashable) -> None:
+        self._fd, self.size, self.version = fd, size, version
+
+    def read(self, offset: int, size: int) -> bytes:
+        """See :meth:`ByteRanges.read`."""
+        return read_at(self._fd, size, offset)
+
+    def read_into(self, buffer: memoryview, offset: int) -> int:
+        """See :meth:`ByteRanges.read_into`."""
+        done = 0
+        while more := read_into(self._fd, buffer[done:], offset + done):
+            done += more
+        return done
+
+
+def ranges_of(fd: int) -> ByteRanges:
+    """Returns the bytes of a descriptor from :func:`mrcore.storage.mapped.open_input`: a local file or an object."""
+    return FileRanges(fd) if (one := object_of(fd)) is None else ObjectRanges(fd, one.size, one)

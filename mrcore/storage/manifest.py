@@ -25,7 +25,7 @@ VERSIONS = (1, 2, 3, 4, 5)
 PART = re.compile(r"(?:[^/\0=]+=[^/\0]*/)*part-[0-9]{5,}(?:\.[a-z][a-z0-9]*){0,2}")
 """The name of a part: in folders, if columns name some, and with the endings of its format and its compression."""
 
-_BYTES_MAX = 64 << 20  # a manifest of as many parts as there may be takes a hundredth of this
+BYTES_MAX = 64 << 20  # a manifest of as many parts as there may be takes a hundredth of this
 
 
 class Part(NamedTuple):
@@ -51,6 +51,11 @@ def read_parts(path: bytes) -> list[Part] | None:
     return _read(path, _parts_in)
 
 
+def parse_parts(data: bytes) -> list[Part] | None:
+    """Does the same for the bytes of a manifest."""
+    return _parse(data, _parts_in)
+
+
 def read_verb(path: bytes) -> str | None:
     """Returns the verb of the job that a manifest describes; None if it names none."""
     return _read(path, lambda manifest: str(manifest["job"]["verb"]))
@@ -65,9 +70,16 @@ def _read(path: bytes, take: Callable[[Any], T | None]) -> T | None:
         if not stat.S_ISREG(os.fstat(fd).st_mode):
             return None
         try:
-            return take(json.loads(file.read(_BYTES_MAX)))
-        except (OSError, ValueError, KeyError, TypeError, RecursionError):
+            return _parse(file.read(BYTES_MAX), take)
+        except OSError:
             return None
+
+
+def _parse(data: bytes, take: Callable[[Any], T | None]) -> T | None:
+    try:
+        return take(json.loads(data))
+    except (ValueError, KeyError, TypeError, RecursionError):
+        return None
 
 
 def _parts_in(manifest: Any) -> list[Part] | None:

@@ -19,7 +19,7 @@ from mrcore.errors import InputError, shown
 from mrcore.storage import standard_input
 from mrcore.storage.files import open_apart, read_error, reading
 from mrcore.storage.mapping import NoMappingError, map_read_only
-from mrcore.storage.remote_files import close_remote, find_remote, open_remote, read_at
+from mrcore.storage.remote_files import close_remote, find_object, find_remote, is_remote, open_remote, read_at
 from mrcore.storage.replaced import replaced_path, where_it_is
 from mrcore.tuples import NamedTuple
 
@@ -144,7 +144,7 @@ def open_input(path: bytes, state: FileState | None = None) -> Iterator[int]:
     Raises:
         InputError: the input is missing, unreadable, a directory, or in another state.
     """
-    if (remote := find_remote(path)) is not None:  # each answer of its machine is about the state that was found
+    if is_remote(path) and (remote := find_object(path) or find_remote(path)):  # each answer is about what was found
         fd = open_remote(path, remote)
         try:
             yield fd
@@ -205,12 +205,14 @@ def open_bytes(
 
 
 def read_unchanged(path: bytes, size: int, state: FileState | None) -> bytes | None:
-    """Returns the first ``size`` bytes of a local file with the fewest system calls, for jobs with very many files.
+    """Returns the first ``size`` bytes of a file or object with the fewest calls, for jobs with very many files.
 
     Returns None if anything is unusual, such as an error or another state. :func:`open_input` then says what it is.
     """
-    if state is None or state.mtime_ns == GROWS or find_remote(path) is not None:
+    if state is None or state.mtime_ns == GROWS:
         return None
+    if is_remote(path):
+        return None if find_object(path) is None else sample(path, 0, size)
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:

@@ -1,8 +1,9 @@
-"""Input files on the disks of other machines: ``HOST:PATH``, and ``cluster:NAME``, a dataset that workers keep.
+"""Input files elsewhere: objects in stores, ``HOST:PATH``, and ``cluster:NAME``, a dataset that workers keep.
 
-The worker of a cluster on that machine gives them by its data port (``docs/reference/formats/fetch.md``). It has looked
-at the files and keeps a list of them, so a file is named by the list and its number there. Whoever knows the key of the
-list may read its files.
+Objects are read by :mod:`mrcore.storage.stores`, which only jobs with a URL load. The other files are on the disk of
+another machine. The worker of a cluster there gives them by its data port (``docs/reference/formats/fetch.md``). It has
+looked at the files and keeps a list of them, so a file is named by the list and its number there. Whoever knows the key
+of the list may read its files.
 
 :func:`mrcore.storage.mapped.open_input` opens such a file, too, and then gives a descriptor that only stands for it.
 The functions here read from descriptors of both kinds. From this one, the system lets nobody read anything. So code
@@ -13,16 +14,18 @@ Which files were found is known to the whole process, as with streams: this modu
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 from typing import Protocol, TypeAlias
 
 from mrcore.errors import InputError, shown
 from mrcore.tuples import NamedTuple
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
 _GIVEN = re.compile(rb"([A-Za-z0-9][A-Za-z0-9._-]*):(/(?!/).*)", re.DOTALL)  # with two slashes, it is a URL
 _DATASET = re.compile(rb"cluster:((?!/).*)", re.DOTALL)  # also what cannot be a name, so that somebody says so
@@ -30,6 +33,8 @@ _PARTIAL = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._-]*:[^/]")
 CLUSTER = "cluster"
 """Stands in the place of a host before the name of a dataset."""
 _REFERENCE = b"\0"  # begins no path of a file
+_OBJECT = b"\0\0"  # begins the reference of an object, and no other
+SAMPLES_BYTES = 16 << 20  # that are fetched ahead for a sampler
 _PIECE_BYTES = 1 << 20  # read at a time
 
 
@@ -68,10 +73,29 @@ class RemoteFile(NamedTuple):
         return _REFERENCE + msgspec.msgpack.encode(self)
 
 
-class RemoteReader(Protocol):
-    """Reads one remote file. Several threads may call it."""
+class StoredObject(NamedTuple):
+    """One version of an object in a store, or a folder in a listing. It names no endpoint and no secret."""
 
-    file: RemoteFile
+    url: str
+    size: int
+    version: str
+
+    @property
+    def is_folder(self) -> bool:
+        """Whether it is a folder of a listing."""
+        return self.url.endswith("/")
+
+    def reference(self) -> bytes:
+        """Returns a path under which any process can open this version with the functions of this package."""
+        return _OBJECT + f"{self.size}\0{self.url}\0{self.version}".encode()
+
+
+class RemoteReader(Protocol):
+    """Reads one remote file. Several threads may call that of a worker's file."""
+
+    @property
+    def file(self) -> RemoteFile | StoredObject:
+        """What it reads."""
 
     def read(self, view: memoryview, offset: int) -> int:
         """Reads some bytes from an offset on, and returns how many; 0 only at the end.
@@ -108,6 +132,7 @@ Finder: TypeAlias = "Callable[[str, bytes, bool], list[FoundFile]]"
 _finders: list[Finder] = []  # one at most
 _makers: list[Callable[[RemoteFile, bytes], RemoteReader]] = []  # of readers; one at most
 _found: dict[bytes, RemoteFile] = {}  # by the path that the user sees
+_objects: dict[bytes, StoredObject] = {}  # by URL, as the latest listing has them
 _open: dict[int, RemoteReader] = {}  # by descriptor
 
 
@@ -170,9 +195,58 @@ def look_there(host: str, place: bytes, *, is_raw: bool) -> list[tuple[bytes, Fo
     return found
 
 
+def remember_object(one: StoredObject) -> bytes:
+    """Lets this process open an object by its URL, and returns that."""
+    _objects[path := one.url.encode()] = one
+    return path
+
+
+def find_object(path: bytes) -> StoredObject | None:
+    """Returns the object that a URL or a reference stands for; None for other paths."""
+    if not path.startswith(_OBJECT):
+        return _objects.get(path)
+    size, url, version = path[len(_OBJECT) :].decode().split("\0", 2)
+    return StoredObject(url, int(size), version)
+
+
+def is_object(reference: bytes) -> bool:
+    """Whether a path is the reference of an object."""
+    return reference.startswith(_OBJECT)
+
+
+def is_remote(path: bytes) -> bool:
+    """Whether a path stands for an object, or for a file on another machine."""
+    return path.startswith(_REFERENCE) or path in _objects or path in _found
+
+
+def expect_samples(places: Iterable[tuple[bytes, int, int]]) -> contextlib.AbstractContextManager[None]:
+    """Fetches in parallel those ranges that are in objects, for a body that reads them in this order.
+
+    Args:
+        places: each a path, a start and a stop. They are not even iterated if this process has only local files.
+    """
+    if not _objects and not _open:
+        return contextlib.nullcontext()
+    if not (ranges := [(one, start, stop) for path, start, stop in places if (one := find_object(path)) is not None]):
+        return contextlib.nullcontext()
+    from mrcore.storage.stores.object_reader import is_cached
+    from mrcore.storage.stores.read_ahead import expecting
+
+    return expecting([[one] for one in ranges if not is_cached(*one)], SAMPLES_BYTES, keeps=True)
+
+
+def local_copy(path: bytes, *, must_exist: bool = False) -> contextlib.AbstractContextManager[bytes]:
+    """Gives code that reads only local files a local path; see :func:`mrcore.storage.stores.object_reader.download`."""
+    if not is_url(path):
+        return contextlib.nullcontext(path)
+    from mrcore.storage.stores.object_reader import download
+
+    return download(path.decode(), must_exist=must_exist)
+
+
 def find_remote(path: bytes) -> RemoteFile | None:
-    """Returns the remote file that a path stands for; None if it stands for one of this machine."""
-    if not path.startswith(_REFERENCE):
+    """Returns the file on another machine that a path stands for; None for other paths."""
+    if not path.startswith(_REFERENCE) or path.startswith(_OBJECT):
         return _found.get(path)
     import msgspec
 
@@ -182,14 +256,28 @@ def find_remote(path: bytes) -> RemoteFile | None:
 # ---- descriptors of both kinds ------------------------------------------------------------------
 
 
-def open_remote(path: bytes, file: RemoteFile) -> int:
+def open_remote(path: bytes, file: RemoteFile | StoredObject) -> int:
     """Returns a descriptor that stands for a remote file until :func:`close_remote`."""
-    fd = os.open("/", os.O_PATH | os.O_CLOEXEC)
-    _open[fd] = _reader_of(path, file)
+    reader = _reader_of(path, file)
+    _open[fd := os.open("/", os.O_PATH | os.O_CLOEXEC)] = reader
     return fd
 
 
-def _reader_of(path: bytes, file: RemoteFile) -> RemoteReader:
+def object_of(fd: int) -> StoredObject | None:
+    """Returns the object that a descriptor stands for, if it does."""
+    return reader.file if (reader := _open.get(fd)) is not None and isinstance(reader.file, StoredObject) else None
+
+
+def size_of(fd: int) -> int:
+    """Returns the bytes of an input file."""
+    return os.fstat(fd).st_size if (reader := _open.get(fd)) is None else reader.file.size
+
+
+def _reader_of(path: bytes, file: RemoteFile | StoredObject) -> RemoteReader:
+    if isinstance(file, StoredObject):
+        from mrcore.storage.stores.object_reader import ObjectReader
+
+        return ObjectReader(file)
     return _makers[0](file, b"%s:%s" % (file.host.encode(), file.place) if path[:1] == _REFERENCE else path)
 
 
@@ -241,7 +329,7 @@ def reader_from(fd: int) -> Callable[[memoryview], int] | None:
 
 
 def count_byte(fd: int, byte: bytes, start: int, stop: int) -> int:
-    """Returns how often a byte occurs in a range of an input file. The machine that has the file counts."""
+    """Returns how often a byte occurs in a range of an input file. A worker that has the file counts itself."""
     if (remote := _open.get(fd)) is not None:
         return remote.count(byte[0], start, stop)
     count = 0

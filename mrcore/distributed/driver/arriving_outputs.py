@@ -2,7 +2,7 @@
 
 Most are fetched from the workers that hold them. A worker that sees the folder, because both machines have the same
 file system, has put its output there before it says that the task is done. Then only the name is left to be changed,
-from that of the attempt to that of the task. Results in other places, such as an object store, would come here, too.
+from that of the attempt to that of the task. Of a part that a task has uploaded to a store, only the receipt comes.
 """
 
 from __future__ import annotations

@@ -81,7 +81,7 @@ class ClusterExecutor:
             memory_bytes = memory_bytes or CHECKED_BYTES
         self._packer = TaskPacker(
             self._runs.job, place.folder, memory_bytes, int(cpu * 1000), hedge=cluster.hedge, trace=self._record.trace,
-            attachments=place.attachments,
+            attachments=place.attachments, urls=place.urls,
         )  # fmt: skip
         self._opened: queue.SimpleQueue[JobOpened | MrcoreError] = queue.SimpleQueue()
         self._steps, self._next_poll = 0, 0.0

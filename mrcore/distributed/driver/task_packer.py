@@ -22,7 +22,7 @@ from mrcore.storage.blobs import name_of_file, write_blob
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
 from mrcore.storage.marked_folder import mark_folder
-from mrcore.storage.remote_files import find_remote
+from mrcore.storage.remote_files import find_remote, is_object
 from mrcore.storage.standard_input import name_for_all
 
 TYPE_CHECKING = False
@@ -50,6 +50,7 @@ class TaskPacker:
         hedge: whether workers ask others for outputs that are late.
         trace: of the job, if it has one.
         attachments: what is sent with the job.
+        urls: one for each store that the job uses. Their settings are sent as a variable, anew when they change.
 
     Attributes:
         here: names of outputs that the driver has fetched, so that they are files of its own.
@@ -57,9 +58,10 @@ class TaskPacker:
 
     def __init__(
         self, job: str, folder: bytes, memory_bytes: int, cpu_milli: int, *, hedge: bool, trace: Trace | None = None,
-        attachments: Attachments | None = None,
+        attachments: Attachments | None = None, urls: Sequence[str] = (),
     ) -> None:  # fmt: skip
         self._attachments, self._packed = attachments, b""  # and the file with their blob
+        self._urls, self._stores = urls, dict[str, str]()
         self._job, self._folder, self._trace = job, folder, trace
         self._memory_bytes, self._cpu_milli, self._hedge = memory_bytes, cpu_milli, hedge
         self.here: set[str] = set()
@@ -119,10 +121,17 @@ class TaskPacker:
 
     def _attached(self) -> TaskBlob | None:
         """Returns the blob with the job's variables and data files, if it has any."""
-        if self._attachments is None:
+        attachments, stores = self._attachments, self._stores
+        if self._urls:
+            from mrcore.storage.attachments import Attachments
+            from mrcore.storage.stores.access import variable_for_workers
+
+            self._stores, (env, files) = variable_for_workers(self._urls), attachments or ({}, {})
+            attachments = Attachments({**env, **self._stores}, files)
+        if attachments is None:
             return None
-        if self._packed not in self._sent:
-            self._packed = self._attachments.pack(self._folder)
+        if self._packed not in self._sent or stores != self._stores:
+            self._packed = attachments.pack(self._folder)
             self._sent[self._packed] = None
         return self._blob_of(self._packed)
 
@@ -144,7 +153,7 @@ class TaskPacker:
     def _inputs(self, specs: Sequence[TaskSpec]) -> tuple[SentInput, ...]:
         """Describes the input files of tasks. Small ones may travel."""
         found, there = dict[bytes, tuple[bytes, int, int]](), list[SentInput]()
-        spans = [span for spec in specs for span in inputs_of(spec) if not span.is_stream]
+        spans = [span for spec in specs for span in inputs_of(spec) if not (span.is_stream or is_object(span.copy))]
         states = {span.path: span.state for span in spans}
         for path, state in states.items():
             if (remote := find_remote(path)) is not None:

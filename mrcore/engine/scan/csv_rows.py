@@ -58,6 +58,7 @@ class CsvRows:
 
     Attributes:
         columns: which the kernels fill.
+        names: of all columns of the file that was opened last.
     """
 
     def __init__(self, source: RowSource, form: Csv) -> None:
@@ -65,6 +66,7 @@ class CsvRows:
         formats = formats_of(source.columns, form)
         self.columns = Columns([column.type for column in source.columns], msgspec.json.decode, formats)
         self._readers: dict[Header, CsvReader] = {}
+        self.names: tuple[str, ...] = ()
         self._fields = 0  # of the file that was opened last
         self._or_skip = "or skip the row" + " with --skip-bad" * bool(source.spans)  # streams say how
 
@@ -79,7 +81,7 @@ class CsvRows:
 
     def open_below(self, header: Header, path: bytes) -> tuple[CsvReader, int] | None:
         """Does the same for a header that was read already."""
-        self._fields = header.leading + len(header.names)
+        self._fields, self.names = header.leading + len(header.names), header.names
         plain = header._replace(end=0, title=b"", first_row=b"")
         return (self._reader_of(plain, path), header.end) if header.names else None
 

@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.engine.spec import Span
 from mrcore.formats.inputs import STREAM
-from mrcore.storage.remote_files import find_remote
+from mrcore.storage.remote_files import is_remote
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ def pieces_of(
         pieces = [(0, -1)] if whole or source.size <= size else _pieces(source.size, size, *_OF_STREAMS)
         return [msgspec.structs.replace(span, piece=piece) for piece in pieces]
     size = min(split_bytes, PIECE_MOST, max(PIECE_LEAST, source.bytes // 16))
-    if whole or source.bytes <= max(2 * size, total // SHARE) or find_remote(source.path) is not None:
+    if whole or source.bytes <= max(2 * size, total // SHARE) or is_remote(source.path):
         return []  # a remote file is one task's, because the driver does not unpack it
     entries = () if source.is_growing else entries_of(source)
     if not entries:
@@ -73,7 +73,7 @@ def equal_pieces_of(
 
     A task writes its text to disk, so there is a multiple of ``count`` if the pieces would be too large for that.
     """
-    if count < 2 or source.is_stream or source.is_growing or find_remote(source.path) is not None:
+    if count < 2 or source.is_stream or source.is_growing or is_remote(source.path):
         return []
     if not (entries := entries_of(source)):
         return []

@@ -6,6 +6,7 @@ formats go to :mod:`mrcore.engine.scan.table_rows`, which loads pyarrow.
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import itertools
 from typing import Any
@@ -25,13 +26,14 @@ from mrcore.kernels.columns import BATCH, Columns
 from mrcore.kernels.hash import drawn
 from mrcore.kernels.parquet_pages import BadValueError, ColumnCursor, PagePool
 from mrcore.kernels.parquet_scan import BATCH_BYTES, FilteredColumns, Scan
-from mrcore.storage.byte_ranges import FileRanges
+from mrcore.storage.byte_ranges import ranges_of
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
+from mrcore.storage.remote_files import object_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
     from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.table_rows import TableReader
@@ -130,15 +132,18 @@ class ParquetReader:
         """
         with open_input(span.original, span.state) as fd, reading(span.path):
             if isinstance(self._source.form, Parquet):
-                source = FileRanges(fd)
+                source = ranges_of(fd)
                 footer = read_footer(source, span.path)
+                _check_names((leaf.path[0] for leaf in footer.schema.leaves), span)
                 leaves = self._leaves_of(footer)
-                may_divide = not isinstance(leaves, str)
+                may_divide = not isinstance(leaves, str) and object_of(fd) is None  # both tasks would fetch its chunks
                 pieces, pruned = pieces_of(footer, span, self._wanted, self._pruner, may_divide=may_divide)
                 self.pruned += pruned
-                yield from self._read_parquet(fd, source, footer, leaves, pieces)
+                with self._expecting(fd, footer, pieces):
+                    yield from self._read_parquet(fd, source, footer, leaves, pieces)
             else:
                 file = self._open_table(fd, span.path)
+                _check_names(file.types, span)
                 owned = owned_groups(file.row_groups, span)
                 wanted = self._pruner.wanted(file, owned)
                 self.pruned += len(owned) - len(wanted)
@@ -150,7 +155,7 @@ class ParquetReader:
         """Yields some rows at so many places at most, evenly over a file."""
         with open_input(path) as fd, reading(path):
             if isinstance(self._source.form, Parquet):
-                source = FileRanges(fd)
+                source = ranges_of(fd)
                 footer = read_footer(source, path)
                 if not isinstance(leaves := self._leaves_of(footer), str):
                     for piece in _sampled(footer, places):
@@ -161,6 +166,14 @@ class ParquetReader:
             groups = file.row_groups
             for group in groups[:: -(-len(groups) // places) or 1]:
                 yield from itertools.islice(self._read_table(file, Piece(group, 0, -1), path), SAMPLE_BATCHES)
+
+    def _expecting(self, fd: int, footer: Footer, pieces: Sequence[Piece]) -> contextlib.AbstractContextManager[None]:
+        """Has the chunks of the wanted columns fetched ahead, if they are in an object."""
+        if (one := object_of(fd)) is None:
+            return contextlib.nullcontext()
+        from mrcore.engine.store_tasks import expect_chunks
+
+        return expect_chunks(one, footer, [piece.group for piece in pieces], self._wanted)
 
     def _leaves_of(self, footer: Footer) -> list[Leaf | None] | str:
         return AS_BATCHES if self._source.whole and self._source.as_batches else leaves_of(footer, self._wanted)
@@ -254,6 +267,13 @@ class ParquetReader:
         for columns in table.read(file, piece.group, path, piece.start, piece.stop):
             self.rows, table.rows = self.rows + table.rows, 0
             yield columns
+
+
+def _check_names(names: Iterable[str], span: Span) -> None:
+    if span.schemas:
+        from mrcore.formats.schema_check import check_names
+
+        check_names(dict.fromkeys(names), span.schemas, span.path)
 
 
 def _batch_rows(group: RowGroup, chunks: Sequence[Chunk | None]) -> int:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from mrcore.formats.column_ranges import Range
     from mrcore.formats.parquet import TableFile
     from mrcore.formats.parquet_footer import Footer, RowGroup
+    from mrcore.formats.parquet_schema import Leaf
     from mrcore.formats.row_form import Column
 
 PROBES = 12
@@ -104,6 +105,12 @@ def pieces_of(
     return [piece for piece in pieces if piece.group.number in numbers], len(skipped)
 
 
+def leaves_under(footer: Footer, columns: Sequence[Column]) -> list[Leaf]:
+    """Returns the leaves that may be read for some columns: all of the nested columns that they are in."""
+    roots = {name for one in columns for name in (one.name, one.name.partition(".")[0], *one.path[:1])}
+    return [leaf for leaf in footer.schema.leaves if leaf.path[0] in roots]
+
+
 class _Shares:
     """The work of reading some columns of a file, in bytes, and where it is.
 
@@ -112,9 +119,7 @@ class _Shares:
     """
 
     def __init__(self, footer: Footer, columns: Sequence[Column], pruner: Pruner) -> None:
-        roots = {name for one in columns for name in (one.name, one.name.partition(".")[0], *one.path[:1])}
-        leaves = [leaf for leaf in footer.schema.leaves if leaf.path[0] in roots]
-        groups = footer.row_groups
+        leaves, groups = leaves_under(footer, columns), footer.row_groups
         probes = groups[:: -(-len(groups) // PROBES) or 1]
         wanted = pruner.wanted(footer, probes)
         self.pruned: int | None = None

@@ -153,6 +153,10 @@ class RowReader:
                 self._add_range(span, span.start, span.stop)
                 return
             reader, begin = opened
+            if span.schemas and isinstance(self._files, CsvRows):
+                from mrcore.formats.schema_check import check_names
+
+                check_names(self._files.names, span.schemas, span.path)
             self._reader, self._open, first = reader, (fd, span), begin
             self._is_guess = span.start > begin and is_cut(span) and bool(self._form.quote) and not self._source.certain
             if self._is_guess:

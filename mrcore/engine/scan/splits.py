@@ -116,7 +116,7 @@ def _whole_span(source: Input, document: int) -> Span:
     size = -1 if source.size is None else source.size
     return Span(
         source.path, 0, max(size, 0), size, document, source.raw, source.state, source.packing,
-        is_growing=source.is_growing,
+        copy=source.copy, is_growing=source.is_growing,
     )  # fmt: skip
 
 
@@ -190,7 +190,8 @@ class _Packer:
         start = 0
         while start < source.size:
             stop = min(start + self._target, source.size)
-            self.add(Span(source.path, start, stop, source.size, document, source.raw, source.state), stop - start)
+            span = Span(source.path, start, stop, source.size, document, source.raw, source.state, copy=source.copy)
+            self.add(span, stop - start)
             start = stop
 
     def add(self, span: Span, size: int) -> None:

@@ -20,11 +20,14 @@ from mrcore.engine.spec import RowSource, TextSource
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.engine.text.text_feed import check_window, feed_bytes, feed_span, too_long
 from mrcore.errors import InputError
-from mrcore.formats.compressed import HEAD_BYTES, CompressedError, check_head
+from mrcore.formats.compressed import HEAD_BYTES, CompressedError, check_head, kind_of, packing_of
+from mrcore.formats.content import content_of, not_rows
 from mrcore.formats.decompression import Decompressor, is_followed_log, memory_of, planned_text, reader_of, small_text
-from mrcore.formats.inputs import STREAM
+from mrcore.formats.inputs import RECODED, STREAM
+from mrcore.formats.row_form import Columnar
 from mrcore.storage.files import is_file_locked, open_apart, reading, writing
-from mrcore.storage.mapped import MAP_MIN, open_input, read_unchanged
+from mrcore.storage.mapped import MAP_MIN, open_input, read_unchanged, sample
+from mrcore.storage.remote_files import is_object
 from mrcore.storage.streams import memory_file, read_before
 
 TYPE_CHECKING = False
@@ -56,10 +59,12 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[
         InputError: the compressed data is damaged.
         BudgetError: its text does not fit into the disk budget.
     """
+    rows = source.rows if isinstance(source, TextSource) else source
+    if is_object(span.copy) and not (span.start or span.raw or (rows and isinstance(rows.form, Columnar))):
+        span = _with_packing(span, rows)
     if not span.packing:
         yield span
         return
-    rows = source.rows if isinstance(source, TextSource) else source
     if rows is not None and not rows.form.encoding and (text := _small_text(span)) is not None:
         with memory_file() as file:
             size = file.write(text)
@@ -74,6 +79,18 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> Iterator[
             stack.callback(os.close, found[0])
         fd, piece = found or _unpack(stack, span, source, env)
         yield _span_in(fd, span, *piece)
+
+
+def _with_packing(span: Span, rows: RowSource | None) -> Span:
+    """Returns the span of an object with the packing that its first bytes show. The planner may know only its name."""
+    head = sample(span.copy, 0, HEAD_BYTES)
+    if rows is not None and (content := content_of(span.path, head)):
+        raise not_rows(span.path, content)
+    if span.stop < span.size:
+        check_head(span.path, head)
+        return span
+    packing = packing_of(span.path, head) or (RECODED if rows is not None and rows.form.encoding else "")
+    return span if kind_of(packing) == kind_of(span.packing) else msgspec.structs.replace(span, packing=packing)
 
 
 def _span_in(fd: int, span: Span, start: int, stop: int, rows: int, cut: str) -> Span:

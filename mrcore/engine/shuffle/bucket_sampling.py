@@ -13,7 +13,7 @@ import os
 from bisect import bisect_left
 
 from mrcore.config import KIB, MIB
-from mrcore.engine.shuffle.sampling import KeyCollector
+from mrcore.engine.shuffle.sampling import KeyCollector, sampled_ranges
 from mrcore.engine.spec import Buckets
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.engine.text.keys import KeyFeed
@@ -23,7 +23,7 @@ from mrcore.formats.decompression import open_text
 from mrcore.formats.inputs import LOOK_BYTES
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import read_at
+from mrcore.storage.remote_files import expect_samples, read_at
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -116,14 +116,15 @@ def _sizes(inputs: Sequence[Input], layout: Layout, factor: int = 1) -> tuple[in
 def _places(inputs: Sequence[Input], count: int, size: int) -> Iterator[_Place]:
     """Yields evenly spaced places. Those of a compressed file are moved to its beginning, ``size`` bytes apart."""
     step, before = -(-sum(source.bytes for source in inputs) // max(1, count)), 0
-    for document, source in enumerate(inputs if count else ()):
-        offsets, before = range(-before % step, source.bytes, step), before + source.bytes
-        if not offsets or source.is_stream:
-            continue
-        with open_input(source.path) as fd, reading(source.path):
-            head = _unpacked_head(source, fd, (len(offsets) + 1) * size)
-            for at in offsets if head is None else range(0, len(head), size)[: len(offsets)]:
-                yield _Place(document, at, source.bytes, fd if head is None else head)
+    with expect_samples(sampled_ranges(inputs, count, size)):
+        for document, source in enumerate(inputs if count else ()):
+            offsets, before = range(-before % step, source.bytes, step), before + source.bytes
+            if not offsets or source.is_stream:
+                continue
+            with open_input(source.path) as fd, reading(source.path):
+                head = _unpacked_head(source, fd, (len(offsets) + 1) * size)
+                for at in offsets if head is None else range(0, len(head), size)[: len(offsets)]:
+                    yield _Place(document, at, source.bytes, fd if head is None else head)
 
 
 def _unpacked_head(source: Input, fd: int, size: int) -> bytes | None:

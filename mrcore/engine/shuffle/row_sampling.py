@@ -13,8 +13,9 @@ from mrcore.engine.environment import TaskEnv
 from mrcore.engine.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
+from mrcore.engine.scan.row_boundaries import LOOK_AHEAD, LOOK_BEHIND
 from mrcore.engine.scan.row_reader import Doubt, reader_of
-from mrcore.engine.shuffle.sampling import PLACE_BYTES, PLACES, KeyCollector, splitters_of
+from mrcore.engine.shuffle.sampling import PLACE_BYTES, PLACES, KeyCollector, sampled_ranges, splitters_of
 from mrcore.engine.spec import KeyExtraction, RowSource, Span
 from mrcore.engine.text.keys import KeyFeed
 from mrcore.errors import BudgetError, InputError
@@ -23,6 +24,7 @@ from mrcore.formats.inputs import Input
 from mrcore.formats.row_form import Columnar
 from mrcore.kernels.grouping import GroupTable, States
 from mrcore.storage.mapped import FileState
+from mrcore.storage.remote_files import expect_samples
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -47,6 +49,7 @@ class SampledFile(NamedTuple):
     packing: str
     content: str
     is_growing: bool = False
+    copy: bytes = b""
 
 
 class RowKeys(msgspec.Struct, frozen=True):
@@ -82,10 +85,12 @@ def plan_row_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
     if wanted.partitions < 2 or not total:
         return ()
     batches = _sample(inputs, total, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
-    if wanted.grouping is not None:
-        return splitters_of(_group_keys(wanted, wanted.grouping, batches), wanted.partitions)
-    assert wanted.text is not None
-    return splitters_of(_text_keys(wanted.text, batches), wanted.partitions)
+    is_text = not isinstance(wanted.rows.form, Columnar)
+    with expect_samples(sampled_ranges(inputs if is_text else (), PLACES, PLACE_BYTES + LOOK_AHEAD, LOOK_BEHIND + 1)):
+        if wanted.grouping is not None:
+            return splitters_of(_group_keys(wanted, wanted.grouping, batches), wanted.partitions)
+        assert wanted.text is not None
+        return splitters_of(_text_keys(wanted.text, batches), wanted.partitions)
 
 
 def _group_keys(wanted: RowKeys, grouping: Grouping, batches: Iterator[Columns]) -> Iterable[bytes]:

@@ -11,13 +11,14 @@ import os
 from mrcore.engine.spec import KeyExtraction
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.formats.decompression import open_head
-from mrcore.formats.inputs import Input
+from mrcore.formats.inputs import LOOK_BYTES, Input
 from mrcore.kernels.tokenize import spans
 from mrcore.storage.mapped import sample
+from mrcore.storage.remote_files import expect_samples
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable, Iterator, Sequence
 
     from typing_extensions import Buffer
 
@@ -52,6 +53,21 @@ def _head_of(source: Input, place: int, stop: int, places: Iterator[int]) -> tup
         return os.pread(text.fd, size, 0), following
 
 
+def sampled_ranges(inputs: Sequence[Input], count: int, size: int, behind: int = 0) -> Iterator[tuple[bytes, int, int]]:
+    """Yields what a sampler reads at ``count`` evenly spaced places, for :func:`expect_samples`.
+
+    Args:
+        size, behind: bytes after and before each place. Of a compressed file, all places are at its beginning.
+    """
+    step, before = max(1, -(-sum(source.bytes for source in inputs) // max(1, count))), 0
+    for source in inputs if count else ():
+        offsets, before = range(-before % step, source.bytes, step), before + source.bytes
+        if offsets and (source.packing or source.bytes < LOOK_BYTES):
+            yield source.path, 0, max(LOOK_BYTES, len(offsets) * size)
+        else:
+            yield from [(source.path, at - behind, at + size) for at in offsets]
+
+
 def plan_splitters(inputs: list[Input], partitions: int, keys: KeyExtraction) -> tuple[bytes, ...]:
     """Returns at most ``partitions - 1`` ascending keys that divide the distinct keys about evenly.
 
@@ -60,6 +76,11 @@ def plan_splitters(inputs: list[Input], partitions: int, keys: KeyExtraction) ->
     total = sum(source.bytes for source in inputs)
     if partitions < 2 or not total:
         return ()
+    with expect_samples(sampled_ranges(inputs, PLACES, PLACE_BYTES)):
+        return splitters_of(_sampled_keys(inputs, total, keys), partitions)
+
+
+def _sampled_keys(inputs: list[Input], total: int, keys: KeyExtraction) -> set[bytes]:
     sink = KeyCollector(keys)
     feed = KeyFeed(keys, sink)
     places = iter(range(0, total, -(-total // PLACES)))
@@ -77,7 +98,7 @@ def plan_splitters(inputs: list[Input], partitions: int, keys: KeyExtraction) ->
         before += source.bytes
         if place is None:
             break
-    return splitters_of(sink.seen, partitions)
+    return sink.seen
 
 
 def splitters_of(keys: Iterable[bytes], partitions: int) -> tuple[bytes, ...]:

@@ -20,7 +20,7 @@ from mrcore.kernels.fault import TruncatedError
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import changed, open_bytes, open_input
 from mrcore.storage.mapping import NoMappingError
-from mrcore.storage.remote_files import find_remote, read_at, read_into
+from mrcore.storage.remote_files import is_remote, read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ def feed_span(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, cop
     if span.is_stream:
         with open_input(span.place) as fd:
             return _feed_stream(feed, span.path, lambda view, _: os.readv(fd, [view]), progress, look=not span.raw)
-    if find_remote(span.place) is None:
+    if not is_remote(span.place):
         with contextlib.suppress(NoMappingError):  # raised before anything is fed
             return _feed_mapped(feed, span, progress, copied=copied)
     return _feed_unmapped(feed, span, progress)
@@ -99,14 +99,21 @@ def _feed_map(feed: KeyFeed, data: object, at: int, stop: int, progress: Callabl
 
 
 def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None]) -> int:
-    """Feeds a span of a file that is on another machine, or on a file system that cannot map it."""
+    """Feeds a span of a remote file, or of one that cannot be mapped. It reads forward only, for the read-ahead."""
+    stop, is_aligned = span.stop, False
+
+    def read(view: memoryview, total: int) -> int:
+        nonlocal stop, is_aligned
+        if at + total == stop and not is_aligned:
+            stop, is_aligned = _align(feed, fd, stop, span.size), True
+        return read_into(fd, view[: stop - at - total], at + total) if at + total < stop else 0
+
     with open_input(span.place, span.state) as fd:
         if not span.raw and not span.start:
             check_head(span.path, read_at(fd, HEAD_BYTES, 0))
         at = _align(feed, fd, span.start, span.size)
-        stop = _align(feed, fd, span.stop, span.size) if at < span.stop else at
-    if at < stop:
-        _feed_copies(feed, span, at, stop, progress)
+        if at < stop and _feed_stream(feed, span.path, read, progress, at) < stop - at:
+            raise changed(span.path, span.state)
     return max(0, span.stop - span.start)
 
 

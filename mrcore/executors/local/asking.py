@@ -55,7 +55,7 @@ def find_columns(
         with contextlib.suppress(NeedsArrow):
             return find_table_columns(inputs, open_footer, stated)
     is_small = not NumPy.is_wanted and sum(source.size or 0 for source in inputs) <= SMALL_INPUT
-    if has_workers and not is_small and _may_ask():
+    if has_workers and not is_small and _may_ask() and not any(source.copy for source in inputs):
         from mrcore.executors.questions import Question
 
         files = tuple([(source.path, source.size, source.state) for source in inputs])
@@ -71,7 +71,8 @@ def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
 
     This process looks at the files itself if it need not load pyarrow for it, or if no worker is idle.
     """
-    if isinstance(wanted.rows.form, Columnar) and _may_ask() and not _is_native(wanted):
+    is_local = not any(file.copy for file in wanted.files)
+    if isinstance(wanted.rows.form, Columnar) and is_local and _may_ask() and not _is_native(wanted):
         from mrcore.executors.questions import Question
 
         found = _ask(Question(keys=msgspec.msgpack.encode(wanted)), may_start=False)

@@ -84,6 +84,7 @@ class JobFiles(NamedTuple):
             None; called with the name of the step and the task.
         kept: numbers of the steps of an earlier run that this one resumes; None: all.
         attachments: the variables and data files of the job.
+        urls: one for each store that the job uses.
     """
 
     folder: bytes
@@ -93,6 +94,7 @@ class JobFiles(NamedTuple):
     adopt: Callable[[str, int], bytes | None] = lambda step, task: None
     kept: Container[int] | None = None
     attachments: Attachments | None = None
+    urls: tuple[str, ...] = ()
 
 
 def job_options(retries: RetryPolicy) -> JobOptions:

@@ -15,7 +15,7 @@ from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE
 from mrcore.formats.content import check_rows_are_text, packing_of_rows
 from mrcore.formats.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs, partial_record
-from mrcore.formats.paths import Operands
+from mrcore.formats.paths import Operands, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.stages import LeftRows, Rows, Text
 from mrcore.storage import streams
@@ -220,6 +220,8 @@ def split_inputs(
             inputs, count, min(size, equal), tapered=tapered, whole=whole, entries_of=entries_of, uncut=uncut
         )
         size = equal
+    if schemas := options_of(files.paths).schemas:
+        tasks = [tuple([replace(span, schemas=schemas) if span.copy else span for span in spans]) for spans in tasks]
     serial = {spans[0].document for spans in tasks if spans[0].needs_unpacker and not spans[0].is_growing}
     large = [inputs[at] for at in sorted(serial) if (inputs[at].size or 0) >= SLOW_BYTES]
     slow = [source.path for source in large if not source.is_stream and has_entries(source)]

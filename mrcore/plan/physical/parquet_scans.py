@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.errors import InputError
-from mrcore.formats.parquet_footer import open_footer
+from mrcore.formats.inputs import sampled
+from mrcore.formats.parquet_footer import expect_footers, open_footer
 from mrcore.formats.parquet_schema import BYTE_ARRAY
 from mrcore.plan.physical.stages import Rows, Text
 from mrcore.storage.files import reading
@@ -37,7 +38,7 @@ class ParquetScan(NamedTuple):
         reason: why it reads the first of these.
         bytes: the most that the native scan would hold, if each column chunk were a single page.
         footer_bytes: of the largest footer, which a task holds besides.
-        rows: of all files; 0 if they are not counted.
+        rows: of all files, estimated if there are many objects; 0 if they are not counted.
     """
 
     by_pyarrow: int
@@ -48,7 +49,7 @@ class ParquetScan(NamedTuple):
 
 
 def plan_scan(source: Source, inputs: Sequence[Input]) -> ParquetScan:
-    """Looks at the footer of each input. Cost: about 0.1 ms for a file with few row groups."""
+    """Looks at the footers of all files, and of some objects. Cost: about 0.1 ms for each with few row groups."""
     read = source.read
     assert isinstance(read, Text | Rows)
     if isinstance(read, Text):
@@ -63,15 +64,18 @@ def plan_scan(source: Source, inputs: Sequence[Input]) -> ParquetScan:
         columns = read.columns
     columns, reasons = [column for column in columns if not column.in_path], []
     most = footer_bytes = rows = 0
-    for one in inputs:
-        with contextlib.suppress(InputError), open_input(one.path) as fd, reading(one.path):  # a task reports errors
-            footer = open_footer(fd, one.path)
-            found, footer_bytes = _bytes_of(footer, columns), max(footer_bytes, footer.size)
-            rows += sum(group.rows for group in footer.row_groups)
-            if isinstance(found, str):
-                reasons.append(found)
-            else:
-                most = max(most, found)
+    with expect_footers(some := sampled(inputs)):
+        for one in some:
+            with contextlib.suppress(InputError), open_input(one.path) as fd, reading(one.path):  # a task reports it
+                footer = open_footer(fd, one.path)
+                found, footer_bytes = _bytes_of(footer, columns), max(footer_bytes, footer.size)
+                rows += sum(group.rows for group in footer.row_groups)
+                if isinstance(found, str):
+                    reasons.append(found)
+                else:
+                    most = max(most, found)
+    if len(some) < len(inputs):
+        rows = rows * sum(one.bytes for one in inputs) // max(1, sum(one.bytes for one in some))
     most += COLUMN_BYTES * (len(columns) + 1)
     return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows)
 

@@ -17,10 +17,12 @@ from mrcore import config, resources
 from mrcore.engine.least_memory import (
     EXPANDED_BYTES,
     MERGE_LEAST,
+    UPLOAD_BYTES,
     combiner_least,
     grouped_merge_least,
     grouper_least,
     session_merge_least,
+    with_read_ahead,
 )
 from mrcore.errors import BudgetError, UsageError, shown
 from mrcore.formats.compressed import large_window
@@ -295,6 +297,9 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     steps, all_splits = _steps_bytes(graph), _all_of(sizing.splits)
     parts = config.reducers(sum(splits.text_bytes for splits in sizing.splits.values()))
     least = steps + max(_least(graph, index, sizing, all_splits, parts) for index in range(len(graph.stages)))
+    if any(source.copy for source in all_splits.inputs):
+        least = with_read_ahead(least)
+    least = max(least, UPLOAD_BYTES * options.uploads)
     workers, is_native = sizing.workers, all(stage.is_native for stage in graph.stages)
     if not workers and options.task.memory is not None and not is_native:
         raise UsageError(

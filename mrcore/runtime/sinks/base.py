@@ -1,13 +1,13 @@
 """The interface of sinks: a sink writes a result to its place, completely or not at all.
 
-A :class:`mrcore.runtime.sinks.directory.DirectorySink` takes part files as they are, and so does a
-:class:`mrcore.runtime.sinks.dataset.DatasetSink`. All other sinks are *ordered*: the job then partitions by key range,
-so that the partitions, one after the other, are sorted as a whole.
+A :class:`mrcore.runtime.sinks.directory.DirectorySink` takes part files as they are, and so do a
+:class:`mrcore.runtime.sinks.dataset.DatasetSink` and a :class:`mrcore.runtime.sinks.store.StoreSink`. All other sinks
+are *ordered*: the job then partitions by key range, so that the partitions, one after the other, are sorted as a whole.
 """
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Protocol, cast
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     FileId = tuple[int, int]  # device and inode
 
+
 class Sink(Protocol):
     """The place of one result. The driver opens it, gives it each part, and commits.
 
@@ -32,6 +33,7 @@ class Sink(Protocol):
     durable: bool  # finished files are synced before they are published
     ending: str  # of the names of part files, with its point; the driver sets it before it gives the first part
     is_resumable: bool  # a later run can go on with the work that this one leaves in its directory
+    is_final: bool  # nothing brings back what its commit has replaced, so it is committed after the others
     resumed: bool  # the job goes on in an earlier run's work directory; known after open()
 
     @property
@@ -88,3 +90,28 @@ class Sink(Protocol):
     def abandon(self) -> None:
         """Takes back what open() made. The caller has removed the work directory."""
         ...
+
+
+class ResumableSink(Sink, Protocol):
+    """A sink that ``is_resumable``: a directory, or a prefix of a store."""
+
+    may_resume: bool  # the user wants to resume what an interrupted job has left
+    upload: str  # the URL of the folder into which tasks upload their parts; empty: they write files
+
+    @property
+    def path(self) -> bytes:
+        """Where the result goes."""
+        ...
+
+    def work_path(self, tmp: bytes) -> bytes:
+        """Returns the path of the work directory that :meth:`open` would return."""
+        ...
+
+    def replace_finished(self) -> None:
+        """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""
+        ...
+
+
+def resumable(sink: Sink | None) -> ResumableSink | None:
+    """Returns the sink if it is resumable."""
+    return cast("ResumableSink", sink) if sink is not None and sink.is_resumable else None

@@ -41,7 +41,7 @@ class DatasetSink(Unresumed):
         cluster: where the job runs; None: here. Then the environment says where the dataset goes.
     """
 
-    ordered, durable = False, False
+    ordered, durable, is_final = False, False, True
 
     def __init__(
         self, name: str, *, overwrite: bool = False, spelling: Spelling = COMMAND,

@@ -38,16 +38,17 @@ from mrcore.storage.partfile import PartWriter, copy_part
 from mrcore.storage.removal import list_names, remove_empty
 from mrcore.storage.work_files import DONE, MOVES, OLD, Remedies, check_work, foreign, open_to_others
 from mrcore.storage.workdir import LOCK, WorkDir
+from mrcore.urls import checked_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
-    from mrcore.runtime.sinks.base import FileId
+    from mrcore.runtime.sinks.base import FileId, ResumableSink
     from mrcore.runtime.skipped import Skipped
 
 _OTHERS = stat.S_IWGRP | stat.S_IWOTH
-_BESIDE = (OUTPUT_MARKER, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT)  # the marker goes first
+BESIDE = (OUTPUT_MARKER, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT)  # the marker goes first
 
 
 class DirectorySink:
@@ -60,18 +61,16 @@ class DirectorySink:
         spelling: how errors name the options.
     """
 
-    ordered, durable, is_resumable, ending = False, True, True, ""
+    ordered, durable, is_resumable, is_final, ending, upload = False, True, True, False, "", ""
 
     def __init__(
         self, path: bytes, *, overwrite: bool = False, resume: bool = False, spelling: Spelling = COMMAND
     ) -> None:
-        if overwrite and resume:
-            how = f"remove {spelling.resume} to start over, or {spelling.overwrite} to continue"
-            raise UsageError(f"cannot both resume and overwrite: {how}")
+        check_flags(overwrite, resume, spelling)
         self.path = path.rstrip(b"/") or b"/"
         self.resumed = False
         self.spelling = spelling
-        self._overwrite, self._resume = overwrite, resume
+        self._overwrite, self.may_resume = overwrite, resume
         self._made: list[bytes] = []
         self._mode: int | None = None  # permissions that the directory gets at the end
         self._known: set[str] = set()  # our parts in the directory
@@ -81,10 +80,9 @@ class DirectorySink:
         self._publication = Publication(self.path, self._in(OUTPUT_WORK), elsewhere)
         self._parts: list[TaskResult] = []
 
-    @property
-    def may_resume(self) -> bool:
-        """Whether the user wants to resume what an interrupted job has left."""
-        return self._resume
+    def work_path(self, tmp: bytes) -> bytes:
+        """Returns the path of ``_work``."""
+        return self._in(OUTPUT_WORK)
 
     def files(self) -> dict[FileId, bytes]:
         """Returns the files in the directory, or the file that has its name."""
@@ -98,7 +96,7 @@ class DirectorySink:
         Raises:
             OutputExistsError: the output is not as its job left it.
         """
-        if not self._resume or not os.path.lexists(self._in(OUTPUT_MARKER)):
+        if not self.may_resume or not os.path.lexists(self._in(OUTPUT_MARKER)):
             return None
         if os.path.lexists(self._in(OUTPUT_WORK)):
             lock = self._claim(alone=False)
@@ -147,21 +145,21 @@ class DirectorySink:
         with writing(self.path):
             self._make(self.path)
             present = list_names(self.path)
-        if present and not self._overwrite and not (self._resume and OUTPUT_WORK in present):
+        if present and not self._overwrite and not (self.may_resume and OUTPUT_WORK in present):
             raise self._exists(present)
         self._learn(self._in(OUTPUT_MANIFEST))
         if OUTPUT_WORK not in present:
             self._check_in_the_way(present)
             self._close_to_others()
             return WorkDir(self._in(OUTPUT_WORK), named=True)
-        lock = self._claim(alone=self._resume)
+        lock = self._claim(alone=self.may_resume)
         try:
             self._learn(self._in(OUTPUT_WORK, OUTPUT_MANIFEST))
             self._check_in_the_way(present)
         except BaseException:
             os.close(lock)
             raise
-        if self._resume:
+        if self.may_resume:
             for name in _names_of_old(self._in(OUTPUT_WORK)):  # the interrupted run was about to replace them
                 os.unlink(self._in(OUTPUT_WORK, name))
             self._publication.take_back()
@@ -194,7 +192,7 @@ class DirectorySink:
         if os.path.exists(self.path) and not os.path.isdir(self.path):
             words = self.spelling
             more = f" {words.overwrite}" if os.path.isfile(self.path) else ""
-            how = f"add {words.single}{more} to write one file, or " * (not self._resume) + "choose a directory"
+            how = f"add {words.single}{more} to write one file, or " * (not self.may_resume) + "choose a directory"
             raise OutputExistsError(f"output is not a directory: {shown(self.path)}: {how}")
 
     def _check_in_the_way(self, present: list[bytes]) -> None:
@@ -207,7 +205,7 @@ class DirectorySink:
     def _may_replace(self, name: bytes) -> bool:
         """Whether the file of this name is ours, or is not in the way."""
         is_part = PART.fullmatch(os.fsdecode(name)) is not None
-        if not is_part and name not in (OUTPUT_MANIFEST, *_BESIDE):
+        if not is_part and name not in (OUTPUT_MANIFEST, *BESIDE):
             return True
         status = os.lstat(self._in(name))
         if not stat.S_ISREG(status.st_mode):
@@ -341,18 +339,8 @@ class DirectorySink:
         Whatever needs space on the disk is written before the first rename.
         """
         named = with_names(self._parts, self.ending)
-        listed = [
-            {"file": name, "records": part.records_out, "bytes": part.bytes_out, "xxh3": part.check}
-            | ({"types": part.types} if part.types else {})
-            for name, part in named
-        ]
-        version = version_of(self.ending)
-        manifest: dict[str, object] = {"format": FORMAT, "version": version, "job": job, "parts": listed}
-        more = {} if identity is None else {OUTPUT_IDENTITY: identity}
-        if skipped is not None and skipped.total:
-            manifest["skipped"] = skipped.total
-            more[OUTPUT_SKIPPED] = skipped.lines()
-        prepared = self._write(OUTPUT_MANIFEST, json.dumps(manifest, indent=1).encode() + b"\n")
+        more = files_beside(named, self.ending, job, identity, skipped)
+        prepared = self._write(OUTPUT_MANIFEST, more.pop(OUTPUT_MANIFEST))
         written = [(self._write(name, content), name) for name, content in more.items()]
         marker = self._write(OUTPUT_MARKER, b"")
         files = [(part.output, os.fsencode(name)) for name, part in named]
@@ -395,7 +383,7 @@ class DirectorySink:
                 check_output(self.path)
             self._check_in_the_way(present)
         parts = [os.fsencode(name) for name in sorted(self._known)]
-        wanted = (*_BESIDE, *parts, OUTPUT_MANIFEST)
+        wanted = (*BESIDE, *parts, OUTPUT_MANIFEST)
         self._publication.put_aside([name for name in wanted if os.path.lexists(self._in(name))])
 
     def undo(self) -> None:
@@ -407,6 +395,40 @@ class DirectorySink:
         with contextlib.suppress(OSError):
             for path in reversed(self._made):
                 remove_empty(path)
+
+
+def parts_sink(path: bytes, *, overwrite: bool, resume: bool, spelling: Spelling = COMMAND) -> ResumableSink:
+    """Returns the sink for part files in a directory, or under a URL."""
+    if not is_url(path):
+        return DirectorySink(path, overwrite=overwrite, resume=resume, spelling=spelling)
+    from mrcore.runtime.sinks.store import StoreSink
+
+    return StoreSink(checked_url(path, "output"), overwrite=overwrite, resume=resume, spelling=spelling)
+
+
+def check_flags(overwrite: bool, resume: bool, spelling: Spelling) -> None:
+    """Raises UsageError if a job is both to replace and to resume."""
+    if overwrite and resume:
+        how = f"remove {spelling.resume} to start over, or {spelling.overwrite} to continue"
+        raise UsageError(f"cannot both resume and overwrite: {how}")
+
+
+def files_beside(
+    named: Sequence[tuple[str, TaskResult]], ending: str, job: Mapping[str, object], identity: bytes | None,
+    skipped: Skipped | None,
+) -> dict[bytes, bytes]:  # fmt: skip
+    """Returns the content of the files that describe some parts, by name. The manifest is the last."""
+    listed = [
+        {"file": name, "records": part.records_out, "bytes": part.bytes_out, "xxh3": part.check}
+        | ({"types": part.types} if part.types else {})
+        for name, part in named
+    ]
+    manifest: dict[str, object] = {"format": FORMAT, "version": version_of(ending), "job": job, "parts": listed}
+    more = {} if identity is None else {OUTPUT_IDENTITY: identity}
+    if skipped is not None and skipped.total:
+        manifest["skipped"] = skipped.total
+        more[OUTPUT_SKIPPED] = skipped.lines()
+    return more | {OUTPUT_MANIFEST: json.dumps(manifest, indent=1).encode() + b"\n"}
 
 
 def _names_of_old(work: bytes) -> list[bytes]:

@@ -1,10 +1,10 @@
 """All sinks of a job: their results are published together, or none is.
 
-The job uses the work directory of its main sink: the first one that writes to a directory, if there is one, because a
+The job uses the work directory of its main sink: the first one that writes to a prefix or else a directory, because a
 later run can resume the work there. The group commits the other sinks first and the main one last, so that a complete
 main result means that all are complete. Until then it can take back each result, and each place keeps the files that
-prove it is ours. Datasets come even later, when the parts of all are on the workers: nothing brings back one that was
-replaced. No job that writes a dataset can be resumed.
+prove it is ours. Datasets and stores come even later, when the parts of all datasets are on the workers: nothing brings
+back what they replace. No job that writes a dataset can be resumed.
 """
 
 from __future__ import annotations
@@ -44,7 +44,8 @@ class SinkGroup:
                 sink.cluster = cluster
         self._by_stage = dict(zip(ends, sinks, strict=True))
         named = [sink for sink in sinks if sink is not None]
-        self.main = next((sink for sink in named if sink.is_resumable), named[0] if named else None)
+        lasting = sorted([sink for sink in named if sink.is_resumable], key=lambda sink: not sink.is_final)
+        self.main = next(iter(lasting or named), None)
         self._others = [sink for sink in named if sink is not self.main]
         self._works: list[tuple[Sink, WorkDir]] = []
         self._left: list[Sink] = []  # sinks whose work a later run can resume
@@ -96,8 +97,8 @@ class SinkGroup:
         for sink in self.sinks if len(self.sinks) > 1 else ():
             if isinstance(sink, DatasetSink):
                 sink.prepare()
-        in_order = sorted(enumerate(self.sinks), key=lambda one: (isinstance(one[1], DatasetSink), one[1] is self.main))
-        for at, sink in in_order:
+        ranks = [(sink is not None and sink.is_final, sink is self.main) for sink in self.sinks]
+        for at, sink in sorted(enumerate(self.sinks), key=lambda one: ranks[one[0]]):
             outputs[at] = () if sink is None else sink.commit(jobs[at], identities[at], skipped)
         for sink in (self.main, *self._others):
             if sink is not None:

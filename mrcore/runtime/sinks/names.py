@@ -14,6 +14,7 @@ from mrcore.formats.text_options import TextOptions
 from mrcore.notes import note
 from mrcore.storage.remote_files import dataset_of
 from mrcore.tuples import NamedTuple
+from mrcore.urls import refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -104,6 +105,8 @@ def target_of(
     if compression not in COMPRESSIONS:
         known = f"{did_you_mean(str(compression), COMPRESSIONS)}: choose from {', '.join(COMPRESSIONS)}"
         raise UsageError(f"unknown compression {compression!r}{known}")
+    if is_stream:
+        refuse_url(path, "the output of a stream")
     is_named = not single and not is_stream and dataset_of(path) is None
     if is_named and is_partitioned and os.path.exists(path) and not os.path.isdir(path):
         raise OutputExistsError(f"output is not a directory: {shown(path)}: Hive partitioning needs one")

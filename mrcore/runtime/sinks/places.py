@@ -6,11 +6,11 @@ import os
 
 from mrcore.errors import UsageError
 from mrcore.runtime.sinks.dataset import dataset_sink
-from mrcore.runtime.sinks.directory import DirectorySink
+from mrcore.runtime.sinks.directory import parts_sink
 from mrcore.runtime.sinks.single import single_sink
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.remote_files import dataset_of
-from mrcore.urls import refuse_url
+from mrcore.urls import checked_url, is_url, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,16 +21,15 @@ def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
     """Returns the path of an output as bytes.
 
     Raises:
-        UsageError: it is no path, or a URL.
+        UsageError: it is no path, or an invalid URL.
     """
     try:
-        target = os.fsencode(path)
+        target = os.fsencode(unfolded(path))
     except TypeError:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
     if not target:
         raise UsageError("empty output path: '': give a directory, or a file with single=True")
-    refuse_url(path, "output")
-    return target
+    return checked_url(target, "output").encode() if is_url(target) else target
 
 
 def sink_at(path: str | bytes | os.PathLike[str], *, single: bool, overwrite: bool, resume: bool) -> Sink:
@@ -43,7 +42,7 @@ def sink_at(path: str | bytes | os.PathLike[str], *, single: bool, overwrite: bo
     if (dataset := dataset_of(target)) is not None:
         return dataset_sink(dataset, single=single, overwrite=overwrite, resume=resume, spelling=PYTHON)
     if not single:
-        return DirectorySink(target, overwrite=overwrite, resume=resume, spelling=PYTHON)
+        return parts_sink(target, overwrite=overwrite, resume=resume, spelling=PYTHON)
     if resume:
         raise UsageError("cannot resume a single file, only a directory: remove resume=True")
     return single_sink(target, overwrite=overwrite, spelling=PYTHON)

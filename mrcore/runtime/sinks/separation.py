@@ -1,7 +1,8 @@
 """Keeps a job from reading its own output, and from replacing its input by its output.
 
 Files are compared by device and inode, so that links, hard links and other spellings of a path make no difference.
-Folders are compared by their real paths, so that a job is refused before it makes files that its next run would read.
+Folders are compared by their real paths, and URLs by their text, so that a job is refused before it makes files
+that its next run would read.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ import stat
 from mrcore.errors import OutputExistsError, shown
 from mrcore.storage import standard_input
 from mrcore.storage.mapped import STDIN, shown_name
-from mrcore.storage.remote_files import find_remote
+from mrcore.storage.remote_files import is_remote
+from mrcore.urls import is_under_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,6 +22,9 @@ if TYPE_CHECKING:
 
     from mrcore.formats.inputs import Input
     from mrcore.runtime.sinks.base import FileId, Sink
+
+
+_SCHEMES = {"s3a": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "abfss": "az"}
 
 
 def check_apart(given: Iterable[bytes | str], inputs: Sequence[Input], sinks: Sequence[Sink | None]) -> None:
@@ -40,7 +45,7 @@ def check_apart(given: Iterable[bytes | str], inputs: Sequence[Input], sinks: Se
             continue
         _check_input(given, inputs, sink)
         if sink.path is not None and not _is_device(sink.path):
-            path = os.path.realpath(sink.path)
+            path = sink.path if is_url(sink.path) else os.path.realpath(sink.path)
             for other, name in places.items():
                 if _is_in(path, other) or _is_in(other, path):
                     what = f"two outputs overlap: {shown(name)} and {shown(sink.path)}"
@@ -50,7 +55,9 @@ def check_apart(given: Iterable[bytes | str], inputs: Sequence[Input], sinks: Se
 
 def _check_input(given: Iterable[bytes | str], inputs: Sequence[Input], sink: Sink) -> None:
     elsewhere = f"choose another location with {sink.spelling.output}"
-    if sink.path is not None:
+    if sink.path is not None and is_url(sink.path):
+        _check_urls(given, inputs, sink.path.decode(), elsewhere)
+    elif sink.path is not None:
         _check_folders(given, inputs, sink, sink.path, elsewhere)
     files = sink.files()
     for source in inputs if files else ():
@@ -59,6 +66,23 @@ def _check_input(given: Iterable[bytes | str], inputs: Sequence[Input], sink: Si
             name = shown_name(source.path)
             both = shown(name) if name == found else f"{shown(name)} is {shown(found)}"
             raise OutputExistsError(f"input file is output file: {both}: {elsewhere}")
+
+
+def _check_urls(given: Iterable[bytes | str], inputs: Sequence[Input], output: str, elsewhere: str) -> None:
+    for source in inputs:
+        if source.copy and is_under_url(_canonical(url := source.path.decode()), _canonical(output)):
+            what = f"input is inside the output: {shown(url)} is in" if url != output else "input file is output file:"
+            raise OutputExistsError(f"{what} {shown(output)}: {elsewhere}")
+    for folder in map(os.fsdecode, given):
+        if is_url(folder) and is_under_url(_canonical(output), _canonical(folder)):
+            what = f"output is inside the input: {shown(output)} is in {shown(folder)}"
+            raise OutputExistsError(f"{what}: choose a location outside it")
+
+
+def _canonical(url: str) -> str:
+    """Returns a URL with one name for schemes that have several."""
+    scheme, _, rest = url.partition("://")
+    return f"{_SCHEMES.get(scheme, scheme)}://{rest}"
 
 
 def _check_folders(
@@ -86,7 +110,7 @@ def _check_below(inputs: Sequence[Input], output: bytes, path: bytes, elsewhere:
     """Refuses input files below an output directory: an earlier job made them, or this one would replace them."""
     known: dict[bytes, bool] = {}
     for source in inputs:
-        if find_remote(source.path) is not None:
+        if is_remote(source.path):
             continue
         folder = os.path.dirname(source.path) or b"."
         if folder not in known:

@@ -25,6 +25,7 @@ from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.work_files import foreign
 from mrcore.storage.workdir import WorkDir, temporary
 from mrcore.terminal import ControlEscaper, escape_pieces, needs_escapes
+from mrcore.urls import checked_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -44,7 +45,7 @@ _MADE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 class Unresumed:
     """Base of the sinks whose jobs cannot be resumed."""
 
-    resumed = is_resumable = False
+    resumed = is_resumable = is_final = False
     ending = ""
 
     def find_finished(self) -> list[Part] | None:
@@ -393,7 +394,7 @@ class DeviceSink(DescriptorSink):
 def single_sink(
     path: bytes, *, overwrite: bool, stdout: int = 1, inherited: bool = False, spelling: Spelling = COMMAND
 ) -> FileSink | DescriptorSink:
-    """Returns the sink for one output: a file, a device, or an open descriptor by its name, such as ``/dev/stdout``.
+    """Returns the sink for one output: a file, an object, a device, or a descriptor by its name, as ``/dev/stdout``.
 
     Args:
         stdout: the descriptor that is standard output.
@@ -402,6 +403,10 @@ def single_sink(
     Raises:
         OutputExistsError: the path is a disk or a socket, or a descriptor that is not open or not inherited.
     """
+    if is_url(path):
+        from mrcore.runtime.sinks.store_file import ObjectSink
+
+        return ObjectSink(checked_url(path, "output"), overwrite=overwrite, spelling=spelling)
     fd = _descriptor_of(path)
     if fd is not None:
         with writing(path):

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from mrcore.formats.text_encoder import TextEncoder
 from mrcore.plan.physical.stages import Elements, Lines, Number, Top
+from mrcore.runtime.sinks.base import resumable
 from mrcore.runtime.stages.left_parts import remove_file
 
 TYPE_CHECKING = False
@@ -70,6 +71,11 @@ class Delivery:
         return self._sink is None or self._sink.ordered
 
     @property
+    def upload(self) -> str:
+        """The URL of the folder into which tasks upload the parts; empty: they write files."""
+        return "" if (sink := resumable(self._sink)) is None else sink.upload
+
+    @property
     def is_passed_on(self) -> bool:
         """Whether each part of a native stage is delivered as soon as it is complete."""
         return not isinstance(self._stage.emit, Top | Number)
@@ -100,8 +106,8 @@ class Delivery:
 
     def take(self, part: TaskResult) -> None:
         """Delivers a part of text. Removes its file if the sink, or the caller, has a copy."""
-        if self._lines is not None and self._lines.folders:
-            self._take_folders(part)
+        if part.uploaded is not None or (self._lines is not None and self._lines.folders):
+            self._take_listed(part)
             return
         self.begin()
         self.records += part.records_out
@@ -123,21 +129,28 @@ class Delivery:
         if self.is_ordered:
             remove_file(part.output, self._disk)
 
-    def _take_folders(self, part: TaskResult) -> None:
-        """Delivers the part files that a task has listed."""
+    def _take_listed(self, part: TaskResult) -> None:
+        """Delivers the parts that a task has listed: files for several folders, or objects that it has uploaded."""
         from mrcore.engine.rows.folder_parts import check_number
         from mrcore.storage.part_list import beside, read_list
 
         assert self._sink is not None
-        for one in read_list(part.output):
+        if part.uploaded is None:
+            listed = [(beside(part.output, one), one) for one in read_list(part.output)]
+        else:
+            from mrcore.engine.store_tasks import read_receipt
+
+            listed = [(one.name, one) for one in read_receipt(part.output)]
+        for path, one in listed:
+            self.types.append(() if one.folder else part.types)
             self._sink.take(replace(
-                part, output=beside(part.output, one), bytes_out=one.size, records_out=one.records, check=one.check,
-                folder=one.folder, types=(),
+                part, output=path, bytes_out=one.size, records_out=one.records, check=one.check, folder=one.folder,
+                types=self.types[-1],
             ))  # fmt: skip
             self.records += one.records
             self.bytes += one.size
-            self.types.append(())
-        check_number(len(self.types))
+        if self._lines is not None and self._lines.folders:
+            check_number(len(self.types))
 
     def end_native(self, parts: Sequence[TaskResult]) -> None:
         """Ends the delivery of a native stage. A top or a number is made here, because it needs all parts."""

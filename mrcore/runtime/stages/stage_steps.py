@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 
-from mrcore.engine.spec import CopyText
+from msgspec.structs import replace
+
+from mrcore.engine.spec import CopyText, PartWrite
 from mrcore.errors import BadRecordError
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.sinks.single import DescriptorSink, FileSink
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from contextlib import AbstractContextManager
 
-    from mrcore.engine.spec import PartWrite, TaskResult
+    from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.executors.base import Executor, Step
     from mrcore.plan.options import Options
     from mrcore.plan.physical.sizing import Sizing
@@ -118,6 +120,8 @@ class StageSteps:
         number = self.numbers.take(stage, is_resumed=is_resumed)
         is_read = not self._is_consumed(stage) if step.is_interim else stage in self.read
         step = step._replace(reads=tuple(reads), is_read=is_read, stays=stays, number=number)
+        if delivery is not None and delivery.upload:
+            step = _uploading(step, delivery.upload)
         copies = bool(step.tasks) and isinstance(step.tasks[0].operator, CopyText)
         halves: tuple[list[TaskResult], list[TaskResult]] = ([], [])
         waiting: dict[int, TaskResult] = {}  # results that came before that of an earlier task
@@ -249,3 +253,20 @@ class StageSteps:
         rate, rows = self.options.retries.skip_rate, skipped + sum(result.records_in for result in maps)
         if rate and skipped > rate.allowed_among(rows):
             raise BadRecordError(f"{skipped:,} of {rows:,} rows are malformed, more than {rate}: raise --skip-bad")
+
+
+def _uploading(step: Step, folder: str) -> Step:
+    """Returns a step whose tasks upload the parts of the job's result that they write."""
+
+    def uploading(specs: Sequence[TaskSpec]) -> list[TaskSpec]:
+        return [
+            replace(spec, upload=folder) if isinstance(spec.target, PartWrite) and spec.target.is_result else spec
+            for spec in specs
+        ]
+
+    if (merge := step.merge) is None:
+        return step._replace(tasks=uploading(step.tasks))
+    specs, guess = merge.specs, merge.guess
+    return step._replace(merge=merge._replace(
+        specs=lambda maps: uploading(specs(maps)), guess=lambda maps: (made := guess(maps)) and uploading(made)
+    ))  # fmt: skip

@@ -1,0 +1,76 @@
+"""Makes inputs of objects. Only a sample is looked at, because each look is a request.
+
+The compression of the others follows from their names, and their content from sampled objects with the same extension.
+The task that reads a whole object sees its first bytes anyway, and corrects that
+(:func:`mrcore.engine.scan.unpacking.plain`).
+"""
+
+from __future__ import annotations
+
+import os
+
+from xxhash import xxh3_64_intdigest
+
+from mrcore.formats.compressed import HEAD_BYTES, READABLE, kind_of, large_window, packing_by_name
+from mrcore.formats.inputs import LOOK_FILES, Input, spread
+from mrcore.storage.mapped import FileState
+from mrcore.storage.remote_files import expect_samples, remember_object
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from mrcore.storage.remote_files import StoredObject
+
+DEVICE = -1 << 40  # of no file
+CUT_BYTES = 8 << 20  # a larger object without the name of a compression is looked at, because tasks may share it
+
+
+def inputs_of(objects: Sequence[StoredObject], look: Callable[[Input], Input] | None) -> list[Input]:
+    """Returns an input for each object, and lets this process open it by its URL.
+
+    Args:
+        look: returns an input with what its first bytes say; None: the bytes are taken as they are.
+    """
+    inputs = []
+    for one in objects:
+        path = remember_object(one)
+        state = FileState(DEVICE, xxh3_64_intdigest(path) >> 1, one.size, xxh3_64_intdigest(one.version.encode()) >> 1)
+        inputs.append(Input(path, one.size, look is None, state, copy=one.reference()))
+    if look is None:
+        return inputs
+    filled = [source for source in inputs if source.size]
+    kinds = [*{_extension(source): source for source in filled}.values()]
+    looked = _looked_at([*filled[:LOOK_FILES], *spread(filled, LOOK_FILES), *kinds[:LOOK_FILES]], look)
+    like: dict[bytes, Input] = {}  # by extension; one without special content if there is any
+    for source in sorted(looked.values(), key=lambda source: not source.content):
+        like[_extension(source)] = source
+    binary = {extension: source for extension, source in like.items() if source.content}
+    others = [one for one in filled if one.path not in looked and not (binary and _extension(one) in binary)]
+    looked |= _looked_at(list(filter(_is_doubtful, others)), look)
+    by_window = sorted([source.packing for source in looked.values()], key=large_window)
+    widest = {kind_of(packing): packing for packing in by_window}
+
+    def assumed(source: Input) -> Input:
+        if binary and (model := binary.get(_extension(source))) is not None:
+            return source._replace(content=model.content, raw=model.raw)
+        named = packing_by_name(source.path)
+        return source._replace(packing=widest.get(named, named)) if named else source
+
+    return [looked.get(source.path) or (assumed(source) if source.size else source) for source in inputs]
+
+
+def _looked_at(inputs: Sequence[Input], look: Callable[[Input], Input]) -> dict[bytes, Input]:
+    wanted = {source.path: source for source in inputs}
+    with expect_samples([(path, 0, HEAD_BYTES) for path in wanted]):
+        return {path: look(source)._replace(copy=source.copy) for path, source in wanted.items()}
+
+
+def _extension(source: Input) -> bytes:
+    return os.path.splitext(source.path)[1]
+
+
+def _is_doubtful(source: Input) -> bool:
+    if named := packing_by_name(source.path):
+        return named not in READABLE
+    return source.bytes >= CUT_BYTES

@@ -1,0 +1,391 @@
+"""Writes a job's result under a prefix of a store, where nothing can be renamed (``docs/internals/design/stores.md``).
+
+::
+
+    _work/lease-N             see mrcore.storage.stores.lease
+    _work/ID/job.tmp          exists as long as the staged parts of this work do
+    _work/ID/RANDOM.tmp       a part that an attempt has uploaded
+    _work/ID/manifest.tmp     the coming manifest, written before the commit changes anything
+
+The journal and the intermediate files are in a local directory that is named after the URL, and has the ID. An object
+is ours only if it has one of these names, or a manifest lists it; the sink deletes no other.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import time
+
+import msgspec
+from xxhash import xxh3_64_hexdigest
+
+from mrcore.engine.interruption import interruptible
+from mrcore.engine.spec import TaskResult
+from mrcore.engine.store_tasks import upload_part
+from mrcore.errors import MrcoreError, OutputExistsError, reason, shown
+from mrcore.formats.inputs import OUTPUT_SIGNS
+from mrcore.notes import note
+from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
+from mrcore.runtime.sinks.part_names import with_names
+from mrcore.storage.files import writing
+from mrcore.storage.locks import lock_file
+from mrcore.storage.manifest import BYTES_MAX, PART, parse_parts
+from mrcore.storage.output_guard import job_is_running
+from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write
+from mrcore.storage.part_list import FolderPart
+from mrcore.storage.partfile import PartWriter
+from mrcore.storage.remote_files import StoredObject
+from mrcore.storage.small_files import read_beginning
+from mrcore.storage.stores import access
+from mrcore.storage.stores.lease import NAME as LEASE
+from mrcore.storage.stores.lease import Lease
+from mrcore.storage.stores.request_threads import THREADS_MAX, Request, in_parallel
+from mrcore.storage.work_files import foreign
+from mrcore.storage.workdir import LOCK, WorkDir
+from mrcore.urls import split_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from mrcore.runtime.sinks.base import FileId
+    from mrcore.runtime.sinks.spelling import Spelling
+    from mrcore.runtime.skipped import Skipped
+    from mrcore.storage.manifest import Part
+
+SUCCESS, MANIFEST, WORK = "_SUCCESS", "_manifest.json", "_work/"
+MARKER, COMING = "job.tmp", "manifest.tmp"
+COPY_S = 600.0  # how long a store may take to finish copies that it has accepted, as Azure does
+CLEAN_S = 5.0  # how long a job that has failed waits for its objects to be removed
+_BESIDE = tuple([name.decode() for name in BESIDE])
+_STAGED = r"_work/[0-9a-f]{32}/(?:[0-9a-f]{32}|job|manifest)\.tmp"
+_HALF_PUT = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"  # what a killed writer leaves in a store that renames
+_ID = "result-id"
+_ABSENT = StoredObject("", 0, "")
+
+
+class StoreSink:
+    """A :class:`mrcore.runtime.sinks.base.Sink` with the files and rules of a directory's.
+
+    Attributes:
+        upload: the URL of the folder into which tasks upload their parts; known after :meth:`open`.
+    """
+
+    ordered, durable, is_resumable, is_final, ending = False, True, True, True, ""
+
+    def __init__(self, url: str, *, overwrite: bool, resume: bool, spelling: Spelling) -> None:
+        check_flags(overwrite, resume, spelling)
+        self._url = url.rstrip("/") + "/"
+        self.path, self.spelling, self.resumed, self.may_resume = self._url[:-1].encode(), spelling, False, resume
+        self._overwrite, self.upload = overwrite, ""
+        self._elsewhere = f"choose another prefix with {spelling.output}"
+        self._parts: list[TaskResult] = []
+        self._has_begun = self._is_committed = False  # the commit
+        self._lease: Lease
+        self._work: WorkDir
+
+    def files(self) -> dict[FileId, bytes]:
+        """Returns no files."""
+        return {}
+
+    def work_path(self, tmp: bytes) -> bytes:
+        """Returns the local work directory, which is the same for all jobs of this user for this prefix."""
+        place = f"{getattr(access.store_of(self._url), 'endpoint', '')} {self._url}"
+        return os.path.join(tmp, f"mrcore-store-{os.geteuid()}-{xxh3_64_hexdigest(place.encode())}".encode())
+
+    def _list(self, folder: str = "") -> dict[str, StoredObject]:
+        """Returns the objects by their names below the prefix, without the empty ones that stand for folders."""
+        objects = access.list_folder(self._url + folder, deep=True, writes=True)
+        found = {one.url[len(self._url) :]: one for one in objects}
+        folders = {name.rpartition("/")[0] for name in found}
+        return {name: one for name, one in found.items() if one.size or (name not in folders and name != "_work")}
+
+    def _parts_in(self, manifest: StoredObject | None) -> list[Part] | None:
+        return None if manifest is None else parse_parts(access.read_small(manifest, BYTES_MAX))
+
+    # ---- before the job -------------------------------------------------------------------------
+
+    def find_finished(self) -> list[Part] | None:
+        """See :meth:`mrcore.runtime.sinks.directory.DirectorySink.find_finished`."""
+        if not self.may_resume:
+            return None
+        access.refresh()
+        present = self._list()
+        if SUCCESS not in present or any(name.endswith(MARKER) and re.fullmatch(_STAGED, name) for name in present):
+            return None
+        if (parts := self._parts_in(present.get(MANIFEST))) is None:
+            raise foreign(self._in(MANIFEST), "it is not an mrcore manifest", self._elsewhere)
+        for part in parts:
+            if part.file not in present or present[part.file].size != part.bytes:
+                why = f"it is no longer an object of {part.bytes} bytes: start over with {self.spelling.overwrite}"
+                raise OutputExistsError(f"output was changed: {shown(self._in(part.file))}: {why}")
+        return parts
+
+    def replace_finished(self) -> None:
+        """Lets the job replace the complete output that :meth:`find_finished` has found."""
+        self._overwrite = True
+
+    def open(self, tmp: bytes) -> WorkDir:
+        """Takes the lease, and returns the local work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        self.resumed, self._parts, self._has_begun, self._is_committed = False, [], False, False
+        with interruptible():
+            access.refresh()
+            access.check_writable(self._url)
+            self._check_free(self._list())
+            if split_url(self._url)[1] and (access.head(self._url[:-1], writes=True) or _ABSENT).size:
+                how = f"add {self.spelling.single} {self.spelling.overwrite} to replace it, or {self._elsewhere}"
+                raise OutputExistsError(f"output is an object, not a prefix: {shown(self.path)}: {how}")
+            self._lease = Lease(self._url + WORK, "", self._taken)
+            work = self._work = _Work(*self._lock_work(self.work_path(tmp)), self._leave)
+            try:
+                self._claim(work)
+            except BaseException:
+                (work.keep if self.may_resume and not self.upload else work.remove)()
+                raise
+        return work
+
+    def _claim(self, work: WorkDir) -> None:
+        earlier = (read_beginning(work.file(_ID), 32) or b"").decode(errors="replace")
+        name = earlier if self.may_resume and re.fullmatch("[0-9a-f]{32}", earlier) else os.urandom(16).hex()
+        if name != earlier:
+            self._clear(name)
+        self._lease = Lease(self._url + WORK, name, self._taken)
+        self._lease.claim(earlier)
+        present = self._list()  # another job may have come and gone since the first look
+        self._check_free({key: one for key, one in present.items() if not re.fullmatch(WORK + LEASE, key)}, again=True)
+        self._known(present)
+        self.upload, self.resumed = f"{self._url}{WORK}{name}/", f"{WORK}{name}/{MARKER}" in present
+        if self.resumed:
+            return
+        if self.may_resume and any(key.endswith(MARKER) for key in _ours(present)):
+            note(f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: it runs again")
+        self._clear(name)
+        self._remove_staged(present, keeps_coming=True)
+        access.put(self.upload + MARKER, b"staged parts of an unfinished mrcore job\n")
+
+    def _clear(self, name: str) -> None:
+        self._work.clear()
+        with PartWriter(self._work.file(_ID)) as file:
+            file.write(name.encode())
+
+    def _lock_work(self, path: bytes) -> tuple[bytes, int]:
+        """Returns the work directory with the descriptor of its lock. Others can guess its name, so it is checked."""
+        with writing(path), contextlib.suppress(FileExistsError):
+            os.mkdir(path, 0o700)
+        try:
+            folder = open_own_folder(path)
+            try:
+                if others_may_write(os.fstat(folder), folder):
+                    raise PermissionError("other users may write there")
+                lock = open_own_file(LOCK, os.O_RDWR | os.O_CREAT, dir_fd=folder)
+            finally:
+                os.close(folder)
+        except FileNotFoundError:  # its job has ended just now
+            raise self._taken() from None
+        except OSError as error:
+            raise foreign(path, reason(error), f"choose another location for it with {self.spelling.tmp}") from error
+        try:
+            with writing(path), contextlib.suppress(BlockingIOError, FileNotFoundError):
+                lock_file(lock)
+                if os.path.samestat(os.fstat(lock), os.lstat(os.path.join(path, LOCK))):
+                    return path, lock
+            raise self._taken()
+        except BaseException:
+            os.close(lock)
+            raise
+
+    def _check_free(self, present: Mapping[str, StoredObject], *, again: bool = False) -> None:
+        words, is_unfinished = self.spelling, any(name.startswith(WORK) for name in present)
+        if any(sign.decode() in present for sign in OUTPUT_SIGNS[1:]):
+            raise OutputExistsError(f"this is the output of a stream: {shown(self.path)}: {self._elsewhere}")
+        may_resume = self.may_resume and (is_unfinished or (again and SUCCESS not in present))
+        if not present or self._overwrite or may_resume:
+            return
+        if is_unfinished and (SUCCESS not in present or any(name.endswith(MARKER) for name in present)):
+            how = f"if it was interrupted, continue it with {words.resume}, or start over with {words.overwrite}"
+            raise OutputExistsError(f"another job is writing there, or has not finished: {shown(self.path)}: {how}")
+        how = f"choose another prefix, or replace it with {words.overwrite}"
+        raise OutputExistsError(f"output exists: {shown(self.path)}: {how}")
+
+    def _known(self, present: Mapping[str, StoredObject], coming: Iterable[str] = ()) -> list[str]:
+        """Returns the parts that manifests list, and refuses an object of somebody else that is in the way."""
+        manifests = [name for name in (MANIFEST, *_ours(present)) if name == MANIFEST or name.endswith(COMING)]
+        listed = {name: self._parts_in(present.get(name)) for name in manifests}
+        known = {part.file: None for parts in listed.values() for part in parts or ()}
+        is_output, coming = any(parts is not None for parts in listed.values()), set(coming)
+        for name, one in sorted(present.items()):
+            if name == MANIFEST:
+                is_ours = listed[name] is not None
+            elif name in _BESIDE:
+                is_ours = is_output or (name, one.size) == (SUCCESS, 0)
+            else:
+                is_ours = name in known or not (name in coming or PART.fullmatch(name))
+            if not is_ours:
+                raise foreign(self._in(name), "no mrcore manifest lists it", f"move it away, or {self._elsewhere}")
+        return [name for name in known if name in present]
+
+    def _taken(self) -> OutputExistsError:
+        return job_is_running(self.path, self.spelling.output, self.spelling.overwrite)
+
+    def _in(self, name: str) -> bytes:
+        return (self._url + name).encode()
+
+    # ---- the result -----------------------------------------------------------------------------
+
+    def adopt(self, task: int) -> bytes | None:
+        """Returns None: a commit leaves the receipts where they are."""
+        return None
+
+    def leave(self, fetch: object) -> bool:
+        """Returns False: the receipts are wanted here."""
+        return False
+
+    def take(self, part: TaskResult) -> None:
+        """Keeps a part for :meth:`commit`. Its ``output`` is a staged object, or a file that this process uploads."""
+        if part.uploaded is None:
+            staged = upload_part(part.output, FolderPart(b"", "", 0, 0, ""), self.upload)
+            part = msgspec.structs.replace(part, output=staged.name)
+        self._parts.append(part)
+
+    def write(self, blocks: Iterable[bytes], records: int) -> int:
+        """Writes the text into a part, the only one; returns its size in bytes."""
+        path = self._work.file("result")
+        with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
+            os.unlink(path)
+        with PartWriter(path, sync=False) as part:
+            for block in blocks:
+                part.write(block)
+        self.take(TaskResult(0, path, 0, part.size, 0, records, part.check))
+        return part.size
+
+    def commit(
+        self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
+    ) -> tuple[bytes, ...]:
+        """Deletes the old output, copies the parts to their names, and writes ``_SUCCESS`` last. It can be repeated."""
+        named, present = dict(with_names(self._parts, self.ending)), self._list()
+        known, moves = self._known(present, named), self._moves(named, present)
+        *beside, (_, manifest) = files_beside([*named.items()], self.ending, job, identity, skipped).items()
+        self._lease.check()
+        self._has_begun = True
+        access.put(self.upload + COMING, manifest)
+        old = [name for name in (*_BESIDE[1:], *known) if name in present and (name in moves or name not in named)]
+        for names in ([SUCCESS] if SUCCESS in present else [], old):
+            if names:
+                self._lease.check()
+                access.delete([self._url + name for name in names])
+        self._move(moves)
+        self._await_copies(named)
+        for name, content in [*[(name.decode(), content) for name, content in beside], (MANIFEST, manifest)]:
+            access.put(self._url + name, content)
+        self._lease.check()
+        access.put(self._url + SUCCESS, b"")
+        self._is_committed = True
+        return tuple(map(self._in, named))
+
+    def _moves(self, named: Mapping[str, TaskResult], present: Mapping[str, StoredObject]) -> dict[str, StoredObject]:
+        """Returns the staged object of each part, unless an interrupted commit has renamed it."""
+        moves, was_begun = dict[str, StoredObject](), (self.upload + COMING)[len(self._url) :] in present
+        for name, part in named.items():
+            url = part.output.decode()
+            staged = present.get(url[len(self._url) :]) if url.startswith(self.upload) else None
+            found = staged or (present.get(name) if was_begun else None)
+            if found is None or found.size != part.bytes_out:
+                how = f"check that workers use the same endpoint, and start over with {self.spelling.overwrite}"
+                raise OutputExistsError(f"an uploaded part is missing or has changed: {shown(url)}: {how}")
+            moves |= {name: staged} if staged else {}
+        return moves
+
+    def _move(self, moves: Mapping[str, StoredObject]) -> None:
+        names, limit = [*moves], access.store_of(self._url).copy_bytes_max
+        count = 1 if limit is not None and any(one.size > limit for one in moves.values()) else THREADS_MAX - 1
+        for first in range(0, len(names), count):
+            self._lease.check()
+            for _ in in_parallel(lambda name: access.move(moves[name], self._url + name), names[first : first + count]):
+                pass
+
+    def _await_copies(self, named: Mapping[str, TaskResult]) -> None:
+        until, pause = time.monotonic() + COPY_S, 0.1
+        while True:
+            self._lease.check()
+            sizes = {name: one.size for name, one in self._list().items()}
+            late = next((name for name, part in named.items() if sizes.get(name) != part.bytes_out), None)
+            if late is None:
+                return
+            if late not in sizes or time.monotonic() > until:
+                how = f"try again with {self.spelling.resume}"
+                raise OutputExistsError(f"the store has not completed a copy: {shown(self._in(late))}: {how}")
+            time.sleep(pause := min(5.0, 2 * pause))
+
+    def settle(self) -> None:
+        """Does nothing: the staged parts are removed with the work directory, when no attempt runs any more."""
+
+    def undo(self) -> None:
+        """Keeps the work if the commit has begun: it cannot bring back what was replaced, so it can only go forward."""
+        if self._has_begun and not self._is_committed:
+            self._work.keep()
+
+    def abandon(self) -> None:
+        """Does nothing: the work directory has done all."""
+
+    # ---- after the job --------------------------------------------------------------------------
+
+    def _leave(self, keeps: bool) -> None:
+        """Gives up the lease, and unless the work is kept, removes it. A store that does not answer delays no error."""
+
+        def leave() -> None:
+            is_clean = not keeps
+            if self.upload and not keeps:
+                self._lease.check()
+                present = self._list(WORK)
+                is_clean = self._is_committed or not any(name.endswith(COMING) for name in _ours(present))
+                self._remove_staged(present, keeps_coming=not is_clean)
+            self._lease.release(removes=is_clean and (bool(self.upload) or self._lease.is_first))
+
+        request = Request(leave)
+        try:
+            if self._is_committed or request.wait(CLEAN_S):
+                request.result()
+        except MrcoreError as error:
+            if self._is_committed:
+                note(f"the output is complete, but {shown(self._url + WORK)} could not be removed: {error}")
+        finally:
+            self._lease.stop()
+
+    def _remove_staged(self, present: Mapping[str, StoredObject], *, keeps_coming: bool) -> None:
+        """Removes the work of all jobs. The markers go first, so that no run resumes without its parts."""
+        names = [name for name in _ours(present) if not (keeps_coming and name.endswith(COMING))]
+        access.delete([self._url + name for name in names if name.endswith(MARKER)])
+        half = [name for name in present if re.fullmatch(_HALF_PUT, name)]
+        access.delete([self._url + name for name in (*names, *half) if not name.endswith(MARKER)])
+
+
+def _ours(present: Iterable[str]) -> list[str]:
+    return [name for name in present if name.startswith(WORK) and re.fullmatch(_STAGED, name)]
+
+
+class _Work(WorkDir):
+    """The local work directory, whose end is also that of the work in the store.
+
+    Args:
+        leave: is called once, while the directory is locked, and told whether it is kept.
+    """
+
+    def __init__(self, path: bytes, lock: int, leave: Callable[[bool], None]) -> None:
+        super().__init__(path, lock, named=True)
+        self._leave: Callable[[bool], None] | None = leave
+
+    def _end(self, *, keeps: bool) -> None:
+        leave, self._leave = self._leave, None
+        try:
+            if leave is not None:
+                leave(keeps)
+        finally:
+            (super().keep if keeps else super().remove)()
+
+    def keep(self) -> None:
+        self._end(keeps=True)
+
+    def remove(self) -> None:
+        self._end(keeps=False)

@@ -1,0 +1,93 @@
+"""Writes a job's result as one object: into a local file first, which the commit uploads."""
+
+from __future__ import annotations
+
+import os
+
+from mrcore.engine.interruption import interruptible
+from mrcore.errors import OutputExistsError, UsageError, shown
+from mrcore.runtime.sinks.single import FileSink
+from mrcore.storage.files import writing
+from mrcore.storage.stores import access
+from mrcore.storage.workdir import default_tmp, temporary
+from mrcore.urls import split_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from mrcore.runtime.sinks.base import FileId
+    from mrcore.runtime.sinks.spelling import Spelling
+    from mrcore.runtime.skipped import Skipped
+    from mrcore.storage.workdir import WorkDir
+
+NEW_BYTES = 8 << 20  # a create-only request has the whole object in memory
+
+
+class ObjectSink(FileSink):
+    """One object, which appears whole or not at all. Nothing brings back the one that it replaces."""
+
+    durable, is_final = False, True
+
+    def __init__(self, url: str, *, overwrite: bool, spelling: Spelling) -> None:
+        super().__init__(url.encode(), overwrite=overwrite, spelling=spelling)
+        if url.endswith("/") or not split_url(url)[1]:
+            raise UsageError(f"a single file needs a name: {shown(url)}: add one behind the slash")
+        self._url, self._tmp = url, b""
+        self._folder: WorkDir | None = None
+
+    def files(self) -> dict[FileId, bytes]:
+        """Returns no files."""
+        return {}
+
+    def open(self, tmp: bytes) -> WorkDir:
+        """Makes the local file and a work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        self._tmp = tmp
+        return super().open(tmp)
+
+    def create(self) -> None:
+        """Checks the URL, and makes the local file."""
+        with interruptible():
+            access.refresh()
+            access.check_writable(self._url)
+            if access.list_folder(f"{self._url}/", deep=True, most=1, writes=True):  # it also finds an absent bucket
+                how = f"choose another name, or write parts to {shown(self._url)}/"
+                raise OutputExistsError(f"output is a prefix of other objects: {shown(self._url)}: {how}")
+            self._check_absent()
+        self._folder = temporary(self._tmp or default_tmp())
+        self._temporary = self._folder.file("result")
+        try:
+            with writing(self._temporary):
+                self._fd = self._make()
+        except BaseException:
+            self.abandon()
+            raise
+
+    def _check_absent(self) -> None:
+        if not self._overwrite and access.head(self._url, writes=True) is not None:
+            raise self._exists()
+
+    def _exists(self) -> OutputExistsError:
+        how = f"choose another name, or replace it with {self.spelling.overwrite}"
+        return OutputExistsError(f"output exists: {shown(self._url)}: {how}")
+
+    def commit(
+        self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
+    ) -> tuple[bytes, ...]:
+        """Uploads the file. Without ``overwrite``, a small one is created only if no other job was faster."""
+        with open(self._temporary, "rb") as file:
+            if self._overwrite or os.fstat(file.fileno()).st_size > NEW_BYTES:
+                self._check_absent()
+                access.put(self._url, file)
+            elif not access.put_new(self._url, file.read()):
+                raise self._exists()
+        self.abandon()
+        return (self.path,)
+
+    def abandon(self) -> None:
+        """Removes the local file."""
+        if self._fd >= 0:
+            fd, self._fd = self._fd, -1
+            os.close(fd)
+        if self._folder is not None:
+            self._folder.remove()

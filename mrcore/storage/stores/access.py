@@ -1,0 +1,271 @@
+"""Requests by URL: finds and keeps the store of a URL, calls it in a thread, and turns its errors into mrcore's."""
+
+from __future__ import annotations
+
+import importlib
+import io
+import os
+import threading
+import time
+from typing import TypeVar
+
+from mrcore.errors import InputError, MrcoreError, OutputExistsError, UsageError, reason, shown
+from mrcore.notes import note
+from mrcore.storage.attachments import STORES_VARIABLE
+from mrcore.storage.remote_files import StoredObject
+from mrcore.storage.stores.base import UNVERSIONED, Store
+from mrcore.storage.stores.request_threads import Request, call
+from mrcore.storage.stores.settings import (
+    configured,
+    encode_settings,
+    registered_factory,
+    settings_of,
+)
+from mrcore.urls import split_url, without_secrets
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+    from typing import BinaryIO
+
+    from mrcore.storage.stores.base import ObjectInfo
+    from mrcore.storage.stores.settings import Factory
+
+T = TypeVar("T")
+
+EXTRA = "pip install '.[stores]' in mrcore's checkout"
+BUILT_IN = {
+    **dict.fromkeys(("s3", "s3a"), "cloud.S3"), **dict.fromkeys(("gs", "gcs"), "cloud.Gcs"),
+    **dict.fromkeys(("az", "azure", "abfs", "abfss"), "cloud.Azure"), **dict.fromkeys(("http", "https"), "web.Web"),
+    "hdfs": "hdfs.Hdfs",
+}  # fmt: skip
+"""The module of this package and the class for each scheme. fsspec reads all others."""
+STALE_S = 5.0  # a store that is refused access is made again if it is older, because its credentials may be renewed
+TELL_S = 5.0  # between notes about a long listing
+
+_lock = threading.Lock()
+_stores: dict[str, tuple[Store, float]] = {}  # by prefix, each with the time at which it was made
+_made_in: tuple[int, dict[str, str]] = 0, {}  # the process and its environment
+
+
+def refresh() -> None:
+    """Forgets the stores if the environment has changed. Call it before a listing, or when an output is opened."""
+    global _made_in, _lock
+    if _made_in[0] != os.getpid():
+        _lock = threading.Lock()
+    if _made_in != (now := (os.getpid(), dict(os.environ))):
+        _stores.clear()
+        _made_in = now
+
+
+def store_of(url: str) -> Store:
+    """Returns the store of a URL.
+
+    Raises:
+        UsageError: the scheme is unknown, a library is missing, or a setting is invalid.
+        InputError: there are no credentials.
+    """
+    return _ask(url, lambda store, key: store)
+
+
+def _store(url: str, *, renew: bool = False) -> tuple[Store, float]:
+    if _made_in[0] != os.getpid():
+        refresh()
+    (prefix, settings), root = settings_of(url), split_url(url)[0]
+    if not renew and (found := _stores.get(prefix)) is not None:
+        return found
+    with _lock:
+        if (found := _stores.get(prefix)) is None or time.monotonic() - found[1] > STALE_S:
+            try:
+                found = _stores[prefix] = _factory_of(url)(root, settings), time.monotonic()
+            except ImportError as error:
+                is_ours = (error.name or "").partition(".")[0] in ("obstore", "botocore", "hdfs_native")
+                remedy = EXTRA if is_ours else f"pip install {(error.name or 'it').partition('.')[0]}"
+                raise UsageError(f"{shown(url)} needs a library: {error.name or error}: {remedy}") from None
+        return found
+
+
+def _factory_of(url: str) -> Factory:
+    scheme = url.partition("://")[0]
+    if (factory := registered_factory(scheme)) is not None:
+        return factory
+    if scheme not in BUILT_IN:
+        from importlib.metadata import entry_points
+
+        for point in entry_points(group="mrcore.stores", name=scheme):
+            return point.load()  # type: ignore[no-any-return]
+    module, _, name = BUILT_IN.get(scheme, "fsspec_store.FsspecStore").partition(".")
+    return getattr(importlib.import_module(f"{__package__}.{module}"), name)  # type: ignore[no-any-return]
+
+
+def _ask(url: str, work: Callable[[Store, str], T], *, writes: bool = False) -> T:
+    def ask() -> T:
+        key = split_url(url)[1]
+        try:
+            store, made = _store(url)
+            try:
+                return work(store, key)
+            except PermissionError:
+                if time.monotonic() - made <= STALE_S:
+                    raise
+            return work(_store(url, renew=True)[0], key)
+        except (MrcoreError, MemoryError):
+            raise
+        except Exception as error:
+            raise _error(url, error, writes=writes) from None  # the text of a library's error may have a secret
+
+    return call(ask)
+
+
+def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
+    why = reason(error) if isinstance(error, OSError) else f"{type(error).__name__}: {error}"
+    why = without_secrets(why.partition("\n")[0])
+    if not writes:
+        return InputError(f"cannot read: {shown(url)}: {why}")
+    found = OutputExistsError(f"cannot write: {shown(url)}: {why}")
+    found.is_final = True  # the store has retried
+    return found
+
+
+# ---- reading ------------------------------------------------------------------------------------
+
+
+def _object(root: str, info: ObjectInfo) -> StoredObject:
+    return StoredObject(f"{root}/{info.key}", info.size, info.version or UNVERSIONED + os.urandom(8).hex())
+
+
+def head(url: str, *, writes: bool = False) -> StoredObject | None:
+    """Returns the object at a URL, if there is one.
+
+    Args:
+        writes: it belongs to an output. Errors are then ``OutputExistsError``, and else ``InputError``.
+    """
+    info = _ask(url, lambda store, key: store.head(key), writes=writes)
+    return None if info is None else _object(split_url(url)[0], info)._replace(url=url)
+
+
+def list_folder(
+    url: str, *, deep: bool, stem: str = "", most: int | None = None, writes: bool = False
+) -> list[StoredObject]:
+    """Returns what :meth:`mrcore.Store.list` does for a folder, whose URL ends with a slash.
+
+    Args:
+        stem: only names that begin so are needed. Subfolders may then come as they do in a deep listing.
+        most: so many are enough.
+    """
+    found, root = list[StoredObject](), split_url(url)[0]
+
+    def work(store: Store, key: str) -> None:
+        found.clear()
+        for info in store.list_matches(key, stem) if stem else store.list(key, deep):
+            if info.key.startswith(key) and info.key != key:
+                found.append(_object(root, info))
+            if len(found) == most:
+                return
+
+    if most is not None or threading.current_thread() is not threading.main_thread():
+        _ask(url, work, writes=writes)
+        return found
+    request, seconds = Request(lambda: _ask(url, work, writes=writes)), TELL_S
+    while not request.wait(seconds):
+        if found:
+            note(f"still listing {shown(url)}: {len(found):,} objects so far")
+            seconds *= 2
+    request.result()
+    return found
+
+
+def read_range(one: StoredObject, start: int, stop: int) -> memoryview:
+    """Returns a non-empty range of an object, in the version that was found."""
+    try:
+        data = memoryview(_ask(one.url, lambda store, key: store.read(key, one.version, start, stop)))
+    except InputError as error:
+        if one.url in str(error) or shown(one.url) in str(error):
+            raise
+        what = f"input changed while it was read: {shown(one.url)}: {error}"
+        raise InputError(f"{what}: run the job again when nothing writes to it") from None
+    if len(data) != stop - start:
+        what = f"got {len(data):,} bytes for a range of {stop - start:,} at byte {start:,}"
+        raise InputError(f"cannot read: {shown(one.url)}: {what}: run the job again when nothing writes to it")
+    return data
+
+
+def read_small(one: StoredObject, most: int) -> bytes:
+    """Returns the first bytes of an object, up to so many."""
+    return bytes(read_range(one, 0, min(one.size, most))) if one.size else b""
+
+
+# ---- writing ------------------------------------------------------------------------------------
+
+
+def check_writable(url: str) -> None:
+    """Raises UsageError if the store of a URL is read-only."""
+    if type(_ask(url, lambda store, key: store, writes=True)).put is Store.put:
+        scheme = url.partition("://")[0]
+        how = "write to s3://, gs://, az://, hdfs:// or a local path"
+        raise UsageError(f"output is in a read-only store: {shown(url)}: mrcore only reads {scheme}://: {how}")
+
+
+def put(url: str, source: BinaryIO | bytes) -> None:
+    """Creates or replaces an object."""
+    file = io.BytesIO(source) if isinstance(source, bytes) else source
+
+    def work(store: Store, key: str) -> None:
+        file.seek(0)
+        store.put(key, file)
+
+    _ask(url, work, writes=True)
+
+
+def put_new(url: str, data: bytes) -> bool:
+    """Creates an object unless it exists with other bytes; returns whether it has these now.
+
+    A client that repeats the request after a lost answer is told that its own object exists, so that is read back.
+    """
+    if _ask(url, lambda store, key: store.put_new(key, data), writes=True):
+        return True
+    try:
+        found = head(url, writes=True)
+        return found is not None and found.size == len(data) and read_small(found, len(data)) == data
+    except InputError:  # its owner has replaced it meanwhile
+        return False
+
+
+def move(one: StoredObject, to: str) -> None:
+    """Gives an object another URL in its store; the old one may stay. Too large an object passes this process."""
+    from mrcore.storage.stores.object_reader import open_file
+
+    limit = store_of(to).copy_bytes_max
+    if limit is None or one.size <= limit:
+        _ask(to, lambda store, key: store.move(split_url(one.url)[1], key), writes=True)
+        return
+    with open_file(one) as file:
+        put(to, file)
+
+
+def delete(urls: Sequence[str]) -> None:
+    """Deletes objects under one prefix, if they exist."""
+    if urls:
+        _ask(urls[0], lambda store, key: store.delete([split_url(url)[1] for url in urls]), writes=True)
+
+
+# ---- other machines -----------------------------------------------------------------------------
+
+
+def one_for_each_store(urls: Iterable[str]) -> list[str]:
+    """Returns one of the URLs for each configured prefix, or root, that they have."""
+    return list({settings_of(url)[0]: url for url in urls}.values())
+
+
+def variable_for_workers(urls: Iterable[str]) -> dict[str, str]:
+    """Returns the environment variable with which workers on other machines reach the stores of some URLs."""
+    import json
+
+    prefixes, schemes, registered = {}, {}, configured()["schemes"]
+    for url in urls:
+        (prefix, settings), scheme = settings_of(url), url.partition("://")[0]
+        shared = _ask(url, lambda store, key, settings=settings: store.settings_for_workers(settings))  # type: ignore[misc]
+        prefixes[prefix] = encode_settings(shared)
+        if scheme in registered:
+            schemes[scheme] = registered[scheme]
+    return {STORES_VARIABLE: json.dumps({"prefixes": prefixes, "schemes": schemes}, sort_keys=True)}

@@ -1,0 +1,111 @@
+"""Finds the credentials, region and endpoint for S3: in the settings, in the environment, or by botocore's chain.
+
+obstore knows neither profiles nor ``AWS_EC2_METADATA_DISABLED``. botocore takes 0.2 s to load, so it is asked only for
+what the other two leave open.
+"""
+
+from __future__ import annotations
+
+import datetime
+import functools
+import os
+import threading
+import time
+from typing import Any
+
+from mrcore.errors import UsageError, shown
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.storage.stores.base import StoreSettings
+
+ASK_S = 1.0  # how long renewable credentials are used before botocore is asked again, which renews them in time
+_KEYS = ("access_key_id", "secret_access_key", "session_token")
+_ENDPOINTS = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
+_NONE = (
+    "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; for a public bucket add "
+    "--store PREFIX,anonymous (anonymous=True); to send the driver's to workers, forward (forward=True)"
+)
+
+
+class AwsAccess:
+    """How to reach a bucket.
+
+    Args:
+        options: of the store; the keys are taken out.
+
+    Attributes:
+        source: where the credentials come from.
+
+    Raises:
+        UsageError: the profile does not exist, or keys are incomplete.
+        PermissionError: there are no credentials.
+    """
+
+    def __init__(self, settings: StoreSettings, options: dict[str, Any]) -> None:
+        self._profile, get = settings.profile, os.environ.get
+        keys = [options.pop(name, None) or options.pop(f"aws_{name}", None) for name in _KEYS]
+        self.source = "the options"
+        if not any(keys) and not settings.profile:
+            keys, self.source = [get(f"AWS_{name.upper()}") or None for name in _KEYS], "the environment"
+        if bool(keys[0]) != bool(keys[1]) and not settings.anonymous:
+            raise UsageError(f"{self.source} must have both an access key id and a secret access key: add the other")
+        self.endpoint = settings.endpoint or next(filter(None, map(get, _ENDPOINTS)), None)
+        self.region = settings.region or get("AWS_REGION") or get("AWS_DEFAULT_REGION")
+        config = os.path.expanduser(get("AWS_CONFIG_FILE") or "~/.aws/config")
+        if not (self.endpoint and self.region) and os.path.exists(config):
+            self._read_profile()
+        self._keys, self._asked_at, self._lock = keys, 0.0, threading.Lock()
+        self._renewable: Any = None
+        if not keys[0] and not settings.anonymous:
+            self._use_chain()
+
+    @functools.cached_property
+    def _session(self) -> Any:
+        from botocore.exceptions import BotoCoreError, ProfileNotFound
+        from botocore.session import Session
+
+        session = Session(profile=self._profile)
+        try:
+            session.get_scoped_config()
+        except BotoCoreError as error:
+            known = ", ".join(session.available_profiles) if isinstance(error, ProfileNotFound) else ""
+            remedy = f"choose one of {known}" if known else "correct it with aws configure"
+            raise UsageError(f"AWS configuration: {shown(str(error))}: {remedy}") from None
+        return session
+
+    def _read_profile(self) -> None:
+        profile = self._session.get_scoped_config()
+        service = self._session.full_config.get("services", {}).get(profile.get("services"), {}).get("s3", {})
+        self.endpoint = self.endpoint or service.get("endpoint_url") or profile.get("endpoint_url")
+        self.region = self.region or profile.get("region")
+
+    def _use_chain(self) -> None:
+        from botocore.credentials import RefreshableCredentials
+
+        session = self._session
+        try:
+            found = session.get_credentials()
+            frozen = None if found is None else found.get_frozen_credentials()
+        except Exception as error:  # whose text may have what a credential process has printed
+            what = f"cannot get the credentials of profile {session.profile or 'default'}: {type(error).__name__}"
+            raise PermissionError(f"{what}: check them with aws sts get-caller-identity, or log in again") from None
+        if frozen is None:
+            raise PermissionError(_NONE)
+        self._keys, self._asked_at = [frozen.access_key, frozen.secret_key, frozen.token], time.monotonic()
+        self._renewable = found if isinstance(found, RefreshableCredentials) else None
+        self.source = f"{found.method} (profile {session.profile or 'default'})"
+
+    def credentials(self) -> dict[str, Any]:
+        """Returns the current keys, as obstore's credential providers do."""
+        with self._lock:
+            if self._renewable is not None and time.monotonic() - self._asked_at > ASK_S:
+                try:
+                    frozen = self._renewable.get_frozen_credentials()
+                    self._keys = [frozen.access_key, frozen.secret_key, frozen.token]
+                except Exception:  # the store says so if the old ones have expired
+                    pass
+                self._asked_at = time.monotonic()
+            key, secret, token = self._keys
+        until = self._renewable and datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=ASK_S)
+        return {"access_key_id": key, "secret_access_key": secret, "token": token, "expires_at": until}

@@ -1,0 +1,155 @@
+"""Runs the requests to stores in threads.
+
+Client libraries block in native code, where Python handles no signal. So the caller only waits on a lock, and Ctrl-C or
+the cancellation of an attempt ends that wait. The threads are daemons, unlike those of ``concurrent.futures``, so a
+stalled request does not delay the exit. They block all signals, and so do the threads that libraries start from them.
+"""
+
+from __future__ import annotations
+
+import collections
+import os
+import queue
+import signal
+import threading
+from typing import Generic, TypeVar
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+T = TypeVar("T")
+S = TypeVar("S")
+
+THREADS_MAX = 32
+NAME = "mrcore-store"
+_IDLE_S = 1.0
+
+
+class Request(Generic[T]):
+    """A call that begins as soon as a thread is free."""
+
+    __slots__ = ("_done", "_error", "_result", "_work")
+
+    def __init__(self, work: Callable[[], T]) -> None:
+        self._work: Callable[[], T] | None = work
+        self._result: T
+        self._error: BaseException | None = None
+        self._done = threading.Lock()
+        self._done.acquire()
+        _pool().submit(self._run)
+
+    def _run(self) -> None:
+        try:
+            if (work := self._work) is not None:
+                self._result = work()
+        except BaseException as error:
+            self._error = error
+        self._done.release()
+
+    def wait(self, seconds: float) -> bool:
+        """Waits at most so long, and returns whether the call has ended."""
+        if is_done := self._done.acquire(timeout=seconds):
+            self._done.release()
+        return is_done
+
+    def result(self) -> T:
+        """Waits for the result, or raises the call's error."""
+        with self._done:
+            if self._error is not None:
+                raise self._error
+            return self._result
+
+    def cancel(self) -> None:
+        """Skips the call unless it has begun. Nobody may ask for its result."""
+        self._work = None
+
+
+def call(work: Callable[[], T]) -> T:
+    """Returns the result of a call that is made in a thread of this module, which may be the current one."""
+    return work() if threading.current_thread().name == NAME else Request(work).result()
+
+
+def in_parallel(work: Callable[[S], T], items: Iterable[S]) -> Iterator[T]:
+    """Yields the result for each item, in order. After an error, no further call begins."""
+    running = collections.deque[Request[T]]()
+    try:
+        for item in items:
+            running.append(Request(lambda item=item: work(item)))  # type: ignore[misc]
+            if len(running) == THREADS_MAX:
+                yield running.popleft().result()
+        while running:
+            yield running.popleft().result()
+    finally:
+        for request in running:
+            request.cancel()
+
+
+def start_thread(work: Callable[[], None]) -> threading.Thread:
+    """Starts a thread like those of the requests."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    try:
+        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals() - {signal.SIGSEGV, signal.SIGBUS})
+        thread = threading.Thread(target=work, name=NAME, daemon=True)
+        thread.start()
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+    return thread
+
+
+class _Pool:
+    """Threads that end when they are idle. The one that became idle last gets the next call, so few of them work.
+
+    That matters because malloc keeps freed buffers for each thread.
+    """
+
+    def __init__(self) -> None:
+        self.pid = os.getpid()
+        self._lock = threading.Lock()
+        self._waiting = collections.deque["Callable[[], None]"]()
+        self._idle: list[queue.SimpleQueue[None]] = []
+        self._threads = 0
+
+    def submit(self, work: Callable[[], None]) -> None:
+        with self._lock:
+            self._waiting.append(work)
+            if self._idle:
+                self._idle.pop().put(None)
+            elif self._threads < THREADS_MAX:
+                try:
+                    start_thread(self._serve)
+                except RuntimeError:  # the system allows no further thread
+                    if not self._threads:
+                        raise MemoryError from None
+                else:
+                    self._threads += 1
+
+    def _serve(self) -> None:
+        bell = queue.SimpleQueue[None]()
+        while True:
+            with self._lock:
+                work = self._waiting.popleft() if self._waiting else None
+                if work is None:
+                    self._idle.append(bell)
+            if work is not None:
+                work()
+                continue
+            try:
+                bell.get(timeout=_IDLE_S)
+            except queue.Empty:
+                with self._lock:
+                    if bell in self._idle and not self._waiting:
+                        self._idle.remove(bell)
+                        self._threads -= 1
+                        return
+                    self._idle = [one for one in self._idle if one is not bell]
+
+
+_current = _Pool()
+
+
+def _pool() -> _Pool:
+    global _current
+    if _current.pid != os.getpid():  # a fork has none of the threads
+        _current = _Pool()
+    return _current

@@ -1,0 +1,215 @@
+"""What the user says about stores: settings by URL prefix, and further schemes.
+
+Both are kept as JSON in one environment variable of this process, so that worker processes inherit them, and an idle
+worker with other settings is not reused. Workers on other machines get it with the job's variables
+(:func:`mrcore.storage.stores.access.variable_for_workers`).
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import os
+import re
+import threading
+from typing import Any
+
+from mrcore.errors import UsageError, did_you_mean, shown
+from mrcore.storage.attachments import STORES_VARIABLE
+from mrcore.storage.stores.base import StoreSettings, is_secret_option
+from mrcore.urls import checked_url, is_http, is_url, split_url, without_secrets
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from mrcore.storage.stores.base import Store
+
+    Factory = Callable[[str, StoreSettings], Store]
+
+BYTES_MAX = 96 << 10  # Linux starts no process with a variable of 128 KiB
+QUERY = "query"  # the option of an HTTP URL that has its query
+_SWITCHES = {"true": True, "yes": True, "1": True, "": True, "false": False, "no": False, "0": False}
+_lock = threading.RLock()
+
+
+def configure_store(
+    prefix: str, *, endpoint: str | None = None, region: str | None = None, profile: str | None = None,
+    anonymous: bool = False, forward: bool = False, only_writer: bool = False, options: Mapping[str, Any] | None = None,
+) -> None:  # fmt: skip
+    """Says how to reach the URLs under a prefix, for all later jobs of this program. The longest prefix counts.
+
+    >>> mr.configure_store("s3://logs", endpoint="http://127.0.0.1:9000", region="us-east-1")  # doctest: +SKIP
+
+    Args:
+        prefix: such as ``s3://logs/2026``, ``s3://logs``, or ``s3://`` for all buckets.
+        endpoint: the address of a compatible server, such as MinIO.
+        region: of an S3 bucket.
+        profile: the AWS profile with the credentials, region and endpoint.
+        anonymous: send no credentials, as for a public bucket.
+        forward: send this program's credentials to the workers of a cluster, Dask or Ray, which else use their own.
+        only_writer: allow output to a store without conditional writes. No other job may write to the same prefix.
+        options: for the client library, such as ``access_key_id``, ``account_name`` or ``read_timeout``.
+
+    Raises:
+        UsageError: an argument is invalid.
+    """
+    if not isinstance(prefix, str) or not is_url(prefix):
+        raise UsageError(f"the prefix of a store must be a URL, such as s3://bucket, got {prefix!r}")
+    prefix = prefix.lower() if prefix.endswith("://") else checked_url(prefix, "store").rstrip("/")
+    for name, value in {"endpoint": endpoint, "region": region, "profile": profile}.items():
+        if value is not None and (not isinstance(value, str) or not value):
+            raise UsageError(f"the {name} of a store must be a non-empty str, got {value!r}")
+    if endpoint is not None and (not is_http(endpoint) or without_secrets(endpoint) != endpoint):
+        raise UsageError(f"invalid endpoint: {shown(without_secrets(endpoint))}: write https://HOST[:PORT] or http://")
+    if anonymous and profile is not None:
+        raise UsageError(f"anonymous access to {shown(prefix)} uses no profile: remove one of the two")
+    try:
+        plain = json.loads(json.dumps(dict(options or {})))
+    except (TypeError, ValueError):
+        raise UsageError("the options of a store must be a dict of strings, numbers, bools, lists and dicts") from None
+    switches = bool(anonymous), bool(forward), bool(only_writer)
+    _update("prefixes", prefix, encode_settings(StoreSettings(endpoint, region, profile, *switches, plain)))
+
+
+def configure_from_text(text: str) -> None:
+    """Does what ``--store PREFIX,NAME=VALUE,...`` says. Other names than those of the settings are options.
+
+    Raises:
+        UsageError: it is invalid, or has a secret.
+    """
+    prefix, *words = text.split(",")
+    given: dict[str, Any] = {"options": {}}
+    for word in words:
+        name, equals, value = word.partition("=")
+        name = name.strip().replace("-", "_")
+        if is_secret_option(name):
+            how = "put it into the environment, or into a profile"
+            raise UsageError(f"--store takes no {shown(name)}, because other users can see arguments: {how}")
+        if name in ("anonymous", "forward", "only_writer"):
+            if value.lower() not in _SWITCHES:
+                raise UsageError(f"--store: {name} must be true or false, got {shown(value)!r}")
+            given[name] = _SWITCHES[value.lower()]
+        elif not equals:
+            similar = did_you_mean(name, StoreSettings._fields) or ": write PREFIX,NAME=VALUE,..."
+            raise UsageError(f"--store: {shown(name)!r} has no value{similar}")
+        elif name in ("endpoint", "region", "profile"):
+            given[name] = value
+        else:
+            given["options"][name] = int(value) if value.isdecimal() else value
+    configure_store(prefix, **given)
+
+
+def register_store(scheme: str, factory: Factory) -> None:
+    """Makes ``scheme://`` URLs use a store of your own, in this program and its workers.
+
+    A package does the same with an entry point in the group ``mrcore.stores``, whose name is the scheme.
+
+    Args:
+        factory: is called with the root of a URL, such as ``scheme://bucket``, and its :class:`mrcore.StoreSettings`,
+            and returns a :class:`mrcore.Store`. It is pickled for the workers.
+
+    Raises:
+        UsageError: the scheme is invalid, or the factory cannot be pickled.
+    """
+    import base64
+    import sys
+
+    import cloudpickle
+
+    if not isinstance(scheme, str) or not re.fullmatch(r"[a-z][a-z0-9+.-]*", scheme) or scheme == "file":
+        raise UsageError(f"invalid scheme: {scheme!r}: write it in lower case and without ://, such as 'oss'")
+    if not callable(factory):
+        raise UsageError(f"register_store() needs a class or a function, got {factory!r}")
+    try:
+        pickled = base64.b64encode(cloudpickle.dumps(factory)).decode()
+    except Exception as error:
+        raise UsageError(f"cannot pickle the store for {scheme}://: {error}: define it in a module") from error
+    top = sys.modules.get(str(getattr(factory, "__module__", "")).partition(".")[0])
+    file = getattr(top, "__file__", None) or ""
+    place = os.path.dirname(os.path.dirname(file) if hasattr(top, "__path__") else file)
+    _update("schemes", scheme, [pickled, os.path.abspath(place)])
+    _registered[pickled] = factory
+
+
+_registered: dict[str, Factory] = {}  # by their pickles
+
+
+def registered_factory(scheme: str) -> Factory | None:
+    """Returns what this program, or that of the job, has registered for a scheme."""
+    if (found := configured()["schemes"].get(scheme)) is None:
+        return None
+    pickled, place = found
+    if pickled not in _registered:
+        import base64
+        import pickle
+        import sys
+
+        if place not in sys.path:
+            sys.path.append(place)
+        _registered[pickled] = pickle.loads(base64.b64decode(pickled))
+    return _registered[pickled]
+
+
+def settings_of(url: str) -> tuple[str, StoreSettings]:
+    """Returns the longest configured prefix of a URL with its settings; if there is none, the root and the defaults."""
+    prefixes, root, prefix = configured()["prefixes"], split_url(url)[0], url.rstrip("/")
+    while prefixes and len(prefix) > len(root) and prefix not in prefixes:
+        prefix = prefix.rpartition("/")[0]
+    if prefix not in prefixes:
+        return root, StoreSettings(**prefixes.get(url[: url.index("://") + 3], {}))
+    return prefix, StoreSettings(**prefixes[prefix])
+
+
+def accepted_url(path: str | bytes, what: str) -> str:
+    """Returns the name that a URL has in plans, messages and records.
+
+    The query of an HTTP URL may be a signature, so it moves into the settings. If the same path had another query
+    before, the name gets a number in the place of a user: ``https://2@host/path``.
+
+    Raises:
+        UsageError: see :func:`mrcore.urls.checked_url`.
+    """
+    url = checked_url(path, what)
+    if not is_http(url):
+        return url
+    url, _, query = url.partition("#")[0].partition("?")
+    with _lock:
+        name, number, prefixes = url, 1, configured()["prefixes"]
+        while query and prefixes.get(name.rstrip("/"), {}).get("options", {}).get(QUERY, query) != query:
+            number += 1
+            name = url.replace("://", f"://{number}@", 1)
+        if query:
+            settings = settings_of(url)[1]
+            with_query = settings._replace(options={**settings.options, QUERY: query})
+            _update("prefixes", name.rstrip("/"), encode_settings(with_query))
+    return name
+
+
+def encode_settings(settings: StoreSettings) -> dict[str, Any]:
+    """Returns settings as the variable has them."""
+    return {name: dict(value) if name == "options" else value for name, value in settings._asdict().items() if value}
+
+
+def configured() -> dict[str, dict[str, Any]]:
+    """Returns the content of the variable, which the caller must not change: ``prefixes`` and ``schemes``."""
+    return _decoded(os.environ.get(STORES_VARIABLE, ""))
+
+
+@functools.lru_cache(1)
+def _decoded(text: str) -> dict[str, dict[str, Any]]:
+    try:
+        found = json.loads(text or "{}")
+        return {"prefixes": dict(found.get("prefixes", {})), "schemes": dict(found.get("schemes", {}))}
+    except (ValueError, TypeError, AttributeError):
+        raise UsageError(f"{STORES_VARIABLE} is set by mrcore itself, and has another value: unset it") from None
+
+
+def _update(section: str, name: str, value: object) -> None:
+    with _lock:
+        now = configured()
+        text = json.dumps(now | {section: now[section] | {name: value}}, separators=(",", ":"))
+        if len(text) > BYTES_MAX:
+            what = f"more than {BYTES_MAX >> 10} KiB of store settings, pickled stores and URL queries"
+            raise UsageError(f"{what}: {shown(name)}: use the store's own URLs with credentials instead of signed ones")
+        os.environ[STORES_VARIABLE] = text
