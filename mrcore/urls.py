@@ -14,7 +14,9 @@ from mrcore.errors import UsageError, shown
 _URL = r"(?s)((?:[A-Za-z][A-Za-z0-9+.-]*::)*[A-Za-z][A-Za-z0-9+.-]*)://(.*)"  # fsspec chains schemes with ::
 _FOLDED = r"^(s3a?|gs|gcs|az|abfss?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
 _PASSWORD = r"(?<=://)[^/@\s]*:[^/\s]*@"
-_QUERY = r"(?i)(\bhttps?://[^?\s]*)\?[^\s'\"]+"
+_SIGNATURE = r"(?:[^\s'\"]*&)?[\w-]*(?:sig|signature|token|secret|password|key)="  # behind the question mark
+_QUERY = rf"(?i)(\bhttps?://[^?\s]*|://[^?\s]*(?=\?{_SIGNATURE}))\?[^\s'\"]+(?<!:)"
+_ALIASES = {"s3a": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "abfss": "az"}
 
 
 def is_url(path: str | bytes) -> bool:
@@ -40,6 +42,24 @@ def is_under_url(url: str, prefix: str) -> bool:
     if prefix.endswith("://"):
         return url.startswith(prefix)
     return f"{url}/".startswith(prefix.rstrip("/") + "/")
+
+
+def canonical_url(url: str) -> str:
+    """Returns a URL with one name for schemes that have several."""
+    scheme, _, rest = url.partition("://")
+    return f"{_ALIASES.get(scheme, scheme)}://{rest}"
+
+
+def has_secret(text: str) -> bool:
+    """Whether a text has a URL with a password, or with a query that looks signed."""
+    return "://" in text and re.search(rf"(?i){_PASSWORD}|://[^?\s]*\?{_SIGNATURE}", text) is not None
+
+
+def refuse_folded(path: str) -> None:
+    """Raises UsageError if an output is a URL that has lost a slash, as by ``os.path.normpath``."""
+    if ":/" in path and (url := re.sub(_FOLDED, r"\1://", path)) != path:
+        how = f"write {shown(without_secrets(url))}; for a local folder of that name, put ./ before it"
+        raise UsageError(f"a URL needs two slashes: {how}")
 
 
 def unfolded(path: str | bytes | os.PathLike[str]) -> str | bytes:
@@ -73,6 +93,8 @@ def checked_url(path: str | bytes, what: str) -> str:
         why = "chained URLs are not supported: name the object itself"
     elif re.search(_PASSWORD, root):
         why = "it contains a password, which others could see: pass that in the options of mr.configure_store()"
+    elif not is_http(url) and has_secret(url):
+        why = "it contains a signature: remove that, and put it into the environment, as in AZURE_STORAGE_SAS_TOKEN"
     elif not url.isprintable() and re.search(r"[\0-\x1f\x7f\ud800-\udfff]", url):
         why = "it contains a control character, or is not UTF-8: rename the object"
     elif root.endswith("://") and scheme.lower() != "hdfs":

@@ -19,9 +19,12 @@ import re
 import msgspec
 
 from mrcore.errors import UsageError, shown
+from mrcore.formats.paths import Paths
 from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
 from mrcore.formats.time_formats import split_type
+from mrcore.storage.remote_files import local_copy
 from mrcore.storage.source_file import read_source
+from mrcore.urls import is_url, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,8 +53,8 @@ def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -
     """Returns the columns of a schema.
 
     Args:
-        given: the path of a file; or the text itself, if it has a blank in it and there is no such file; or types by
-            the names of columns.
+        given: the path or URL of a file; or the text itself, if it has a blank in it and there is no such file; or
+            types by the names of columns.
         is_json: a column may be of type ``json``.
         is_wide: or of a wide type, as Parquet has them.
 
@@ -60,8 +63,11 @@ def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -
         InputError: there is no such file.
     """
     if isinstance(given, str | bytes | os.PathLike):
-        path = os.fsencode(given)
-        if os.path.lexists(path) or not (b" " in path or b"\n" in path):
+        path = os.fsencode(unfolded(given))
+        if is_url(path):
+            with local_copy(path := os.fsencode(Paths([path])[0]), must_exist=True) as copy:
+                stated, place = _parsed(read_source(copy).decode("utf-8", "replace"), shown(path)), shown(path)
+        elif os.path.lexists(path) or not (b" " in path or b"\n" in path):
             stated, place = _parsed(read_source(path).decode("utf-8", "replace"), shown(path)), shown(path)
         else:
             stated, place = _parsed(os.fsdecode(path), "schema"), "schema"

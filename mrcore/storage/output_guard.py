@@ -15,7 +15,7 @@ from typing import Literal
 
 from mrcore.errors import InputError, OutputExistsError, shown
 from mrcore.storage.files import is_file_locked, writing
-from mrcore.storage.output_owners import Owners, current_submitter
+from mrcore.storage.output_owners import Owners, current_submitter, place_of
 from mrcore.storage.small_files import read_beginning
 
 TYPE_CHECKING = False
@@ -63,8 +63,16 @@ def claim_output(path: bytes) -> None:
         Owners().claim(os.path.realpath(path), who)
 
 
+def guard_url(url: bytes, *, claims: bool) -> None:
+    """Does what :func:`check_output` does for a place in a store, or with ``claims`` what :func:`claim_output` does."""
+    if (who := current_submitter()) is not None:
+        owners, place = Owners(), place_of(url)
+        owners.forget_gone(place, who)
+        (owners.claim if claims else owners.check)(place, who)
+
+
 def claim_dataset(name: bytes, *, is_new: bool) -> None:
-    """Does the same for ``cluster:NAME``. ``is_new``: the cluster has said that the name was free."""
+    """Records the owner of ``cluster:NAME``. ``is_new``: the cluster has said that the name was free."""
     if (who := current_submitter()) is not None:
         Owners().claim(name, who, is_new=is_new)
 

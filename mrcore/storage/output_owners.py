@@ -4,6 +4,7 @@
 The process of a job or stream records a place when it has made it, so places that its code names count too, and of two
 that race, one fails. The owner of a folder owns all that is in it. A row outlives the record of its job, and counts for
 as long as what was made is at its path. Where files have birth times, one that was made there later does not count.
+Only the process of a job can ask a store whether the place of a URL is gone.
 
 The file is apart from the service's database, because jobs go on without the service and its database.
 """
@@ -11,6 +12,7 @@ The file is apart from the service's database, because jobs go on without the se
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -18,6 +20,7 @@ import re
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, shown
 from mrcore.kernels.process import file_status
 from mrcore.tuples import NamedTuple
+from mrcore.urls import canonical_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,8 +55,15 @@ def current_submitter() -> Submitter | None:
     return Submitter(*json.loads(value)[1:]) if (value := os.environ.get(SUBMITTER_VARIABLE)) else None
 
 
+def place_of(path: bytes) -> bytes:
+    """Returns the one name of a place in a file system or a store."""
+    if is_url(path):
+        return canonical_url(path.decode()).rstrip("/").encode()
+    return os.path.realpath(path)
+
+
 class Owners:
-    """The table. A place is a path without links, or ``cluster:NAME``. Methods raise MrcoreError if SQLite fails.
+    """The table. A place is ``cluster:NAME``, or what :func:`place_of` returns. Errors of SQLite become MrcoreError.
 
     Args:
         folder: the state of the service; by default, of the one that has started this process.
@@ -79,6 +89,20 @@ class Owners:
                 _note_birth(db, place)
         if other is not None and not who.is_admin:
             raise _not_yours(place, *other)
+
+    def forget_gone(self, url: bytes, who: Submitter) -> None:
+        """Removes the rows of URLs that would decide about a place, if their objects are gone.
+
+        A store may be slow, so it is not asked during a transaction.
+        """
+        names = url.split(b"/")
+        above = [b"/".join(names[:count]) for count in range(len(names), 2, -1)]
+        with self._transaction() as db:
+            above = [one for one in above if db.execute("SELECT 1 FROM owners WHERE place = ?", (one,)).fetchone()]
+            below = [place for place, _ in _others_below(db, url, who.name)]
+        gone = [one for some in (above, below) for one in itertools.takewhile(_is_gone_from_store, some)]
+        with self._transaction() as db:
+            db.executemany("DELETE FROM owners WHERE place = ?", [(place,) for place in gone])
 
     def fill_once(self, find: Callable[[], Iterable[tuple[bytes, str]]]) -> None:
         """Adds places with their owners if the file is new. Of two with one path, the first counts."""
@@ -129,9 +153,12 @@ def _other_owner(db: sqlite3.Connection, place: bytes, name: str) -> tuple[bytes
         return found
     if found is not None and found[0] == place:  # release 0.9.0 may have let others write below it
         return None
+    return next((row for row in _others_below(db, place, name) if _counts(db, row[0])), None)
+
+
+def _others_below(db: sqlite3.Connection, place: bytes, name: str) -> list[tuple[bytes, str]]:
     below = "SELECT place, owner FROM owners WHERE place > ? AND place < ? AND owner != ?"
-    rows = db.execute(below, (place + b"/", place + b"0", name)).fetchall()  # "0" follows "/"
-    return next((row for row in rows if _counts(db, row[0])), None)
+    return db.execute(below, (place + b"/", place + b"0", name)).fetchall()  # "0" follows "/"
 
 
 def _owner_of(db: sqlite3.Connection, place: bytes) -> tuple[bytes, str] | None:
@@ -179,9 +206,20 @@ def _exists(place: bytes) -> bool:
         with os.scandir(place) as entries:
             return any(re.match(_OWN_NAMES, entry.name) for entry in entries)
     except FileNotFoundError:
-        return place.startswith(DATASET) or os.path.lexists(_hidden(place)) or os.path.lexists(place)
+        return place.startswith(DATASET) or is_url(place) or any(map(os.path.lexists, (_hidden(place), place)))
     except OSError:
         return True
+
+
+def _is_gone_from_store(place: bytes) -> bool:
+    """Whether a URL names neither an object nor a prefix with objects of mrcore. In doubt, it is not gone."""
+    from mrcore.storage.stores import access
+
+    url = place.decode()
+    with contextlib.suppress(MrcoreError):
+        names = [one.url[len(url) + 1 :].encode() for one in access.list_folder(f"{url}/", deep=False)]
+        return not any(re.match(_OWN_NAMES, name) for name in names) and (url.count("/") < 3 or not access.head(url))
+    return False
 
 
 def _not_yours(place: bytes, theirs: bytes, owner: str) -> OutputExistsError:

@@ -14,7 +14,7 @@ from mrcore.errors import OutputExistsError, shown
 from mrcore.storage import standard_input
 from mrcore.storage.mapped import STDIN, shown_name
 from mrcore.storage.remote_files import is_remote
-from mrcore.urls import is_under_url, is_url
+from mrcore.urls import canonical_url, is_under_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId, Sink
 
 
-_SCHEMES = {"s3a": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "abfss": "az"}
 
 
 def check_apart(given: Iterable[bytes | str], inputs: Sequence[Input], sinks: Sequence[Sink | None]) -> None:
@@ -70,19 +69,13 @@ def _check_input(given: Iterable[bytes | str], inputs: Sequence[Input], sink: Si
 
 def _check_urls(given: Iterable[bytes | str], inputs: Sequence[Input], output: str, elsewhere: str) -> None:
     for source in inputs:
-        if source.copy and is_under_url(_canonical(url := source.path.decode()), _canonical(output)):
+        if source.copy and is_under_url(canonical_url(url := source.path.decode()), canonical_url(output)):
             what = f"input is inside the output: {shown(url)} is in" if url != output else "input file is output file:"
             raise OutputExistsError(f"{what} {shown(output)}: {elsewhere}")
     for folder in map(os.fsdecode, given):
-        if is_url(folder) and is_under_url(_canonical(output), _canonical(folder)):
+        if is_url(folder) and is_under_url(canonical_url(output), canonical_url(folder)):
             what = f"output is inside the input: {shown(output)} is in {shown(folder)}"
             raise OutputExistsError(f"{what}: choose a location outside it")
-
-
-def _canonical(url: str) -> str:
-    """Returns a URL with one name for schemes that have several."""
-    scheme, _, rest = url.partition("://")
-    return f"{_SCHEMES.get(scheme, scheme)}://{rest}"
 
 
 def _check_folders(

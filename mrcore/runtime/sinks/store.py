@@ -32,7 +32,7 @@ from mrcore.runtime.sinks.part_names import with_names
 from mrcore.storage.files import writing
 from mrcore.storage.locks import lock_file
 from mrcore.storage.manifest import BYTES_MAX, PART, parse_parts
-from mrcore.storage.output_guard import job_is_running
+from mrcore.storage.output_guard import guard_url, job_is_running
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write
 from mrcore.storage.part_list import FolderPart
 from mrcore.storage.partfile import PartWriter
@@ -133,6 +133,7 @@ class StoreSink:
         with interruptible():
             access.refresh()
             access.check_writable(self._url)
+            guard_url(self.path, claims=False)
             self._check_free(self._list())
             if split_url(self._url)[1] and (access.head(self._url[:-1], writes=True) or _ABSENT).size:
                 how = f"add {self.spelling.single} {self.spelling.overwrite} to replace it, or {self._elsewhere}"
@@ -156,6 +157,7 @@ class StoreSink:
         present = self._list()  # another job may have come and gone since the first look
         self._check_free({key: one for key, one in present.items() if not re.fullmatch(WORK + LEASE, key)}, again=True)
         self._known(present)
+        guard_url(self.path, claims=True)
         self.upload, self.resumed = f"{self._url}{WORK}{name}/", f"{WORK}{name}/{MARKER}" in present
         if self.resumed:
             return

@@ -8,6 +8,7 @@ from mrcore.engine.interruption import interruptible
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.runtime.sinks.single import FileSink
 from mrcore.storage.files import writing
+from mrcore.storage.output_guard import guard_url
 from mrcore.storage.stores import access
 from mrcore.storage.workdir import default_tmp, temporary
 from mrcore.urls import split_url
@@ -50,6 +51,7 @@ class ObjectSink(FileSink):
         with interruptible():
             access.refresh()
             access.check_writable(self._url)
+            guard_url(self.path, claims=False)
             if access.list_folder(f"{self._url}/", deep=True, most=1, writes=True):  # it also finds an absent bucket
                 how = f"choose another name, or write parts to {shown(self._url)}/"
                 raise OutputExistsError(f"output is a prefix of other objects: {shown(self._url)}: {how}")
@@ -75,6 +77,7 @@ class ObjectSink(FileSink):
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
         """Uploads the file. Without ``overwrite``, a small one is created only if no other job was faster."""
+        guard_url(self.path, claims=True)  # until now, the store had nothing that could belong to somebody
         with open(self._temporary, "rb") as file:
             if self._overwrite or os.fstat(file.fileno()).st_size > NEW_BYTES:
                 self._check_absent()

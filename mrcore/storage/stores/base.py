@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 UNVERSIONED = "?"
 """Begins the version of an object whose store reports none. The rest is random, so no two listings agree on it."""
-_SECRET = r"(?i)key|secret|token|pass|sas|auth|header|credential|proxy|cookie|connection|service_account"
+_SECRET = r"(?i)key|secret|token|pass|sas|auth|header|credential|proxy|cookie|connection|service_account|query"
 
 
 class ObjectInfo(NamedTuple):
