@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 FILE, FOLDER, JOB, TOKENIZER, VERB, OTHER = "file", "folder", "job", "tokenizer", "verb", "other"
 KINDS = {
     "PATH": FILE, "FILE": FILE, "JOB.py[:NAME]": FILE, "DIR": FOLDER, "STATE": FOLDER, "JOB": JOB, "COMMAND": VERB,
-    "VIEW": FOLDER, "TOKENIZER": TOKENIZER, "SIZE|file": OTHER,
+    "VIEW": FOLDER, "DIR|URL": FOLDER, "PREFIX,...": OTHER, "TOKENIZER": TOKENIZER, "SIZE|file": OTHER,
     **dict.fromkeys(("N", "K", "SIZE", "SECONDS", "TIME", "N[-M]", "PHASE/N", "A:B"), OTHER),
     **dict.fromkeys(("HOST", "A,B,C", "HOST[:PORT]", "PORT", "PIN", "KEY", "NAME[:PORT]", "URL", "WORDS"), OTHER),
     **dict.fromkeys(("COLUMN", "CHAR", "TEXT", "AGGREGATE", "NAME", "NAMES", "COLUMN=TYPE"), OTHER),

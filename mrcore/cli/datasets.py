@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.input_options import add_all_files
+from mrcore.cli.input_options import add_all_files, add_store
 from mrcore.cli.output import write_note, write_out
 from mrcore.cli.parser import Commands, add_command
 from mrcore.errors import InputError, UsageError, shown
@@ -28,9 +28,10 @@ def add_actions(actions: Commands) -> None:
     )
     put.set_defaults(run=run_put)
     put.add_argument("name", metavar="NAME", help="name of the new dataset; jobs read it as cluster:NAME")
-    put.add_argument("paths", nargs="+", metavar="FILE", help="a file, a directory or a pattern")
+    put.add_argument("paths", nargs="+", metavar="FILE", help="a file, a directory, a pattern or a URL")
     put.add_argument("--replicas", type=int, default=1, metavar="N", help="hosts that store each file (default: 1)")
     add_all_files(put)
+    add_store(put)
     listing = add_command(actions, "ls [options] [NAME]", "list datasets, or the parts of one", "mrcore cluster ls")
     listing.set_defaults(run=run_ls)
     listing.add_argument("name", nargs="?", metavar="NAME", help="dataset name")
@@ -79,21 +80,29 @@ def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
 def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
     """Returns the files that paths stand for. In a folder, they keep the names that they have there."""
     from mrcore.distributed.datasets.dataset_writer import PartSource
+    from mrcore.formats.compressed import HEAD_BYTES, compression_of
     from mrcore.formats.inputs import find_inputs, without_extras
     from mrcore.formats.paths import copied_paths
+    from mrcore.storage.mapped import sample
+    from mrcore.urls import is_url
 
     found: dict[str, PartSource] = {}
     for given in paths if all_files else map(os.fsdecode, without_extras([*map(os.fsencode, paths)])):
-        for one in find_inputs(copied_paths([given], all_files=all_files), look=True):
+        named = copied_paths([given], all_files=all_files)
+        top = os.path.join(os.fsencode(named[0]), b"")
+        for one in find_inputs(named, look=True):
             if one.is_stream:
                 raise InputError(f"a stream cannot be stored in a dataset: {given}: save it as a file first")
-            inside = os.path.isdir(given)
-            name = os.fsdecode(os.path.relpath(one.path, os.fsencode(given)) if inside else os.path.basename(one.path))
+            inside = one.path.startswith(top) if is_url(top) else os.path.isdir(given)
+            name = os.fsdecode(os.path.relpath(one.path, top) if inside else os.path.basename(one.path))
             if name in found:
                 raise UsageError(f"duplicate file name {name}: pass their parent directory, or rename one")
             if not name.isprintable():  # also with bytes that are no UTF-8
                 raise UsageError(f"file name is not printable: {shown(one.path)}: rename the file")
-            found[name] = PartSource(name, one.path, one.packing)
+            packing = one.packing
+            if is_url(one.path) and not packing:  # a listing looks only at a sample of the objects
+                packing = compression_of(one.path, sample(one.path, 0, HEAD_BYTES))
+            found[name] = PartSource(name, one.path, packing)
     for name in found:
         if folder := next((one for one in _folders_of(name) if one in found), None):
             raise UsageError(f"{folder} is both a file and the directory of {name}: rename one of them")

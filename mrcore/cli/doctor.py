@@ -8,9 +8,11 @@ import os
 import sys
 
 from mrcore.cli.colour import GREEN, RED, YELLOW, painted
+from mrcore.cli.input_options import add_store
 from mrcore.cli.output import write_out
 from mrcore.cli.parser import Commands, add_command
 from mrcore.errors import MrcoreError, shown
+from mrcore.urls import is_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,6 +26,10 @@ _OPTIONAL_MODULES = {
     "ssl": "clusters and HTTPS", "sqlite3": "the service and its tokens", "ctypes": "Raft coordinators",
     "zlib": "gzip files", "bz2": "bzip2 files", "lzma": "xz files",
 }  # fmt: skip
+_NOTES = """\
+For a URL, it shows the store's settings and the source of its credentials, and tries to list, to read, and to create an
+object, which it deletes again. With nothing but URLs, the installation is not checked.
+"""
 CORPUS = b"to be or not to be"
 ANSWER = [(b"be", 2), (b"not", 1), (b"or", 1), (b"to", 2)]
 
@@ -31,11 +37,12 @@ ANSWER = [(b"be", 2), (b"not", 1), (b"or", 1), (b"to", 2)]
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
-        verbs, "doctor [options] [DIR ...]", "check the installation",
-        "mrcore doctor\nmrcore doctor out/\nmrcore doctor --cluster --coordinator 10.0.0.1",
+        verbs, "doctor [options] [DIR|URL ...]", "check the installation",
+        "mrcore doctor\nmrcore doctor out/ s3://logs/\nmrcore doctor --cluster --coordinator 10.0.0.1", _NOTES,
         about="Check the installation, resource limits and file systems. The exit status is 1 if a check fails.",
     )
-    parser.add_argument("folders", nargs="*", metavar="DIR", help="also check this output or state directory")
+    parser.add_argument("folders", nargs="*", metavar="DIR|URL", help="check this directory, or access to this URL")
+    add_store(parser)
     parser.add_argument("--cluster", action="store_true", help="also check a cluster from this machine")
     parser.add_argument("--coordinator", metavar="HOST[:PORT]", help="cluster address (default: $MRCORE_COORDINATOR)")
     parser.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
@@ -49,7 +56,21 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.version import __version__
 
     write_out(f"mrcore {__version__}, Python {platform.python_version()}, {platform.platform()}")
+    urls = [path for path in arguments.folders if is_url(path)]
     failed = 0
+    if arguments.cluster or not urls or urls != arguments.folders:
+        failed += _report(_checks_of_installation(arguments), "coordinator")
+    if urls:
+        from mrcore.cli.doctor_store import StoreChecks
+
+        for store in [StoreChecks(url) for url in urls]:  # all settings are noted before a check changes them
+            write_out("", shown(store.url))
+            failed += _report(store.checks(), "credentials", "list")
+    return 1 if failed else 0
+
+
+def _checks_of_installation(arguments: argparse.Namespace) -> dict[str, Check]:
+    folders = [path for path in arguments.folders if not is_url(path)]
     checks: dict[str, Check] = {
         "python": _python,
         "kernels": _kernels,
@@ -59,7 +80,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         "system calls": _system_calls,
         "temporary files": _temporary,
         "job history": _history,
-        **{f"folder {shown(path)}": functools.partial(_folder, path) for path in arguments.folders},
+        **{f"folder {shown(path)}": functools.partial(_folder, path) for path in folders},
         "in-process count": lambda: _count(0),
         "worker count": lambda: _count(1),
     }
@@ -68,6 +89,12 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         from mrcore.cli.options import place_of
 
         checks |= checks_of(place_of(arguments), count_words)
+    return checks
+
+
+def _report(checks: dict[str, Check], *basic: str) -> int:
+    """Prints the findings, and returns how many checks failed. None runs after a basic one that failed."""
+    failed = 0
     for name, check in checks.items():
         try:
             found = check()
@@ -77,11 +104,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         except Exception as error:  # any error is a finding here
             failed += 1
             line = f"{painted('FAIL', RED)}  {name}: {type(error).__name__}: {shown(str(error))}"
-            if name == "coordinator":  # the checks after it would wait for the same
-                write_out(line, is_raw=True)
+            if name in basic:  # the checks after it would fail in the same way
+                write_out(without_secrets(line), is_raw=True)
                 break
-        write_out(line, is_raw=True)
-    return 1 if failed else 0
+        write_out(without_secrets(line), is_raw=True)
+    return failed
 
 
 def _python() -> tuple[str, list[str]]:

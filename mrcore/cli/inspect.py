@@ -11,10 +11,13 @@ import itertools
 import os
 import sys
 
+from mrcore.cli.input_options import add_store
 from mrcore.cli.inspect_journal import journal_lines
 from mrcore.cli.output import check_open, write_out
 from mrcore.cli.parser import Commands, add_command, add_verbose
+from mrcore.cli.store_urls import named, object_at, pieces_of
 from mrcore.errors import CorruptionError, InputError, UsageError, shown
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -40,15 +43,16 @@ the file is corrupt.
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     parser = add_command(
-        verbs, "inspect [options] FILE", "show and verify a file that mrcore wrote",
+        verbs, "inspect [options] PATH", "show and verify a file that mrcore wrote",
         "mrcore inspect counts/\nmrcore inspect counts/_work/p0.0.0.0 --records 5  # unfinished job", _NOTES,
     )
     parser.set_defaults(run=run)
-    parser.add_argument("file", metavar="FILE", help="a run file, a journal, an output directory or its _manifest.json")
+    parser.add_argument("file", metavar="PATH", help="a run file, a journal, an output directory or its _manifest.json")
     parser.add_argument("--blocks", action="store_true", help="also show the blocks of a run file")
     parser.add_argument(
         "--records", type=int, nargs="?", const=-1, metavar="N", help="show all records, or N per segment"
     )
+    add_store(parser)
     add_verbose(parser)
 
 
@@ -57,12 +61,15 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.records is not None and arguments.records < -1:
         raise UsageError(f"records out of range: {arguments.records}: write 0 or more")
     check_open()
-    path = os.fsencode(arguments.file)
-    manifest = os.path.join(path, MANIFEST) if os.path.isdir(path) else path
-    if os.path.isdir(path) and not os.path.lexists(manifest):
+    path = named(arguments.file)
+    is_folder = object_at(path) is None if is_url(path) else os.path.isdir(path)
+    manifest = os.path.join(path, MANIFEST) if is_folder else path
+    if is_folder and not (object_at(manifest) or os.path.lexists(manifest)):
         raise InputError(f"not a finished output directory: {shown(path)}: {KNOWN}")
     if os.path.basename(manifest) == MANIFEST:
         _write_lines(output_lines(manifest))
+    elif is_url(path):  # run files and journals are never in a store
+        raise InputError(f"not an output directory or its _manifest.json: {shown(path)}: name one of these")
     elif (magic := _magic(path)) == b"mrcjnl":
         _write_lines(journal_lines(path, arguments.records))
     elif magic == b"mrcrun":
@@ -255,7 +262,7 @@ def output_lines(manifest: bytes) -> Iterator[str]:
     """
     parts = _read_manifest(manifest)
     folder = os.path.dirname(manifest)
-    finished = os.path.exists(os.path.join(folder, b"_SUCCESS"))
+    finished = object_at(success := os.path.join(folder, b"_SUCCESS")) or os.path.exists(success)
     yield (
         f"output of {len(parts):,} parts: {sum(part['records'] for part in parts):,} records, "
         f"{sum(part['bytes'] for part in parts):,} bytes" + ("" if finished else ": unfinished, there is no _SUCCESS")
@@ -327,15 +334,19 @@ def _check_part(path: bytes, part: dict[str, Any]) -> str:
     """Returns what is wrong with a part file; an empty string if nothing is."""
     from xxhash import xxh3_64
 
-    from mrcore.storage.mapped import open_input
-
-    if not os.path.isfile(path):
+    if (stored := object_at(path)) is None and not os.path.isfile(path):
         return "missing" if not os.path.lexists(path) else "not a file"
     check, size = xxh3_64(), 0
-    with open_input(path) as fd:
-        while data := os.read(fd, READ_BYTES):
-            check.update(data)
-            size += len(data)
+    for data in _pieces(path) if stored is None else pieces_of(stored):
+        check.update(data)
+        size += len(data)
     if size != part["bytes"]:
         return f"it has {size} bytes"
     return "" if check.hexdigest() == part["xxh3"] else "checksum mismatch"
+
+
+def _pieces(path: bytes) -> Iterator[bytes]:
+    from mrcore.storage.mapped import open_input
+
+    with open_input(path) as fd:
+        yield from iter(lambda: os.read(fd, READ_BYTES), b"")

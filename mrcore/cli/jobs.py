@@ -11,6 +11,7 @@ import os
 import time
 
 from mrcore.cli.colour import GREEN, RED, YELLOW, painted
+from mrcore.cli.input_options import add_store
 from mrcore.cli.output import check_open, write_note, write_out
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.tables import clock, progress_text, table
@@ -73,6 +74,7 @@ def add_parser(verbs: Commands) -> None:
     output = add_command(actions, "output [options] JOB", "print a job's output", "mrcore jobs output last")
     output.set_defaults(run=run_output)
     output.add_argument("-o", "--output", metavar="DIR", help="service only: download the files to this directory")
+    add_store(output)
     resume = add_command(actions, "resume [options] JOB", "resume a job on a service", "mrcore jobs resume last")
     resume.set_defaults(run=_run_served)
     for action in (show, logs, cancel, watch, output, resume):

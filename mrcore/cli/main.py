@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     Perform = Callable[[argparse.Namespace, set[int]], int]
 
 _SIGINT = 2  # the module `signal` takes longer to load than the help page to print
-_PLACES = ("output", "state", "tmp", "dir", "folder", "out", "jobs_dir", "token_file")  # for writing
 
 
 def main(argv: list[str] | None = None, requests: Requests | None = None, instead: Perform | None = None) -> int:
@@ -56,12 +55,10 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     Args:
         closed: the standard descriptors that were closed when the process began.
     """
-    from mrcore.urls import refuse_url
+    if any(":/" in word for word in arguments.command):
+        from mrcore.cli.store_urls import check_urls
 
-    for name in _PLACES:
-        is_result = name == "output" and "store" in arguments and not getattr(arguments, "follow", False)
-        if isinstance(path := getattr(arguments, name, None), str) and not is_result:
-            refuse_url(path, f"--{name.replace('_', '-')}")
+        check_urls(arguments.parser, arguments)
     for text in getattr(arguments, "store", None) or ():
         from mrcore.storage.stores.settings import configure_from_text
 
@@ -169,9 +166,11 @@ def _look_for_remote_files(arguments: argparse.Namespace) -> None:
 
 
 def _fail(text: str, status: int, error: Exception | None = None) -> int:
+    from mrcore.urls import without_secrets
+
     if error is not None:
         import traceback
 
-        write_note("".join(traceback.format_exception(error)).rstrip())
-    write_note(f"mrcore: {shown(text)}")
+        write_note(without_secrets("".join(traceback.format_exception(error)).rstrip()))
+    write_note(f"mrcore: {shown(without_secrets(text))}")
     return status

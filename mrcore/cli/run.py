@@ -14,6 +14,7 @@ from mrcore.cli.output import check_open
 from mrcore.cli.parser import Commands
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
 from mrcore.tuples import NamedTuple
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -87,8 +88,9 @@ def _start_workers(arguments: argparse.Namespace) -> None:
     """Starts workers if the job will surely need some, so that they load while this process loads the job."""
     if arguments.dry_run or arguments.executor != "local":
         return
-    if arguments.resume and arguments.output and os.path.lexists(os.path.join(arguments.output, "_SUCCESS")):
-        return  # most probably the job is done already
+    output = arguments.output if arguments.resume else None
+    if output and (is_url(output) or os.path.lexists(os.path.join(output, "_SUCCESS"))):
+        return  # the job may be done already
     from mrcore.executors.local.early import start_for_functions
 
     start_for_functions(arguments.paths, arguments.workers)

@@ -7,6 +7,7 @@ import itertools
 import os
 import sys
 
+from mrcore.cli.input_options import add_store
 from mrcore.cli.output import write_out
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.service import serve
@@ -26,9 +27,11 @@ The service prints a link that signs in one browser. Jobs keep running when it s
 
 Unless --no-bundles is given, anyone who may submit a job can run any code as the service's user. Create tokens with
 'mrcore token new --scope SCOPE'.
+
+Jobs reach the URLs under an --allow with the credentials in the service's environment, and with its --store settings.
 """
 _EXAMPLES = """\
-mrcore serve --allow /data
+mrcore serve --allow /data --allow s3://logs/2026
 mrcore serve --allow /data --coordinator 10.0.0.1 --token-file cluster.token
 mrcore serve --allow /data --listen 0.0.0.0 --host jobs.example.org \\
   --tls-cert cert.pem --tls-key key.pem
@@ -42,8 +45,9 @@ def add_parser(verbs: Commands) -> None:
     parser.set_defaults(run=run)
     common, where, what, much = parser.common, parser.group("network"), parser.group("job"), parser.group("limit")
     common.add_argument(
-        "--allow", action="append", default=[], metavar="DIR", help="jobs may read and write here (default: .)"
+        "--allow", action="append", default=[], metavar="DIR|URL", help="jobs may read and write here (default: .)"
     )
+    add_store(what)
     common.add_argument("--listen", default="127.0.0.1", metavar="HOST[:PORT]", help="default: 127.0.0.1:7463")
     common.add_argument(
         "--views", action="append", default=[], metavar="DIR",
@@ -153,7 +157,7 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
     own = f"[{address.host}]" if ":" in address.host else address.host
     hosts = [*arguments.host, *([] if address.host in ("0.0.0.0", "::") else [own])]
     return Settings(
-        grammar(), tuple([_folder(one, "--allow") for one in arguments.allow or ["."]]),
+        grammar(), _roots(arguments.allow or ["."]),
         available_memory() // 2 if arguments.memory is None else parse_size(arguments.memory),
         jobs_dir="" if arguments.jobs_dir is None else _folder(arguments.jobs_dir, "--jobs-dir"),
         takes_bundles=not arguments.no_bundles, cluster=_cluster(arguments), running_max=arguments.running,
@@ -183,6 +187,14 @@ def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
             if is_under(path, root) or (what == "--jobs-dir" and is_under(root, path)):
                 where = f"--allow {shown(root)} and {what}, {shown(path)}"
                 raise UsageError(f"submitters could run code despite --no-bundles: {where}: allow only data")
+
+
+def _roots(given: list[str]) -> tuple[str, ...]:
+    from mrcore.service.allowed import allowed_prefix
+    from mrcore.urls import is_url
+
+    roots = [allowed_prefix(one) if is_url(one) else _folder(one, "--allow") for one in given]
+    return tuple(sorted(roots, key=is_url))  # jobs run in the first folder
 
 
 def _folder(given: str, option: str) -> str:

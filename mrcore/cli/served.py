@@ -96,9 +96,11 @@ class ServedJob:
         from mrcore.service.allowed import Allowed
         from mrcore.service.refusal import Refusal
         from mrcore.storage.remote_files import dataset_of
+        from mrcore.urls import is_url
 
         allowed = Allowed(self._order.roots)
         local = [path for path in arguments.paths if path != "-" and dataset_of(os.fsencode(path)) is None]
+        local = [path for path in local if not is_url(path)]  # a listing stays below the prefix that was checked
         # A user's program chooses its readers itself, so all files count. Verbs for text have the option --field.
         is_table = getattr(arguments, "field", "") is not None
         read = local if "job" in arguments else like(input_paths(arguments, is_table=is_table), local)

@@ -19,7 +19,7 @@ from mrcore.formats.paths import Operands
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import STDIN, open_input, shown_name
-from mrcore.storage.remote_files import dataset_of, expect_samples, reader_from
+from mrcore.storage.remote_files import dataset_of, expect_samples, local_copy, reader_from
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) 
     _check_output(arguments)
     names = [os.fsencode(path) for path in arguments.paths or ["-"]]
     if arguments.files0_from is not None:
-        names = _read_names(os.fsencode(arguments.files0_from))
+        names = _read_names(os.fsencode(Operands([arguments.files0_from])[0]))
     if 0 in closed and STDIN in names:
         raise InputError("cannot read: standard input: it is closed")
     if arguments.check and len(names) > 1:
@@ -126,8 +126,8 @@ def _budget_of(arguments: argparse.Namespace) -> int:
 
 def _read_names(path: bytes) -> list[bytes]:
     """Returns the names in the file of ``--files0-from``."""
-    with open_input(path) as fd, reading(path), open(fd, "rb", closefd=False) as file:
-        text = file.read()
+    with local_copy(path, must_exist=True) as copy, open_input(copy) as fd, reading(path):
+        text = b"".join(iter(lambda: os.read(fd, _BLOCK_BYTES), b""))
     if not text:
         raise InputError(f"no input from {shown(path)!r}: --files0-from needs at least one name")
     names = text.removesuffix(b"\0").split(b"\0")

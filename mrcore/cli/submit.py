@@ -23,8 +23,9 @@ mrcore submit wordcount --lower -o counts/ corpus/
 mrcore submit run count.py corpus/ --wait --server https://example.org:7463
 """
 _NOTES = """\
-Paths refer to the service's machine. Relative paths start at its first --allow, or at the current directory if you run
-the service on this machine. JOB.py is uploaded with the Python files and packages in its directory.
+Paths refer to the service's machine. Relative paths start at its first allowed directory, or at the current one if you
+run the service on this machine. The service reaches URLs with its own settings and credentials. JOB.py is uploaded with
+the Python files and packages in its directory.
 """
 _OURS = ("json", "progress", "quiet", "verbose", "token-file")  # they mean for this command what they do for a verb
 _ADDED = ("server", "priority", "name", "wait", "on-server", "key")
@@ -107,6 +108,7 @@ def _repeat_warnings(handle: ServedHandle, arguments: argparse.Namespace) -> Non
 def _options_of(arguments: argparse.Namespace, *, is_local: bool) -> dict[str, object]:
     """Returns the options that the user has given to the verb."""
     from mrcore.service.settings import is_text
+    from mrcore.urls import is_url
 
     options: dict[str, object] = {}
     for name, action in named_actions(arguments.verb_parser):
@@ -114,9 +116,10 @@ def _options_of(arguments: argparse.Namespace, *, is_local: bool) -> dict[str, o
         if value == action.default or name in (*FIELDS, *_OURS, *_ADDED):
             continue
         if name in NOT_SUBMITTED:
-            raise UsageError(f"--{name} cannot be used with a submitted job: remove it")
+            more = ", and give it to 'mrcore serve'" * (name == "store")
+            raise UsageError(f"--{name} cannot be used with a submitted job: remove it{more}")
         is_path = is_local and action.metavar in ("PATH", "DIR", "FILE") and not is_text(name, str(value), str(value))
-        options[name] = os.path.abspath(str(value)) if is_path else value
+        options[name] = os.path.abspath(str(value)) if is_path and not is_url(str(value)) else value
     return options
 
 

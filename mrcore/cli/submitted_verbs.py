@@ -7,6 +7,7 @@ import importlib
 
 from mrcore.cli.follow import FOLLOW_ONLY, USELESS
 from mrcore.cli.parser import Commands, Parser, below
+from mrcore.cli.store_urls import check_urls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,7 +19,7 @@ MODULES = ("wordcount", "ngrams", "distinct", "index", "aggregate", "convert", "
 """Those whose verbs run one job."""
 NOT_SUBMITTED = (
     "help", "json", "dry-run", "progress", "quiet", "verbose", "coordinator", "token-file", "detach", "follow", "every",
-    "state", *FOLLOW_ONLY,
+    "state", "store", *FOLLOW_ONLY,
 )  # fmt: skip
 """Options about the terminal, and those that the service sets or has other operations for."""
 FIELDS = ("output", "reducers", "combiner", "workers", "memory", "paths", "job", "env", "file")
@@ -58,7 +59,7 @@ def grammar() -> Grammar:
     }
 
     def check(words: list[str]) -> None:
-        parser.parse_known_args(words[: words.index("--")] if "--" in words else words)
+        check_urls(parser, parser.parse_known_args(words[: words.index("--")] if "--" in words else words)[0])
 
     return Grammar(verbs, check, streams)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.cli.input_options import add_store
 from mrcore.cli.output import check_open, write_pieces
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.stamp_text import stamp_text
@@ -31,9 +32,10 @@ def add_parser(verbs: Commands) -> None:
     parser.set_defaults(run=run)
     parser.add_argument("job", metavar="JOB", help="a job ID from 'mrcore jobs list', a prefix of one, or 'last'")
     parser.add_argument("--format", choices=FORMATS, help="see below (default: chrome)")
-    parser.add_argument("-o", "--output", metavar="FILE", help="output file (default: standard output)")
+    parser.add_argument("-o", "--output", metavar="PATH", help="output file or URL (default: standard output)")
     parser.add_argument("--otlp", metavar="FILE", help="short for --format otlp -o FILE")
     parser.add_argument("--overwrite", action="store_true", help="replace an existing file")
+    add_store(parser)
     add_verbose(parser)
 
 
@@ -41,12 +43,16 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Writes the trace."""
     from mrcore.storage.history_reader import find_job
     from mrcore.telemetry.trace_files import trace_file
+    from mrcore.urls import is_url
 
     form, output = arguments.format or FORMATS[0], arguments.output
     if arguments.otlp is not None:
         if output is not None or arguments.format not in (None, "otlp"):
             raise UsageError("--otlp sets both the format and the file: remove --format and -o")
         form, output = "otlp", arguments.otlp
+    if output is not None and is_url(output):
+        _write_object(os.fsencode(output), trace_file(find_job(arguments.job), form, stamp_text), arguments.overwrite)
+        return 0
     if output is not None:
         _check_target(os.fsencode(output), overwrite=arguments.overwrite)
     elif form == "perfetto" and os.isatty(1):
@@ -73,6 +79,21 @@ def _check_target(path: bytes, *, overwrite: bool) -> None:
         raise OutputExistsError(f"output exists: {shown(path)}: name another file, or replace it with --overwrite")
     if not os.path.isfile(path):  # a rename would replace a device
         raise OutputExistsError(f"output is not a regular file: {shown(path)}: write to it with > instead")
+
+
+def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
+    from mrcore.formats.compression import compressed
+    from mrcore.runtime.sinks.names import compression_of
+    from mrcore.runtime.sinks.single import single_sink
+    from mrcore.runtime.sinks.spelling import COMMAND
+
+    sink = single_sink(url, overwrite=overwrite, spelling=COMMAND)
+    try:
+        sink.create()
+        sink.write(compressed(pieces, compression_of(url)), 0)
+        sink.commit({})
+    finally:
+        sink.abandon()
 
 
 def _write_file(path: bytes, pieces: Iterable[bytes]) -> None:

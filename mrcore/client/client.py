@@ -17,6 +17,7 @@ from mrcore.errors import UsageError
 from mrcore.runtime.trace.context import current_parent
 from mrcore.service.messages import Blob, Job, JobPage, Resources, Submission
 from mrcore.storage.attachments import files_of, variables_of
+from mrcore.urls import is_url, refuse_folded, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -65,8 +66,9 @@ class Client:
         Args:
             job: a verb such as ``"wordcount"``; ``"JOB.py"`` or ``"JOB.py:NAME"``; or a ``MapReduce`` or ``Dataset`` of
                 this program. The Python files and packages beside the file, or the program, are uploaded with it.
-            inputs, output: paths on the service's machine. Relative paths start at its first ``--allow``, or at your
-                current folder if you run the service yourself on this machine.
+            inputs, output: paths on the service's machine, or URLs, which it reaches with its own settings and
+                credentials. Relative paths start at its first allowed folder, or at your current folder if you run
+                the service yourself on this machine.
             options: the verb's options, such as ``{"lower": True, "top": 20}``.
             arguments: for the class or function in a file.
             combiner: False: map tasks shuffle all their values.
@@ -93,7 +95,7 @@ class Client:
             [f"{DATA_FOLDER}/{name}" for name in data_files],
         )  # fmt: skip
         try:
-            body = msgspec.json.encode(submission, enc_hook=os.fspath)
+            body = msgspec.json.encode(submission, enc_hook=unfolded)
         except (TypeError, ValueError) as error:
             raise UsageError(f"cannot submit this: {error}: use only UTF-8 strings, numbers and lists") from error
         key = quote(os.fsencode(key), string.punctuation + " ") if key else str(uuid.uuid4())  # a header has only ASCII
@@ -128,8 +130,9 @@ class Client:
         return job if isinstance(job, Dataset) else object_of(job)  # type: ignore[arg-type]
 
     def _path(self, given: Path) -> str:
-        path = os.fsdecode(given)
-        return os.path.join(os.getcwd(), path) if self._requests.is_local and not path.startswith("cluster:") else path
+        refuse_folded(path := os.fsdecode(unfolded(given)))
+        is_here = self._requests.is_local and not path.startswith("cluster:") and not is_url(path)
+        return os.path.join(os.getcwd(), path) if is_here else path
 
     def job(self, identity: str) -> ServedHandle:
         """Returns the handle of a job by its ID, or a unique part of it. ``last`` is your newest.

@@ -18,6 +18,7 @@ from mrcore.ids import parse_attempt
 from mrcore.runtime.handle import JobHandle
 from mrcore.runtime.progress.meter import Progress
 from mrcore.service.messages import LIVE, EventPage, Job, JobDetail, Output, Part
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,7 +34,8 @@ class ServedResult(NamedTuple):
     """The result of a job that ran in a service; it has the main attributes of :class:`mrcore.JobResult`.
 
     Attributes:
-        outputs: paths of the files on the service's machine; none if the service has kept what the job printed.
+        outputs: paths of the files on the service's machine, or the URL of an output in a store; none if the service
+            has kept what the job printed.
     """
 
     outputs: tuple[str, ...]
@@ -50,6 +52,7 @@ class ServedResult(NamedTuple):
 
         Raises:
             InputError: a value is a pickle, which could run code from the service on this machine.
+            UsageError: the output is in a store or on a cluster, so the service does not send it.
         """
         from mrcore.formats.typed_text import PICKLE_MARK, parse_line
 
@@ -104,9 +107,9 @@ class ServedHandle(JobHandle[Any]):
 
     @property
     def outputs(self) -> tuple[str, ...]:
-        """Paths of the output files on the service's machine; empty until the job has succeeded."""
+        """Paths of the output files on the service's machine, or its URL; empty until the job has succeeded."""
         job = self.detail()
-        if job.state != "succeeded" or job.output is None or job.output.startswith("cluster:"):
+        if job.state != "succeeded" or job.output is None or job.output.startswith("cluster:") or is_url(job.output):
             return (job.output,) if job.state == "succeeded" and job.output else ()
         found = self._requests.get(f"{self._path}/output", Output)
         return tuple([f"{found.path}/{part.file}" if found.has_manifest else str(found.path) for part in found.parts])

@@ -16,10 +16,11 @@ from mrcore.service.refusal import Refusal, bad_request
 from mrcore.service.settings import is_text
 from mrcore.storage.attachments import files_of, variables_of
 from mrcore.storage.output_guard import is_job_running, job_is_running
+from mrcore.urls import has_secret, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     from mrcore.service.bundles import Bundles
     from mrcore.service.messages import Submission, Value
@@ -31,17 +32,27 @@ FIELDS = {"output": "output", "reducers": "reducers", "combiner": "combiner", "w
 """Options of the command that are fields of a submission."""
 WORDS_BYTES_MAX = 1 << 20
 _DATASET = re.compile(r"cluster:(?!.*/\.\.(?:/|$))[^/].*", re.DOTALL)  # the command prefers a folder of such a name
+_OF_STORES = re.compile(
+    r"(?i)(AWS|AZURE|BOTO|FSSPEC|GCE|GOOGLE|HADOOP|HDFS|HF|IDENTITY|MSI|SSL_CERT)_.*|.*_(PROXY|CA_BUNDLE)"
+    r"|(XDG_CONFIG_)?HOME"
+)
+"""Variables that may tell the client of a store where to send the service's credentials."""
+_OWN_KEYS = re.compile(r".*_(KEY|KEY_ID|TOKEN)")
 
 
 class CommandLines:
     """See the module. Its methods use the disk, so they belong on a thread. They raise Refusal, or OSError."""
 
+    takes_urls = True
+
     def __init__(self, settings: Settings, bundles: Bundles) -> None:
-        self._settings, self._bundles, self.allowed = settings, bundles, Allowed(settings.roots)
+        self._settings, self._bundles = settings, bundles
+        self.allowed = Allowed(settings.roots, takes_urls=self.takes_urls)
 
     def of(self, job: Submission, who: Submitter) -> tuple[list[str], int]:
         """Returns the words of a job's command, and the bytes of memory that it takes of this machine."""
         settings = self._settings
+        refuse_secrets([job.name, job.file, job.cwd, job.output, *job.inputs, *job.arguments, *job.options.values()])
         known = settings.grammar.verbs.get(job.verb)
         if known is None:
             raise bad_request(f"no verb {job.verb!r} for a job: write one of {', '.join(settings.grammar.verbs)}")
@@ -76,6 +87,8 @@ class CommandLines:
             name = given.replace("_", "-")
             if name in FIELDS:
                 raise UsageError(f"{name} is not an option here: use the field {FIELDS[name]}")
+            if name == "store":
+                raise UsageError("a submission cannot configure stores: remove it, and ask for 'mrcore serve --store'")
             if name not in known:
                 raise UsageError(f"no option {given!r}{did_you_mean(name, known) or ': see /api/v1/verbs'}")
             flag, kind, _ = known[name]
@@ -85,10 +98,15 @@ class CommandLines:
             if kind == "switch":
                 yield from [flag] if value else []
             elif kind == "path":
-                path = self.allowed.resolve(str(value))
-                yield f"{flag}={value if is_text(name, str(value), path) else path}"
+                yield f"{flag}={self._path_or_text(name, str(value))}"
             elif flag and name != "executor":
                 yield from [f"{flag}={one}" for one in (value if isinstance(value, list) else [value])]
+
+    def _path_or_text(self, name: str, value: str) -> str:
+        if not self.allowed.folders and is_text(name, value, os.path.join("/", value)):  # where the job then runs
+            return value
+        path = self.allowed.resolve_output(value) if name == "skipped" else self.allowed.resolve(value)
+        return value if is_text(name, value, path) else path
 
     def _fields(self, job: Submission, who: Submitter, *, is_local: bool) -> Iterator[str]:
         if job.output is not None:
@@ -111,6 +129,8 @@ class CommandLines:
                 check_place(who, given)
             return given
         path = self.allowed.resolve_output(given)
+        if is_url(path):  # only the job can ask the store what is there, and so whether it still has an owner
+            return path
         check_place(who, path, replaces=replaces)
         if not replaces and is_job_running(os.fsencode(path)):  # with those options, it may be over when this one runs
             error = job_is_running(os.fsencode(given), "output", "the option overwrite")
@@ -144,6 +164,10 @@ class CommandLines:
         """Returns the options for the variables and data files of a job in Python."""
         if job.env:
             self.check_bundles()  # variables such as LD_PRELOAD would run any code
+        for name in job.env if self.allowed.prefixes else ():
+            if _OF_STORES.fullmatch(name) and not _OWN_KEYS.fullmatch(name):
+                how = "remove it, or give the value to your code under another name"
+                raise UsageError(f"the variable {name} could change how the service reaches its stores: {how}")
         paths = []
         for name in job.files:
             folder = os.path.realpath(self._bundle_folder(job))
@@ -179,6 +203,13 @@ class CommandLines:
         """Raises Refusal if this service takes no code."""
         if not self._settings.takes_bundles:
             raise Refusal(403, "no_bundles", "this service takes no code: name a verb, or a file under its --jobs-dir")
+
+
+def refuse_secrets(values: Iterable[object]) -> None:
+    """Raises Refusal if a part of a submission has a URL with a secret. Every viewer can read submissions."""
+    if any(has_secret(str(value)) for value in values):
+        what = "the submission has a URL with a password or a signed query, which all viewers could read"
+        raise bad_request(f"{what}: remove that, or pass the URL to a job in Python as a variable in env")
 
 
 def _has_content(path: str) -> bool:

@@ -24,6 +24,7 @@ from mrcore.service.times import time_text
 from mrcore.storage.history_files import is_locked, new_id, remove_record
 from mrcore.storage.history_reader import RUNNING, StoredJob, job_by_id
 from mrcore.storage.output_owners import Submitter
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -219,6 +220,8 @@ async def _remove(record: StoredJob) -> None:
 def _has_left_work(record: StoredJob) -> bool:
     """Whether a job was planned, and its output has work to go on with. A cancel removes that."""
     output = output_of(record) if "cwd" in record.about else None
+    if output is not None and is_url(output):  # the service asks no store; to start over is never wrong
+        return record.state in ("interrupted", "crashed")
     return output is not None and (output.startswith("cluster:") or os.path.isdir(os.path.join(output, WORK)))
 
 

@@ -11,6 +11,7 @@ from mrcore.service.job_order import JobOrder
 from mrcore.service.messages import Job, JobDetail, PhaseCount, PlanStage, SlowRecord
 from mrcore.service.times import time_of_record
 from mrcore.storage.history_reader import RUNNING, StoredJob
+from mrcore.urls import is_url
 
 T = TypeVar("T")
 
@@ -77,13 +78,13 @@ def detail_of(record: StoredJob) -> JobDetail:
 
 
 def output_of(record: StoredJob) -> str | None:
-    """Returns the whole path of a job's output; None if it has none."""
+    """Returns the whole path or the URL of a job's output; None if it has none."""
     about = record.about
     # A job of the service whose output was complete has not been planned, so only its words say where that is.
     words: list[str] = _field(about, "argv", list[str], []) if "served" in about else []
     named = next((word.removeprefix("--output=") for word in words if word.startswith("--output=")), None)
     output = _field(about, "output", str, named if "cwd" not in about else None)
-    if output is None or output.startswith("cluster:"):
+    if output is None or output.startswith("cluster:") or is_url(output):
         return output
     return os.path.join(_field(about, "cwd", str, "/"), output).rstrip("/") or "/"
 

@@ -40,8 +40,8 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
 
     Attributes:
         verb: of the command, such as ``wordcount``; ``run`` for a job in Python.
-        inputs: files, folders or patterns under an allowed root. A relative path starts at the first root.
-        output: a folder for part files; without it, the service keeps what the command prints.
+        inputs: files, folders, patterns or URLs under an allowed root. A relative path starts at the first folder.
+        output: a folder or URL for part files; without it, the service keeps what the command prints.
         options: long options of the verb without their dashes, as in ``{"lower": true, "agg": ["count"]}``.
         file: for ``run``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``.
         bundle: a blob with a zip of this file and its modules, or with the file alone.

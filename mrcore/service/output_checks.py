@@ -11,7 +11,7 @@ from mrcore.service.stream_folder import StreamFolder, served_ids
 from mrcore.storage.history_files import served_folder, service_folder, swept_ids
 from mrcore.storage.history_reader import job_by_id
 from mrcore.storage.output_guard import Kind, check_streams
-from mrcore.storage.output_owners import DATASET, Owners
+from mrcore.storage.output_owners import DATASET, Owners, place_of
 from mrcore.storage.stream_records import record_by_id
 
 TYPE_CHECKING = False
@@ -68,4 +68,4 @@ def _recorded_places() -> Iterator[tuple[bytes, str]]:
             continue
         if job.state == "succeeded" or ("cwd" in job.about and os.path.isdir(os.path.join(output, "_work"))):
             place = os.fsencode(output)
-            yield place if place.startswith(DATASET) else os.path.realpath(place), accepted.owner
+            yield place if place.startswith(DATASET) else place_of(place), accepted.owner

@@ -7,6 +7,7 @@ from http import HTTPStatus
 
 from mrcore.errors import reason, shown
 from mrcore.service.messages import Problem
+from mrcore.urls import without_secrets
 
 DETAIL_MAX = 2000
 
@@ -22,7 +23,7 @@ class Refusal(Exception):
     """
 
     def __init__(self, status: int, code: str, detail: str, headers: dict[str, str] | None = None) -> None:
-        super().__init__(detail)
+        super().__init__(detail := without_secrets(detail))
         title = HTTPStatus(status).phrase.lower()
         self.problem = Problem("about:blank", title, status, shown(detail[:DETAIL_MAX]), code)
         self.headers = headers or {}

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from typing import Literal, NamedTuple
 
+from mrcore.urls import is_url
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -27,7 +29,7 @@ class Option(NamedTuple):
 
 def is_text(name: str, value: str, path: str) -> bool:
     """Whether the value of an option of kind ``path`` is the content itself, as a schema may be."""
-    return name == "schema" and (" " in value or "\n" in value) and not os.path.lexists(path)
+    return name == "schema" and (" " in value or "\n" in value) and not is_url(value) and not os.path.lexists(path)
 
 
 class Grammar(NamedTuple):
@@ -48,7 +50,7 @@ class Settings(NamedTuple):
     """See the module.
 
     Attributes:
-        roots: folders in which jobs may read and write, without links.
+        roots: where jobs may read and write: folders without links, and behind them URL prefixes.
         jobs_dir: has files of jobs that need no bundle; empty: there is none.
         takes_bundles: whether submitters may send code.
         cluster: the options with which a command reaches the cluster; empty: jobs run on this machine.

@@ -8,7 +8,7 @@ import os
 from mrcore.config import parse_size, show_size
 from mrcore.errors import UsageError
 from mrcore.service.allowed import is_under
-from mrcore.service.command_line import WORDS_BYTES_MAX, CommandLines
+from mrcore.service.command_line import WORDS_BYTES_MAX, CommandLines, refuse_secrets
 from mrcore.service.messages import Submission
 from mrcore.service.output_checks import check_place
 from mrcore.service.refusal import Refusal, bad_request
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 class StreamLines(CommandLines):
     """See the module."""
 
+    takes_urls = False
+
     def of_stream(self, new: NewStream, state: str, who: Submitter) -> list[str]:
         """Returns the words of a stream's command.
 
@@ -31,6 +33,7 @@ class StreamLines(CommandLines):
             state: its path, which is allowed.
         """
         grammar = self._settings.grammar
+        refuse_secrets([new.file, *new.arguments, *new.options.values()])
         try:
             words = ["stream", "run"] if new.verb == "run" else [new.verb, "--follow"]
             words += [f"--state={state}", *self._options(new.options, grammar.streams[new.verb])]

@@ -81,7 +81,7 @@ def test_compressed_parts_pass_inspection_and_the_list_of_skipped_rows_follows_i
     ("convert -o a.jsonl --escape-formulas", "remove it", "convert -o a.jsonl", "a.jsonl", JSON),
     ("run job.py:pairs -o a.parquet", "--to tsv", "run job.py:pairs -o a.parquet --to tsv", "a.parquet", COUNTS),
     ("run job.py:pairs -o a.txt --to csv", "--to tsv", "run job.py:pairs -o a.txt --to tsv", "a.txt", COUNTS),
-    ("convert -o s3://b/x.csv", "put ./ before it", "convert -o ./s3://b/x", "s3:/b/x/part-00000", CSV),
+    ("convert -o s3:/b/x.csv", "put ./ before it", "convert -o ./s3://b/x", "s3:/b/x/part-00000", CSV),
 ])  # fmt: skip
 def test_the_advice_of_an_error_works(shell, run, words, advice, followed, place, text):
     shell.write("old", b"old")
@@ -115,12 +115,11 @@ def test_counts_stay_lines_under_the_name_of_csv_and_a_note_says_how_to_get_it(s
 
 
 @pytest.mark.parametrize("words", [
-    "wordcount -o s3://b/x", "wordcount --tmp gs://b/x",
-     "convert --skipped hdfs://b/x", "wordcount --follow --state s3://b/x",
-    "stream run job.py:rows --state state -o file:///x",
+    "wordcount --tmp gs://b/x", "wordcount --follow --state s3://b/x", "wordcount --follow --state state -o s3://b/x",
+    "stream run job.py:rows --state state -o file:///x", "run job.py:rows --file s3://b/x", "run s3://b/job.py",
 ])  # fmt: skip
-def test_a_url_is_refused_before_anything_is_made(shell, run, words):
-    assert run(words).failed(2, "is a URL")
+def test_a_url_for_a_local_place_is_refused_before_anything_is_made(shell, run, words):
+    assert run(words).failed(2, "cannot be a URL")
     assert sorted(os.listdir(shell.folder)) == ["in.csv", "job.py"]
 
 

@@ -214,18 +214,26 @@ def test_zstd_without_its_library_is_refused_before_the_job(monkeypatch):
 
 
 @pytest.mark.parametrize("call", [
-    lambda url: rows().write_csv(url, **HERE),
-    lambda url: rows().write_parquet(pathlib.Path(url), **HERE),
-    lambda url: mr.run(Words, "in.csv", url, **HERE),
     lambda url: rows().collect(mr.Local(workers=0, tmp=url)),
-    lambda url: rows().collect(mr.Local(workers=0, skipped=url)),
     lambda url: mr.read_csv("in.csv", follow=True).write_csv(url, state="state"),
     lambda url: mr.read_csv("in.csv", follow=True).write_csv("out", state=pathlib.Path(url)),
     lambda url: mr.read_text("in.csv").count().write_view(url),
 ])  # fmt: skip
-def test_a_url_is_refused_before_anything_is_made(call):
-    with pytest.raises(UsageError, match="is a URL: s3://bucket/x: "):
+def test_a_url_for_a_local_place_is_refused_before_anything_is_made(call):
+    with pytest.raises(UsageError, match="cannot be a URL: s3://bucket/x: "):
         call("s3://bucket/x")
+    assert os.listdir() == ["in.csv"]
+
+
+@pytest.mark.parametrize("call", [
+    lambda url: rows().write_csv(url, **HERE),
+    lambda url: rows().write_parquet(pathlib.Path(url), **HERE),
+    lambda url: mr.run(Words, "in.csv", url, **HERE),
+    lambda url: rows().collect(mr.Local(workers=0, skipped=url)),
+])  # fmt: skip
+def test_an_invalid_url_is_refused_before_anything_is_made(call):
+    with pytest.raises(UsageError, match=r"invalid output URL: s3://bucket/\.\./x: "):
+        call("s3://bucket/../x")
     assert os.listdir() == ["in.csv"]
 
 

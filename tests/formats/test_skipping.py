@@ -169,8 +169,8 @@ def test_tables_with_a_log_are_refused_by_name(kind, log, capsys):
     assert values(mr.read_parquet("lake/t/data", all_files=True)) == [1, 2]
 
 
-def test_a_url_is_refused(shell):
-    assert shell.run("wordcount", "s3://bucket/key").failed(2, "is a URL: s3://bucket/key")
+def test_a_file_url_is_refused(shell):
+    assert shell.run("wordcount", "file:///data/x").failed(2, "is a file URL", "use the plain path: /data/x")
 
 
 # ---- partition columns --------------------------------------------------------------------------

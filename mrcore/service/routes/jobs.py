@@ -41,7 +41,7 @@ class Verbs(msgspec.Struct):
     Attributes:
         verbs: the options of each.
         stream_verbs: the same for streams.
-        roots: folders in which jobs may read and write.
+        roots: folders and URL prefixes in which jobs may read and write.
         takes_bundles: whether a submitter may send code.
     """
 

@@ -20,6 +20,7 @@ from mrcore.service.task_messages import AttemptFilter
 from mrcore.storage.history_files import LOGS, log_name
 from mrcore.storage.history_reader import StoredJob
 from mrcore.storage.history_served import RESULT
+from mrcore.urls import is_url
 
 MANIFEST, MANIFEST_BYTES_MAX = "_manifest.json", 64 << 20
 BESIDE_PARTS = (MANIFEST, "_skipped.jsonl", "_receipt.json")
@@ -80,6 +81,9 @@ def _output(call: Call) -> tuple[StoredJob, Output]:
     path = output_of(record)
     if path is not None and path.startswith("cluster:"):
         raise Refusal(409, "on_cluster", f"the output is on the disks of workers: {path}: submit a job that reads it")
+    if path is not None and is_url(path):
+        how = "read it there with your own credentials, or submit a job that reads it"
+        raise Refusal(409, "in_store", f"the output is in a store: {path}: {how}")
     is_folder = path is not None and os.path.isdir(call.service.lines.allowed.resolve(path))
     with open(_open(call, record, path, MANIFEST if is_folder else ""), "rb") as file:
         if not is_folder:

@@ -1,0 +1,70 @@
+"""URLs on the command line: which arguments may be one, and how commands that run no job read an object."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from mrcore.cli.parser import parser_of
+from mrcore.urls import is_url, refuse_folded, refuse_url
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.storage.remote_files import StoredObject
+
+_LOCAL = ("FILE", "DIR", "STATE", "VIEW", "JOB.py[:NAME]")  # metavars
+_ANYWHERE = ("paths", "schema", "skipped", "files0_from", "otlp")  # whatever their metavar is
+_PIECE_BYTES = 1 << 20
+
+
+def check_urls(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:
+    """Raises UsageError if an argument that has to be local is a URL.
+
+    Args:
+        parser: of the whole command line.
+    """
+    is_followed = getattr(arguments, "follow", False)
+    for action in parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))._actions:
+        name, given = "".join(action.option_strings[-1:]) or str(action.metavar), getattr(arguments, action.dest, None)
+        for path in [one for one in (given if isinstance(given, list) else [given]) if isinstance(one, str)]:
+            if action.metavar in _LOCAL and action.dest not in _ANYWHERE:
+                refuse_url(path, name)
+            elif is_followed and action.dest in ("paths", "output"):
+                refuse_url(path, f"{name} with --follow")
+            if action.metavar in (*_LOCAL, "PATH") and action.dest != "paths":  # an input may be HOST:PATH
+                refuse_folded(path)
+
+
+def named(given: str) -> bytes:
+    """Returns a path that the user has given, or a URL without its query."""
+    from mrcore.formats.paths import Paths
+
+    return os.fsencode(Paths([given])[0])
+
+
+def object_at(path: bytes) -> StoredObject | None:
+    """Returns the object that a path names, if it is a URL. ``open_input`` can then open it.
+
+    Raises:
+        InputError: the store does not answer, or refuses.
+    """
+    if not is_url(path) or path.endswith(b"/") or path.count(b"/") < 3:
+        return None
+    from mrcore.storage.remote_files import remember_object
+    from mrcore.storage.stores.access import head
+
+    if (found := head(path.decode())) is not None:
+        remember_object(found)
+    return found
+
+
+def pieces_of(one: StoredObject) -> Iterator[bytes]:
+    """Yields the bytes of an object."""
+    from mrcore.storage.remote_files import SAMPLES_BYTES
+    from mrcore.storage.stores.object_reader import open_file
+    from mrcore.storage.stores.read_ahead import expecting
+
+    with expecting([[(one, 0, one.size)]], SAMPLES_BYTES), open_file(one) as file:
+        yield from iter(lambda: file.read(_PIECE_BYTES), b"")
