@@ -50,6 +50,7 @@ class SampledFile(NamedTuple):
     content: str
     is_growing: bool = False
     copy: bytes = b""
+    is_guess: bool = False
 
 
 class RowKeys(msgspec.Struct, frozen=True):
