@@ -28,7 +28,7 @@ import mrcore
 MARK = "MRCORE_TEST_MARK"
 _HOME = os.getcwd()
 pytest_plugins = ["soak_counts", "leftovers", "loaded_modules", "through_cluster", "without_extras"]
-pytest.register_assert_rewrite("mrcore.testing.executor_contract")
+pytest.register_assert_rewrite("mrcore.testing.executor_contract", "mrcore.testing.store_contract")
 
 # The suite plays the same examples each time; `make soak` draws others, and forty times as many.
 # How long drawing takes says something about the machine only.
@@ -45,6 +45,7 @@ def pytest_configure() -> None:
     A shell's background jobs ignore Ctrl-C, and so would the commands that the tests interrupt.
     """
     os.environ["XDG_STATE_HOME"] = tempfile.mkdtemp(prefix="state-of-tests-")
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"  # a stray s3:// URL must not make botocore ask for credentials
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_IGN:
             signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)

@@ -54,7 +54,7 @@ def run_verb(
 class MemorySink:
     """Keeps the parts' bytes, one object each, in order."""
 
-    ordered, durable, is_resumable, resumed = True, False, False, False
+    ordered, durable, is_resumable, is_final, resumed = True, False, False, False, False
     path = None
 
     def __init__(self) -> None:
