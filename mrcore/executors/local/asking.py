@@ -17,6 +17,7 @@ from mrcore.errors import MrcoreError
 from mrcore.formats.arrow_library import NeedsArrow, NumPy
 from mrcore.formats.row_form import Columnar, Parquet, file_format
 from mrcore.gc_pause import PausedGC
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -71,7 +72,7 @@ def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
 
     This process looks at the files itself if it need not load pyarrow for it, or if no worker is idle.
     """
-    is_local = not any(file.copy for file in wanted.files)
+    is_local = not any(is_url(file[0]) for file in wanted.files)
     if isinstance(wanted.rows.form, Columnar) and is_local and _may_ask() and not _is_native(wanted):
         from mrcore.executors.questions import Question
 
