@@ -80,7 +80,7 @@ def run_ends(
     snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
-    with SkippedFile(options) as file, contextlib.ExitStack() as copies:
+    with control.heeded(), SkippedFile(options) as file, contextlib.ExitStack() as copies:
         if any(stage.line_order is not None for stage in graph.stages):
             from mrcore.runtime.spooled_inputs import spooled
 
@@ -130,7 +130,7 @@ def _run_ends(
 
         return identity_of(graph, options, sizing.inputs, LEGACY if sizing.is_legacy else sizing.slots)
 
-    if (finished := find_finished(group, identity)) is not None:
+    if (finished := find_finished(group, identity, options.tmp)) is not None:
         return _known(graph, options, sizing, finished, sinks, control, clock)
     control.say(Planned(sizing.input_bytes, sum(map(_halves, graph.stages))))
     control.check()

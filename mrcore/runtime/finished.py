@@ -15,6 +15,7 @@ from mrcore.formats.inputs import OUTPUT_IDENTITY
 from mrcore.notes import note
 from mrcore.runtime.sinks.base import resumable
 from mrcore.storage.remote_files import local_copy
+from mrcore.storage.workdir import default_tmp
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -36,7 +37,9 @@ class Finished(NamedTuple):
     outdated: str = ""  # the mrcore or Python that made it, if this one may make other output
 
 
-def find_finished(sinks: SinkGroup, identity: Callable[[], Identity]) -> list[Finished | None] | None:
+def find_finished(
+    sinks: SinkGroup, identity: Callable[[], Identity], tmp: bytes | None
+) -> list[Finished | None] | None:
     """Returns what this same job left in each place, whatever the size of its splits; None if it has to run.
 
     It has to if it did not end, or if an upgrade may change its result. The sinks then replace what is there.
@@ -61,6 +64,8 @@ def find_finished(sinks: SinkGroup, identity: Callable[[], Identity]) -> list[Fi
         found.append(known)
     outdated = next((one for one in found if one is not None and one.outdated), None)
     if outdated is None:
+        for one in filter(None, map(resumable, sinks.sinks)):
+            one.remove_leftovers(tmp or default_tmp())
         return found
     why = "because the upgrade may change the result"
     note(f"{shown(outdated.path)}: the output was written with {outdated.outdated}: it is recomputed, {why}")

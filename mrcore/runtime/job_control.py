@@ -9,10 +9,11 @@ import threading
 from mrcore.executors.job_events import Watcher
 from mrcore.runtime.progress.meter import ProgressMeter
 from mrcore.runtime.trace.context import current_parent
+from mrcore.storage.remote_files import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from contextlib import AbstractContextManager
 
     from mrcore.executors.job_events import JobEvent
@@ -62,6 +63,15 @@ class JobControl(Watcher):
     def stop(self, error: BaseException) -> None:
         """Ends the job with an error, within about a quarter of a second. Only the first error counts."""
         self._stop = self._stop or error
+
+    @contextlib.contextmanager
+    def heeded(self) -> Iterator[None]:
+        """Lets a request to stop also end this thread's waits for stores."""
+        stop_checks[threading.get_ident()] = self.check
+        try:
+            yield
+        finally:
+            stop_checks.pop(threading.get_ident(), None)
 
     def check(self) -> None:
         """See :class:`mrcore.executors.job_events.Watcher`."""

@@ -466,6 +466,8 @@ class JobScope:
 
     def _is_kept(self, kind: type[BaseException]) -> bool:
         """Whether to leave the work for a run that resumes it: not if this run has begun and then failed."""
+        if self._sinks.is_half_committed:
+            return True
         if self.control.record is not None and self.control.record.cancel_wanted():  # it may end the job by a signal
             return False
         return self._durable and (not self._has_run or not issubclass(kind, Exception))

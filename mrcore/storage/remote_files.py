@@ -36,6 +36,8 @@ _REFERENCE = b"\0"  # begins no path of a file
 _OBJECT = b"\0\0"  # begins the reference of an object, and no other
 SAMPLES_BYTES = 16 << 20  # that are fetched ahead for a sampler
 _PIECE_BYTES = 1 << 20  # read at a time
+stop_checks: dict[int, Callable[[], None]] = {}
+"""By thread, what it calls while it waits for a store: that raises an error if its job is to stop."""
 
 
 class RemoteFile(NamedTuple):

@@ -97,6 +97,7 @@ class ResumableSink(Sink, Protocol):
 
     may_resume: bool  # the user wants to resume what an interrupted job has left
     upload: str  # the URL of the folder into which tasks upload their parts; empty: they write files
+    has_begun_commit: bool  # it has changed its place in a way that undo() cannot take back
 
     @property
     def path(self) -> bytes:
@@ -105,6 +106,10 @@ class ResumableSink(Sink, Protocol):
 
     def work_path(self, tmp: bytes) -> bytes:
         """Returns the path of the work directory that :meth:`open` would return."""
+        ...
+
+    def remove_leftovers(self, tmp: bytes) -> None:
+        """Removes the work of the job whose complete output :meth:`find_finished` has found, if it was killed."""
         ...
 
     def replace_finished(self) -> None:

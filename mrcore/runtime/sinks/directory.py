@@ -62,6 +62,7 @@ class DirectorySink:
     """
 
     ordered, durable, is_resumable, is_final, ending, upload = False, True, True, False, "", ""
+    has_begun_commit = False
 
     def __init__(
         self, path: bytes, *, overwrite: bool = False, resume: bool = False, spelling: Spelling = COMMAND
@@ -111,6 +112,9 @@ class DirectorySink:
         for part in parts:
             self._check_part(part)
         return parts
+
+    def remove_leftovers(self, tmp: bytes) -> None:
+        """Does nothing: :meth:`find_finished` has."""
 
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""

@@ -3,13 +3,16 @@
 The job uses the work directory of its main sink: the first one that writes to a prefix or else a directory, because a
 later run can resume the work there. The group commits the other sinks first and the main one last, so that a complete
 main result means that all are complete. Until then it can take back each result, and each place keeps the files that
-prove it is ours. Datasets and stores come even later, when the parts of all datasets are on the workers: nothing brings
-back what they replace. No job that writes a dataset can be resumed.
+prove it is ours. Nothing brings back what datasets and stores replace, so they come after the other sinks, and a commit
+that has reached a prefix of a store can only go forward. Datasets even follow a main directory, when the parts of all
+of them are on the workers: no job that writes a dataset can be resumed.
 """
 
 from __future__ import annotations
 
+from mrcore.errors import MrcoreError, shown
 from mrcore.ids import parse_step
+from mrcore.runtime.sinks.base import resumable
 from mrcore.runtime.sinks.dataset import DatasetSink
 
 TYPE_CHECKING = False
@@ -33,6 +36,7 @@ class SinkGroup:
 
     Attributes:
         main: the sink whose work directory the job uses; None: all results stay in memory.
+        is_half_committed: a commit has failed that cannot be undone, so the work must be kept.
     """
 
     def __init__(
@@ -47,6 +51,7 @@ class SinkGroup:
         lasting = sorted([sink for sink in named if sink.is_resumable], key=lambda sink: not sink.is_final)
         self.main = next(iter(lasting or named), None)
         self._others = [sink for sink in named if sink is not self.main]
+        self.is_half_committed = False
         self._works: list[tuple[Sink, WorkDir]] = []
         self._left: list[Sink] = []  # sinks whose work a later run can resume
 
@@ -97,9 +102,17 @@ class SinkGroup:
         for sink in self.sinks if len(self.sinks) > 1 else ():
             if isinstance(sink, DatasetSink):
                 sink.prepare()
-        ranks = [(sink is not None and sink.is_final, sink is self.main) for sink in self.sinks]
-        for at, sink in sorted(enumerate(self.sinks), key=lambda one: ranks[one[0]]):
-            outputs[at] = () if sink is None else sink.commit(jobs[at], identities[at], skipped)
+        last = self.main if self.is_resumable and not any(isinstance(one, DatasetSink) for one in self.sinks) else None
+        ranks = [(sink is not None and (sink.is_final or sink is last), sink is self.main) for sink in self.sinks]
+        try:
+            for at, sink in sorted(enumerate(self.sinks), key=lambda one: ranks[one[0]]):
+                outputs[at] = () if sink is None else sink.commit(jobs[at], identities[at], skipped)
+        except BaseException as error:
+            begun = next((one for one in map(resumable, self.sinks) if one is not None and one.has_begun_commit), None)
+            self.is_half_committed = begun is not None
+            if begun is not None and isinstance(error, MrcoreError):
+                error.args = (f"{error}; then finish the commit to {shown(begun.path)} with {begun.spelling.resume}",)
+            raise
         for sink in (self.main, *self._others):
             if sink is not None:
                 sink.settle()
@@ -112,7 +125,7 @@ class SinkGroup:
             begun: this run has done some work; else only an earlier run's work is left.
         """
         for sink, work in self._works:
-            if sink.resumed or (begun and sink.is_resumable):
+            if sink.resumed or ((begun or self.is_half_committed) and sink.is_resumable):
                 work.keep()
                 self._left.append(sink)
             else:

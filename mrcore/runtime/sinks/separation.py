@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId, Sink
 
 
-
-
 def check_apart(given: Iterable[bytes | str], inputs: Sequence[Input], sinks: Sequence[Sink | None]) -> None:
     """Refuses a job whose outputs overlap with each other or with its input.
 

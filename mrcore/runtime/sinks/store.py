@@ -5,7 +5,7 @@
     _work/lease-N             see mrcore.storage.stores.lease
     _work/ID/job.tmp          exists as long as the staged parts of this work do
     _work/ID/RANDOM.tmp       a part that an attempt has uploaded
-    _work/ID/manifest.tmp     the coming manifest, written before the commit changes anything
+    _work/ID/manifest.tmp     the coming manifest, written when the old parts are gone and before any new one appears
 
 The journal and the intermediate files are in a local directory that is named after the URL, and has the ID. An object
 is ours only if it has one of these names, or a manifest lists it; the sink deletes no other.
@@ -48,7 +48,7 @@ from mrcore.urls import split_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Collection, Iterable, Mapping
 
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.sinks.spelling import Spelling
@@ -59,6 +59,7 @@ SUCCESS, MANIFEST, WORK = "_SUCCESS", "_manifest.json", "_work/"
 MARKER, COMING = "job.tmp", "manifest.tmp"
 COPY_S = 600.0  # how long a store may take to finish copies that it has accepted, as Azure does
 CLEAN_S = 5.0  # how long a job that has failed waits for its objects to be removed
+FREE_S = 1.0  # and one that keeps them, for its lease to be marked free
 _BESIDE = tuple([name.decode() for name in BESIDE])
 _STAGED = r"_work/[0-9a-f]{32}/(?:[0-9a-f]{32}|job|manifest)\.tmp"
 _HALF_PUT = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"  # what a killed writer leaves in a store that renames
@@ -82,9 +83,9 @@ class StoreSink:
         self._overwrite, self.upload = overwrite, ""
         self._elsewhere = f"choose another prefix with {spelling.output}"
         self._parts: list[TaskResult] = []
-        self._has_begun = self._is_committed = False  # the commit
+        self.has_begun_commit = self._is_committed = self._has_leftovers = False
         self._lease: Lease
-        self._work: WorkDir
+        self._work: _Work
 
     def files(self) -> dict[FileId, bytes]:
         """Returns no files."""
@@ -113,8 +114,9 @@ class StoreSink:
             return None
         access.refresh()
         present = self._list()
-        if SUCCESS not in present or any(name.endswith(MARKER) and re.fullmatch(_STAGED, name) for name in present):
+        if not _is_complete(present):
             return None
+        self._has_leftovers = bool(_ours(present))
         if (parts := self._parts_in(present.get(MANIFEST))) is None:
             raise foreign(self._in(MANIFEST), "it is not an mrcore manifest", self._elsewhere)
         for part in parts:
@@ -123,13 +125,25 @@ class StoreSink:
                 raise OutputExistsError(f"output was changed: {shown(self._in(part.file))}: {why}")
         return parts
 
+    def remove_leftovers(self, tmp: bytes) -> None:
+        """Removes the work of a job that was killed after its commit, unless another job is at work there now."""
+        if not self._has_leftovers and not os.path.lexists(self.work_path(tmp)):
+            return
+        with contextlib.suppress(OutputExistsError):
+            work = self._begin(tmp)
+            try:
+                self._lease.claim(work.name)
+                self._is_committed = _is_complete(self._list())
+            finally:
+                (work.remove if self._is_committed or not work.name else work.keep)()
+
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found."""
         self._overwrite = True
 
     def open(self, tmp: bytes) -> WorkDir:
         """Takes the lease, and returns the local work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
-        self.resumed, self._parts, self._has_begun, self._is_committed = False, [], False, False
+        self.resumed, self._parts, self.upload, self.has_begun_commit, self._is_committed = False, [], "", False, False
         with interruptible():
             access.refresh()
             access.check_writable(self._url)
@@ -138,20 +152,27 @@ class StoreSink:
             if split_url(self._url)[1] and (access.head(self._url[:-1], writes=True) or _ABSENT).size:
                 how = f"add {self.spelling.single} {self.spelling.overwrite} to replace it, or {self._elsewhere}"
                 raise OutputExistsError(f"output is an object, not a prefix: {shown(self.path)}: {how}")
-            self._lease = Lease(self._url + WORK, "", self._taken)
-            work = self._work = _Work(*self._lock_work(self.work_path(tmp)), self._leave)
-            try:
+        work = self._begin(tmp)
+        may_keep = self.may_resume and bool(work.name)
+        try:
+            with interruptible():
                 self._claim(work)
-            except BaseException:
-                (work.keep if self.may_resume and not self.upload else work.remove)()
-                raise
+        except BaseException:
+            (work.keep if may_keep and (self.resumed or not self.upload) else work.remove)()
+            raise
         return work
 
-    def _claim(self, work: WorkDir) -> None:
-        earlier = (read_beginning(work.file(_ID), 32) or b"").decode(errors="replace")
-        name = earlier if self.may_resume and re.fullmatch("[0-9a-f]{32}", earlier) else os.urandom(16).hex()
-        if name != earlier:
-            self._clear(name)
+    def _begin(self, tmp: bytes) -> _Work:
+        self._work = _Work(*self._lock_work(self.work_path(tmp)), self._leave)
+        self._lease = Lease(self._url + WORK, self._work.name, self._taken)
+        return self._work
+
+    def _claim(self, work: _Work) -> None:
+        earlier = work.name
+        if not (self.may_resume and earlier):
+            work.name = os.urandom(16).hex()
+            work.clear()
+        name = work.name
         self._lease = Lease(self._url + WORK, name, self._taken)
         self._lease.claim(earlier)
         present = self._list()  # another job may have come and gone since the first look
@@ -163,14 +184,9 @@ class StoreSink:
             return
         if self.may_resume and any(key.endswith(MARKER) for key in _ours(present)):
             note(f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: it runs again")
-        self._clear(name)
+        work.clear()
         self._remove_staged(present, keeps_coming=True)
         access.put(self.upload + MARKER, b"staged parts of an unfinished mrcore job\n")
-
-    def _clear(self, name: str) -> None:
-        self._work.clear()
-        with PartWriter(self._work.file(_ID)) as file:
-            file.write(name.encode())
 
     def _lock_work(self, path: bytes) -> tuple[bytes, int]:
         """Returns the work directory with the descriptor of its lock. Others can guess its name, so it is checked."""
@@ -205,7 +221,7 @@ class StoreSink:
         may_resume = self.may_resume and (is_unfinished or (again and SUCCESS not in present))
         if not present or self._overwrite or may_resume:
             return
-        if is_unfinished and (SUCCESS not in present or any(name.endswith(MARKER) for name in present)):
+        if is_unfinished and not _is_complete(present):
             how = f"if it was interrupted, continue it with {words.resume}, or start over with {words.overwrite}"
             raise OutputExistsError(f"another job is writing there, or has not finished: {shown(self.path)}: {how}")
         how = f"choose another prefix, or replace it with {words.overwrite}"
@@ -266,25 +282,39 @@ class StoreSink:
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
         """Deletes the old output, copies the parts to their names, and writes ``_SUCCESS`` last. It can be repeated."""
-        named, present = dict(with_names(self._parts, self.ending)), self._list()
+        named = with_names(self._parts, self.ending)
+        beside = files_beside(named, self.ending, job, identity, skipped)
+        try:
+            self._publish(dict(named), {name.decode(): content for name, content in beside.items()})
+        except OutputExistsError:
+            if self._is_taken_over():  # which is the reason then, whatever request has failed
+                self.has_begun_commit = False
+                raise self._lease.lost() from None
+            raise
+        self._is_committed = True
+        return tuple([self._in(name) for name, _ in named])
+
+    def _publish(self, named: Mapping[str, TaskResult], beside: Mapping[str, bytes]) -> None:
+        present = self._list()
         known, moves = self._known(present, named), self._moves(named, present)
-        *beside, (_, manifest) = files_beside([*named.items()], self.ending, job, identity, skipped).items()
-        self._lease.check()
-        self._has_begun = True
-        access.put(self.upload + COMING, manifest)
         old = [name for name in (*_BESIDE[1:], *known) if name in present and (name in moves or name not in named)]
-        for names in ([SUCCESS] if SUCCESS in present else [], old):
-            if names:
-                self._lease.check()
-                access.delete([self._url + name for name in names])
+        self._lease.check()
+        self.has_begun_commit = True
+        for names in filter(None, ([SUCCESS] if SUCCESS in present else [], old)):
+            access.delete([self._url + name for name in names])
+            self._lease.check()
+        access.put(self.upload + COMING, beside[MANIFEST])
         self._move(moves)
         self._await_copies(named)
-        for name, content in [*[(name.decode(), content) for name, content in beside], (MANIFEST, manifest)]:
+        for name, content in {**beside, SUCCESS: b""}.items():
+            self._lease.check()
             access.put(self._url + name, content)
-        self._lease.check()
-        access.put(self._url + SUCCESS, b"")
-        self._is_committed = True
-        return tuple(map(self._in, named))
+
+    def _is_taken_over(self) -> bool:
+        request = Request(self._lease.is_held)
+        with contextlib.suppress(OutputExistsError):
+            return request.wait(CLEAN_S) and not request.result()
+        return False
 
     def _moves(self, named: Mapping[str, TaskResult], present: Mapping[str, StoredObject]) -> dict[str, StoredObject]:
         """Returns the staged object of each part, unless an interrupted commit has renamed it."""
@@ -310,23 +340,19 @@ class StoreSink:
     def _await_copies(self, named: Mapping[str, TaskResult]) -> None:
         until, pause = time.monotonic() + COPY_S, 0.1
         while True:
-            self._lease.check()
             sizes = {name: one.size for name, one in self._list().items()}
             late = next((name for name, part in named.items() if sizes.get(name) != part.bytes_out), None)
             if late is None:
                 return
             if late not in sizes or time.monotonic() > until:
-                how = f"try again with {self.spelling.resume}"
-                raise OutputExistsError(f"the store has not completed a copy: {shown(self._in(late))}: {how}")
+                raise OutputExistsError(f"the store has not completed a copy: {shown(self._in(late))}")
             time.sleep(pause := min(5.0, 2 * pause))
 
     def settle(self) -> None:
         """Does nothing: the staged parts are removed with the work directory, when no attempt runs any more."""
 
     def undo(self) -> None:
-        """Keeps the work if the commit has begun: it cannot bring back what was replaced, so it can only go forward."""
-        if self._has_begun and not self._is_committed:
-            self._work.keep()
+        """Does nothing: what was replaced is gone. A commit that has begun is kept for a run that finishes it."""
 
     def abandon(self) -> None:
         """Does nothing: the work directory has done all."""
@@ -337,17 +363,22 @@ class StoreSink:
         """Gives up the lease, and unless the work is kept, removes it. A store that does not answer delays no error."""
 
         def leave() -> None:
-            is_clean = not keeps
-            if self.upload and not keeps:
-                self._lease.check()
-                present = self._list(WORK)
-                is_clean = self._is_committed or not any(name.endswith(COMING) for name in _ours(present))
-                self._remove_staged(present, keeps_coming=not is_clean)
-            self._lease.release(removes=is_clean and (bool(self.upload) or self._lease.is_first))
+            is_clean = not keeps and lease.is_first
+            if not keeps and (upload or is_committed):
+                present = self._list(WORK if is_committed else "")
+                is_whole = not any(name == MANIFEST or name.endswith(COMING) for name in present) or SUCCESS in present
+                if lease.is_held():  # after the listing, so that this has nothing of a later job
+                    is_clean = is_whole or is_committed
+                    self._remove_staged(present, keeps_coming=not is_clean)
+                elif upload:
+                    own = [name for name in present if (self._url + name).startswith(upload)]
+                    self._remove_staged(own, keeps_coming=not is_whole)
+            lease.release(removes=is_clean)
 
+        lease, upload, is_committed = self._lease, self.upload, self._is_committed  # the thread may outlive this run
         request = Request(leave)
         try:
-            if self._is_committed or request.wait(CLEAN_S):
+            if (is_committed and not keeps) or request.wait(FREE_S if keeps else CLEAN_S):
                 request.result()
         except MrcoreError as error:
             if self._is_committed:
@@ -355,8 +386,8 @@ class StoreSink:
         finally:
             self._lease.stop()
 
-    def _remove_staged(self, present: Mapping[str, StoredObject], *, keeps_coming: bool) -> None:
-        """Removes the work of all jobs. The markers go first, so that no run resumes without its parts."""
+    def _remove_staged(self, present: Collection[str], *, keeps_coming: bool) -> None:
+        """Removes the work among some objects. The markers go first, so that no run resumes without its parts."""
         names = [name for name in _ours(present) if not (keeps_coming and name.endswith(COMING))]
         access.delete([self._url + name for name in names if name.endswith(MARKER)])
         half = [name for name in present if re.fullmatch(_HALF_PUT, name)]
@@ -367,16 +398,32 @@ def _ours(present: Iterable[str]) -> list[str]:
     return [name for name in present if name.startswith(WORK) and re.fullmatch(_STAGED, name)]
 
 
+def _is_complete(present: Collection[str]) -> bool:
+    """Returns whether there is a whole output that no job is about to replace. A commit deletes ``_SUCCESS`` first."""
+    markers = [name for name in _ours(present) if name.endswith(MARKER)]
+    return SUCCESS in present and all(name.removesuffix(MARKER) + COMING in present for name in markers)
+
+
 class _Work(WorkDir):
     """The local work directory, whose end is also that of the work in the store.
 
     Args:
         leave: is called once, while the directory is locked, and told whether it is kept.
+
+    Attributes:
+        name: the ID of the work; empty: the directory has none yet.
     """
 
     def __init__(self, path: bytes, lock: int, leave: Callable[[bool], None]) -> None:
         super().__init__(path, lock, named=True)
         self._leave: Callable[[bool], None] | None = leave
+        found = (read_beginning(self.file(_ID), 32) or b"").decode(errors="replace")
+        self.name = found if re.fullmatch("[0-9a-f]{32}", found) else ""
+
+    def clear(self) -> None:
+        super().clear()
+        with PartWriter(self.file(_ID)) as file:
+            file.write(self.name.encode())
 
     def _end(self, *, keeps: bool) -> None:
         leave, self._leave = self._leave, None

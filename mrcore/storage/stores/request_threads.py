@@ -14,6 +14,8 @@ import signal
 import threading
 from typing import Generic, TypeVar
 
+from mrcore.storage.remote_files import stop_checks
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -23,7 +25,7 @@ S = TypeVar("S")
 
 THREADS_MAX = 32
 NAME = "mrcore-store"
-_IDLE_S = 1.0
+_IDLE_S, _CHECK_S = 1.0, 0.25
 
 
 class Request(Generic[T]):
@@ -55,6 +57,8 @@ class Request(Generic[T]):
 
     def result(self) -> T:
         """Waits for the result, or raises the call's error."""
+        while (check := stop_checks.get(threading.get_ident())) is not None and not self.wait(_CHECK_S):
+            check()
         with self._done:
             if self._error is not None:
                 raise self._error
