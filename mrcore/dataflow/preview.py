@@ -14,7 +14,7 @@ from typing import Any
 from mrcore.engine.scan.row_reader import MEMORY, Doubt, reader_of
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import MrcoreError, shown
-from mrcore.formats.decompression import open_head
+from mrcore.formats.decompression import open_head, without_guess
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.plan.explain import show_chain
@@ -144,6 +144,7 @@ def _elements(node: Table | Scan, source: Input) -> Generator[Any, None, None]:
         if source.bytes <= PARQUET_BYTES:
             yield from _rows(node, Span(source.path, 0, source.bytes, source.bytes, raw=True))
         return
+    source = without_guess(source)
     with open_head(source, BYTES, encoding) as text:
         file = b"" if is_remote(source.path) and not (source.packing or encoding) else b"/proc/self/fd/%d" % text.fd
         span = Span(source.path, 0, min(BYTES, text.size), text.size, raw=True, file=file)

@@ -24,13 +24,14 @@ from mrcore.formats.compressed import (
     UNICODE,
     kind_of,
     large_window,
+    packing_of,
     unicode_of,
     window_of,
 )
 from mrcore.formats.content import TABLES, content_of, packing_of_rows
 from mrcore.storage import streams
 from mrcore.storage.files import reading
-from mrcore.storage.mapped import GROWS, STDIN, open_input, read_unchanged, shown_name
+from mrcore.storage.mapped import GROWS, STDIN, open_input, read_unchanged, sample, shown_name
 from mrcore.storage.remote_files import expect_samples, reader_from
 from mrcore.tuples import NamedTuple
 
@@ -600,6 +601,16 @@ def expect_heads(inputs: Iterable[Input], size: int) -> contextlib.AbstractConte
     return expect_samples((one.path, 0, max(_PIECE, size // 2) if one.packing else size + _PIECE) for one in inputs)
 
 
+def without_guess(source: Input) -> Input:
+    """Returns an input with the packing that its first bytes show. It keeps a packing if its name gave it one."""
+    if not source.is_guess:
+        return source
+    from mrcore.formats.inputs import RECODED
+
+    packing = packing_of(source.path, sample(source.copy, 0, HEAD_BYTES))
+    return source._replace(packing=packing or RECODED * bool(source.packing), is_guess=False)
+
+
 @contextlib.contextmanager
 def open_packed(source: Input) -> Iterator[int]:
     """Yields a descriptor for the bytes of a file as they are."""
@@ -611,7 +622,7 @@ def open_packed(source: Input) -> Iterator[int]:
 def open_text(source: Input, encoding: str = "") -> Iterator[Reading]:
     """Yields what reads the text of a file as :func:`text_reader` does, from its beginning."""
     with open_packed(source) as fd:
-        yield planned_text(fd, source, encoding)
+        yield planned_text(fd, without_guess(source), encoding)
 
 
 @contextlib.contextmanager
@@ -621,6 +632,7 @@ def open_head(source: Input, least: int, encoding: str = "") -> Iterator[Head]:
     Args:
         least: how many bytes of a stream or of compressed text to read, and then up to the end of a line.
     """
+    source = without_guess(source)
     if source.size is not None and not source.packing and not encoding:
         with open_input(source.path, source.state) as fd:
             yield Head(fd, source.size, True)
@@ -633,7 +645,7 @@ def open_head(source: Input, least: int, encoding: str = "") -> Iterator[Head]:
     buffer, size, lines = bytearray(_PIECE), 0, 0  # `lines`: bytes up to the last end of a line
     is_stream, unpacker = source.is_stream, None
     with contextlib.ExitStack() as opened:
-        if source.packing and not (is_stream or encoding or is_followed_log(source)):  # a task says if it is cut
+        if memory_of(source.packing) and not (is_stream or encoding or is_followed_log(source)):  # it may be cut
             fd = opened.enter_context(open_packed(source))
             unpacker = Decompressor(reader_of(fd), source.packing, source.path, may_grow=True)
             read: Reading = unpacker.readinto
@@ -683,6 +695,7 @@ def open_start(source: Input, most: int) -> Iterator[Reading]:
     Args:
         most: about how many bytes of a stream are read and kept for the job, whether a line ends there or not.
     """
+    source = without_guess(source)
     if source.is_stream:
         with _open_stream_head(source, most, "", line=False) as read:
             yield read

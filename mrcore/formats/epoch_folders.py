@@ -22,7 +22,9 @@ from bisect import bisect_right
 from mrcore.errors import InputError, shown
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
+from mrcore.storage.remote_files import read_at, size_of
 from mrcore.tuples import NamedTuple
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -77,10 +79,13 @@ def read_current(folder: bytes) -> Current | None:
     Raises:
         InputError: it cannot be read, or another version of mrcore has written it.
     """
-    path = os.path.join(folder, CURRENT)
+    from mrcore.formats.inputs import is_beside_output
+
+    if is_url(path := os.path.join(folder, CURRENT)) and not is_beside_output(path):
+        return None
     try:
         with open_input(path) as fd, reading(path):
-            head, *names = os.pread(fd, os.fstat(fd).st_size, 0).splitlines()
+            head, *names = read_at(fd, size_of(fd), 0).splitlines()
     except ValueError:
         head, names = b"", []
     except InputError as error:

@@ -91,6 +91,7 @@ class Input(NamedTuple):
     content: str = ""  # what it is instead of text, if that is known: see :mod:`mrcore.formats.content`
     is_growing: bool = False  # its text, which is packed, may end in the middle of a line, which is left out
     copy: Path = b""  # of an object: the path under which any process can open the version that was found
+    is_guess: bool = False  # it is an object of which nothing was read, so its packing is only that of its name
 
     @property
     def bytes(self) -> int:
@@ -138,10 +139,15 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
     if isinstance(paths, Operands):
         return _find_operands(paths, raw=raw)
     options = options_of(paths)
-    found = _Found(options, raw, look or options.reader == "table")
     given = [os.fsencode(path) for path in paths]
-    found.look_up(given)
-    for path in given if options.all_files else without_extras(given):
+    found = _Found(options, raw, look or options.reader == "table", _listing_of(options, given))
+    with found.expecting(given):
+        _add_each(found, given if options.all_files else without_extras(given))
+    return found.checked()
+
+
+def _add_each(found: _Found, paths: Iterable[bytes]) -> None:
+    for path in paths:
         if b"\0" in path:
             raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
         if is_url(path):
@@ -162,16 +168,16 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
                 but = f" except those skipped as not data: add {INCLUDE}" * (len(found.skipping.skipped) > before)
                 raise InputError(f"no input: {shown(path)}: no file matches{but}")
             found.add_all(matches)
-    return found.checked()
 
 
 def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
     """Returns an input for each operand; standard input has nothing left when it is named again."""
-    inputs, has_read_stdin = list[Input](), False
-    for path in map(os.fsencode, paths):
+    inputs, has_read_stdin, given = list[Input](), False, [os.fsencode(path) for path in paths]
+    listing = _listing_of(paths, given)
+    for path in given:
         if b"\0" in path:
             raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
-        found = _Found(paths, raw=True, looks_at_all=False)
+        found = _Found(paths, raw=True, looks_at_all=False, listing=listing)
         if is_url(path):  # no shell can expand its pattern
             found.add_objects(path)
         elif path == STDIN or standard_input.is_named(path):
@@ -189,6 +195,18 @@ def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
         return inputs
     with expect_samples([(source.path, 0, HEAD_BYTES) for source in inputs]):
         return [_with_compression(source) for source in inputs]
+
+
+def _listing_of(options: Paths, paths: Sequence[bytes]) -> ObjectListing | None:
+    """Returns the listing for the URLs among some paths, which has asked for all of them at once; None if none is."""
+    if not (urls := [path.decode() for path in paths if is_url(path)]):
+        return None
+    from mrcore.formats.object_listing import ObjectListing
+
+    shared = [] if options.listing is None else options.listing
+    shared += [] if shared else [ObjectListing()]
+    shared[0].look_up(urls)
+    return shared[0]
 
 
 def _with_compression(source: Input) -> Input:
@@ -277,37 +295,33 @@ class _Found:
     happen to share their bytes, so each of them is read.
     """
 
-    def __init__(self, paths: Paths, raw: bool, looks_at_all: bool) -> None:
+    def __init__(self, paths: Paths, raw: bool, looks_at_all: bool, listing: ObjectListing | None) -> None:
         self.inputs: list[Input] = []
         self.skipping = Skipping(paths)
         self._paths, self._raw, self._looks_at_all = paths, raw, looks_at_all
         self._named: list[Input] = []  # the files that the user has named themselves
         self._seen: dict[tuple[int, int], list[bytes]] = {}  # paths by device and inode
-        self._listing: ObjectListing | None = None
+        self._listing = listing
         self._urls: set[bytes] = set()
 
-    def _objects(self) -> ObjectListing:
-        from mrcore.formats.object_listing import ObjectListing
+    def expecting(self, paths: Sequence[bytes]) -> contextlib.AbstractContextManager[None]:
+        """Fetches in parallel the first bytes of the objects that paths name, for a body that adds these."""
+        if self._listing is None or self._raw:
+            return contextlib.nullcontext()
+        from mrcore.formats.object_inputs import expect_looks
 
-        shared = [] if self._paths.listing is None else self._paths.listing
-        if self._listing is None:
-            shared += [] if shared else [ObjectListing()]
-            self._listing = shared[0]
-        return self._listing
-
-    def look_up(self, paths: Sequence[bytes]) -> None:
-        """Asks for all URLs among the paths at once."""
-        if urls := [path.decode() for path in paths if is_url(path)]:
-            self._objects().look_up(urls)
+        return expect_looks(self._listing.all_named([path.decode() for path in paths if is_url(path)]))
 
     def add_objects(self, url: bytes) -> None:
         """Adds the object that a URL names, or those of its prefix or pattern, ordered by their URLs."""
         from mrcore.formats.object_inputs import inputs_of
 
-        listing, text = self._objects(), url.decode()
+        listing, text = self._listing, url.decode()
+        assert listing is not None
         named = listing.named(text)
-        objects = [named] if named else listing.listed(text, self.skipping)
-        objects = [one for one in objects if one.url.encode() not in self._urls]
+        by_url = {one.url.encode(): one for one in ([named] if named else listing.listed(text, self.skipping))}
+        kept = by_url if named else without_replaced(by_url.keys)
+        objects = [by_url[path] for path in kept if path not in self._urls]
         inputs = inputs_of(objects, None if self._raw else self._looked_at)
         self._urls.update([source.path for source in inputs])
         self.inputs += inputs

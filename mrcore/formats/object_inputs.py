@@ -1,7 +1,7 @@
 """Makes inputs of objects. Only a sample is looked at, because each look is a request.
 
-The compression of the others follows from their names, and their content from sampled objects with the same extension.
-The task that reads a whole object sees its first bytes anyway, and corrects that
+The compression of the others follows from their names, and they are tables if all sampled ones with their extension
+are. One task reads the whole of such an object. It sees the first bytes anyway, and corrects the guess
 (:func:`mrcore.engine.scan.unpacking.plain`).
 """
 
@@ -12,13 +12,15 @@ import os
 from xxhash import xxh3_64_intdigest
 
 from mrcore.formats.compressed import HEAD_BYTES, READABLE, kind_of, large_window, packing_by_name
+from mrcore.formats.content import TABLES, has_binary_name
 from mrcore.formats.inputs import LOOK_FILES, Input, spread
 from mrcore.storage.mapped import FileState
 from mrcore.storage.remote_files import expect_samples, remember_object
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
+    from contextlib import AbstractContextManager
 
     from mrcore.storage.remote_files import StoredObject
 
@@ -45,24 +47,29 @@ def inputs_of(objects: Sequence[StoredObject], look: Callable[[Input], Input] | 
     like: dict[bytes, Input] = {}  # by extension; one without special content if there is any
     for source in sorted(looked.values(), key=lambda source: not source.content):
         like[_extension(source)] = source
-    binary = {extension: source for extension, source in like.items() if source.content}
-    others = [one for one in filled if one.path not in looked and not (binary and _extension(one) in binary)]
+    tables = {extension: source for extension, source in like.items() if source.content in TABLES}
+    others = [one for one in filled if one.path not in looked and not (tables and _extension(one) in tables)]
     looked |= _looked_at(list(filter(_is_doubtful, others)), look)
     by_window = sorted([source.packing for source in looked.values()], key=large_window)
     widest = {kind_of(packing): packing for packing in by_window}
 
     def assumed(source: Input) -> Input:
-        if binary and (model := binary.get(_extension(source))) is not None:
+        if tables and (model := tables.get(_extension(source))) is not None:
             return source._replace(content=model.content, raw=model.raw)
         named = packing_by_name(source.path)
-        return source._replace(packing=widest.get(named, named)) if named else source
+        return source._replace(packing=widest.get(named, named) if named else "", is_guess=True)
 
     return [looked.get(source.path) or (assumed(source) if source.size else source) for source in inputs]
 
 
+def expect_looks(objects: Iterable[StoredObject]) -> AbstractContextManager[None]:
+    """Fetches in parallel what :func:`inputs_of` looks at, for a body that calls it with each of these objects."""
+    return expect_samples([(remember_object(one), 0, HEAD_BYTES) for one in objects])
+
+
 def _looked_at(inputs: Sequence[Input], look: Callable[[Input], Input]) -> dict[bytes, Input]:
     wanted = {source.path: source for source in inputs}
-    with expect_samples([(path, 0, HEAD_BYTES) for path in wanted]):
+    with expect_samples([(path, 0, HEAD_BYTES) for path in wanted if len(wanted) > 1]):  # see expect_looks
         return {path: look(source)._replace(copy=source.copy) for path, source in wanted.items()}
 
 
@@ -73,4 +80,4 @@ def _extension(source: Input) -> bytes:
 def _is_doubtful(source: Input) -> bool:
     if named := packing_by_name(source.path):
         return named not in READABLE
-    return source.bytes >= CUT_BYTES
+    return source.bytes >= CUT_BYTES or has_binary_name(source.path)

@@ -1,7 +1,8 @@
 """Finds the objects that a URL stands for: one object, those under a prefix, or those that a pattern matches.
 
 The rules are those of local paths (:mod:`mrcore.formats.inputs`, :mod:`mrcore.formats.patterns`). A pattern is listed
-level by level, the folders of a level in parallel, and ``**`` by one deep listing. No object costs a request.
+level by level, the folders of a level in parallel, and ``**`` by one deep listing. Only an empty object costs a
+request, because a listing may show the marker ``d/`` of a folder as an empty ``d``.
 """
 
 from __future__ import annotations
@@ -60,10 +61,19 @@ class ObjectListing:
         self._heads.update(zip(wanted, in_parallel(head, wanted), strict=True))
 
     def named(self, url: str) -> StoredObject | None:
-        """Returns the object with exactly this URL, if there is one."""
+        """Returns the object with exactly this URL, if there is one, and it is not the empty marker of a folder."""
         self.look_up([url])
-        found = self._heads.get(url)
-        return found if isinstance(found, StoredObject) else None
+        if not isinstance(found := self._heads.get(url), StoredObject):
+            return None
+        if not found.size and access.store_of(url).can_list:
+            with contextlib.suppress(InputError):  # the rights may allow no listing
+                self._load([f"{url}/"], deep=True)
+        return None if not found.size and self._levels.get(f"{url}/") else found
+
+    def all_named(self, urls: Sequence[str]) -> list[StoredObject]:
+        """Returns the objects that any of the URLs name, with one round of requests."""
+        self.look_up(urls)
+        return [one for url in dict.fromkeys(urls) if isinstance(one := self._heads.get(url), StoredObject)]
 
     def listed(self, url: str, skipping: Skipping) -> list[StoredObject]:
         """Returns the objects of a folder or a pattern, ordered by their URLs.
@@ -81,8 +91,9 @@ class ObjectListing:
             is_folder = bool(self._levels.get(folder))
             if can_list and is_pattern and not is_folder:
                 found = dict.fromkeys(self._matches(url, skipping))
-        if found or is_folder:
-            return sorted(found)
+        self.look_up([one.url for one in found if not one.size])
+        if (objects := [one for one in found if one.size or self._heads[one.url]]) or is_folder:
+            return sorted(objects)
         if isinstance(error := self._heads.get(url), InputError):
             raise error
         if not can_list:
@@ -176,7 +187,7 @@ class ObjectListing:
                 raise InputError(f"output of an unfinished job: {shown(folder)}: it has no _SUCCESS: {how}")
             hidden = {"_work"} if all(re.fullmatch(_OF_WORK, name) for name in names) else hidden
         for name, one in level.items():
-            is_marker = not one.size and not one.is_folder and ("." not in name or f"{name}/" in level)
+            is_marker = not one.size and f"{name}/" in level
             if not is_marker and name.removesuffix("/") not in hidden:
                 yield name, one
 
@@ -187,6 +198,9 @@ class ObjectListing:
 
     def _load(self, folders: Sequence[str], *, deep: bool, stem: str = "") -> None:
         """Lists the folders that are not known yet; at least their names that begin with a stem."""
+        for folder in filter(self._is_absent, folders):
+            self._levels[folder] = {}
+            self._whole.add(folder)
         wanted = [
             one for one in folders
             if one not in (self._whole if deep else self._levels) or not stem.startswith(self._stems.get(one, ""))
@@ -201,6 +215,11 @@ class ObjectListing:
             self._add(folder, objects)
             self._whole.update([folder] * deep)
 
+    def _is_absent(self, folder: str) -> bool:
+        """Whether the listing of the folder above shows that a folder does not exist."""
+        cut = folder.rfind("/", 0, -1) + 1
+        return folder[:cut] in self._whole and folder[cut:] not in self._levels[folder[:cut]]
+
     def _load_stem(self, folder: str, stem: str) -> None:
         """Lists only the names with a beginning, and the bookkeeping, if the store can do that."""
         if stem and folder not in self._levels and type(access.store_of(folder)).list_matches is not Store.list_matches:
@@ -209,16 +228,17 @@ class ObjectListing:
             self._stems[folder] = stem
 
     def _add(self, top: str, objects: Iterable[StoredObject]) -> None:
-        levels = self._levels
+        levels, linked = self._levels, {top}
         levels.setdefault(top, {})
         for one in objects:
             while one.url != top:
                 cut = one.url.rfind("/", 0, -1) + 1
-                folder = one.url[:cut]
-                is_known = folder in self._whole
-                levels.setdefault(folder, {})[one.url[cut:]] = one
-                if is_known or folder == top:
+                folder, name = one.url[:cut], one.url[cut:]
+                if name not in (level := levels.setdefault(folder, {})) or not level[name].size:  # perhaps a marker
+                    level[name] = one
+                if folder in linked:
                     break
+                linked.add(folder)
                 self._whole.add(folder)
                 one = StoredObject(folder, 0, "")
 

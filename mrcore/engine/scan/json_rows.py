@@ -17,6 +17,7 @@ from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
 from mrcore.storage.mapped import open_input
 from mrcore.storage.remote_files import count_byte, read_at
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -103,6 +104,9 @@ class JsonRows:
             if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _PIECE, 0)):
                 remedy = "a file with an array or multi-line objects can be read only when it is complete: "
                 remedy += "read it without follow=True, or write one object per line, as jq -c does"
+                if is_url(span.path):  # planning looks at the first input, and at a sample of the others
+                    remedy = "it has an array or multi-line objects, unlike those that were sampled: "
+                    remedy += "name this object first, before the prefix or pattern"
         cut = "..." * (len(found) > SHOWN_BYTES)
         return BadRecordError(f"{self.fault_of(reader)[1]}: {place}: {shown(found[:SHOWN_BYTES])}{cut}: {remedy}")
 

@@ -58,7 +58,7 @@ def plan_equal_splits(
         size, span = source.bytes, _whole_span(source, document)
         own = [span] if source.size is None else []
         # A small file may turn out to be compressed, and is then read as a whole.
-        can_cut = size >= LOOK_BYTES and not whole
+        can_cut = size >= LOOK_BYTES and not (whole or source.is_guess)
         if can_cut and source.packing and source.path not in uncut:
             own = equal_pieces_of(source, document, round(size / share), entries_of)
             own = own or pieces_of(source, document, piece_bytes, total, entries_of)
@@ -104,7 +104,7 @@ def plan_splits(
             packer.close()
             packer.tasks += [(span,) for span in cut or [_whole_span(source, document)]]
             packer.seen += source.bytes
-        elif source.packing or whole:
+        elif source.packing or whole or source.is_guess:
             packer.add(_whole_span(source, document), source.bytes)
         else:
             packer.cut(source, document)

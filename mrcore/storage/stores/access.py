@@ -94,7 +94,7 @@ def _factory_of(url: str) -> Factory:
 
         for point in entry_points(group="mrcore.stores", name=scheme):
             return point.load()  # type: ignore[no-any-return]
-    module, _, name = BUILT_IN.get(scheme, "fsspec_store.FsspecStore").partition(".")
+    module, _, name = BUILT_IN.get(scheme, "fsspec_store.open_store").partition(".")
     return getattr(importlib.import_module(f"{__package__}.{module}"), name)  # type: ignore[no-any-return]
 
 
@@ -158,7 +158,7 @@ def list_folder(
     def work(store: Store, key: str) -> None:
         found.clear()
         for info in store.list_matches(key, stem) if stem else store.list(key, deep):
-            if info.key.startswith(key) and info.key != key:
+            if info.key.startswith(key + stem) and info.key != key:
                 found.append(_object(root, info))
             if len(found) == most:
                 return
@@ -168,9 +168,8 @@ def list_folder(
         return found
     request, seconds = Request(lambda: _ask(url, work, writes=writes)), TELL_S
     while not request.wait(seconds):
-        if found:
-            note(f"still listing {shown(url)}: {len(found):,} objects so far")
-            seconds *= 2
+        note(f"still listing {shown(url)}" + f": {len(found):,} objects so far" * bool(found))
+        seconds *= 2
     request.result()
     return found
 

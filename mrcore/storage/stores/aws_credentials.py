@@ -9,6 +9,7 @@ from __future__ import annotations
 import datetime
 import functools
 import os
+import re
 import threading
 import time
 from typing import Any
@@ -28,11 +29,17 @@ _NONE = (
 )
 
 
+def _take(options: dict[str, Any], *names: str) -> str | None:
+    """Removes an option under all of its names, which obstore also takes with ``aws_``, and returns its value."""
+    found = [options.pop(one) for one in [*options] if one.lower().removeprefix("aws_") in names]
+    return next((str(value).strip() for value in found if value), None)
+
+
 class AwsAccess:
     """How to reach a bucket.
 
     Args:
-        options: of the store; the keys are taken out.
+        options: of the store; the keys, the endpoint and the region are taken out.
 
     Attributes:
         source: where the credentials come from.
@@ -44,17 +51,22 @@ class AwsAccess:
 
     def __init__(self, settings: StoreSettings, options: dict[str, Any]) -> None:
         self._profile, get = settings.profile, os.environ.get
-        keys = [options.pop(name, None) or options.pop(f"aws_{name}", None) for name in _KEYS]
+        keys = [_take(options, _KEYS[0]), _take(options, _KEYS[1]), _take(options, _KEYS[2], "token")]
+        endpoint, region = _take(options, "endpoint", "endpoint_url"), _take(options, "region", "default_region")
         self.source = "the options"
         if not any(keys) and not settings.profile:
-            keys, self.source = [get(f"AWS_{name.upper()}") or None for name in _KEYS], "the environment"
+            keys, self.source = [get(f"AWS_{name.upper()}", "").strip() or None for name in _KEYS], "the environment"
+        if not all(key.isprintable() for key in keys if key):
+            raise UsageError(f"a key or the session token in {self.source} has a control character: copy it again")
         if bool(keys[0]) != bool(keys[1]) and not settings.anonymous:
             raise UsageError(f"{self.source} must have both an access key id and a secret access key: add the other")
-        self.endpoint = settings.endpoint or next(filter(None, map(get, _ENDPOINTS)), None)
-        self.region = settings.region or get("AWS_REGION") or get("AWS_DEFAULT_REGION")
+        self.endpoint = settings.endpoint or endpoint or next(filter(None, map(get, _ENDPOINTS)), None)
+        self.region = settings.region or region or get("AWS_REGION") or get("AWS_DEFAULT_REGION")
         config = os.path.expanduser(get("AWS_CONFIG_FILE") or "~/.aws/config")
         if not (self.endpoint and self.region) and os.path.exists(config):
             self._read_profile()
+        if self.region and not re.fullmatch(r"[\w.-]+", self.region, re.ASCII):
+            raise UsageError(f"invalid region: {shown(self.region)!r}: write a name such as us-east-1")
         self._keys, self._asked_at, self._lock = keys, 0.0, threading.Lock()
         self._renewable: Any = None
         if not keys[0] and not settings.anonymous:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import io
 import os
+import re
 from typing import Any
 
 import obstore
@@ -12,7 +13,8 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from mrcore.errors import UsageError, shown
 from mrcore.storage.stores.base import ObjectInfo
-from mrcore.storage.stores.obstore_client import ObstoreClient, info_of
+from mrcore.storage.stores.obstore_client import NoRangesError, ObstoreClient, check_version, info_of
+from mrcore.storage.stores.settings import check_endpoint
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,6 +40,10 @@ class Cloud(ObstoreClient):
 
     def connect(self, settings: StoreSettings, endpoint: str | None) -> None:
         """Makes the client, once :attr:`config` is complete."""
+        if endpoint is not None:
+            check_endpoint(endpoint)
+        if not re.fullmatch(r"[\w.@-]+", self.root.partition("://")[2], re.ASCII):
+            raise UsageError(f"invalid name of a bucket: {shown(self.root)}: write its exact name, without wildcards")
         self.address, self.endpoint = endpoint or f"the service of {shown(self.root)}", endpoint
         if (endpoint or "").startswith("http://"):
             self.client["allow_http"] = "true"
@@ -80,7 +86,15 @@ class Cloud(ObstoreClient):
 
     def read(self, key: str, version: str, start: int, stop: int) -> Buffer:
         """See :meth:`mrcore.Store.read`."""
-        return self.get(self._store, key, version, start, stop)
+        try:
+            return self.get(self._store, key, version, start, stop)
+        except NoRangesError:  # small objects, such as leases and manifests, are read whole
+            if start or self.head(key) != ObjectInfo(key, stop, version):
+                raise
+        with self.errors():
+            response = obstore.get(self._store, key)
+            check_version(response.meta, version)
+            return memoryview(response.bytes())
 
     def put(self, key: str, file: BinaryIO) -> None:
         """See :meth:`mrcore.Store.put`."""
@@ -136,21 +150,28 @@ class S3(Cloud):
 
     def list_matches(self, prefix: str, stem: str) -> Iterator[ObjectInfo]:
         """Lists only the keys with a beginning, if they come in order. obstore's own prefixes are whole names."""
-        start, last, found = prefix + stem, "", list[ObjectInfo]()
+        start, found = prefix + stem, list[ObjectInfo]()
         if not " " < stem[-1] <= "~" or self.root.endswith("--x-s3"):  # directory buckets list in any order
             yield from self.list(prefix, False)
             return
-        before = start[:-1] + chr(ord(stem[-1]) - 1).replace("/", ".") + "~"
+        last = start[:-1] + chr(ord(stem[-1]) - 1).replace("/", ".") + "~"
         with self.errors():
-            for page in obstore.list(self._store, prefix, offset=before, chunk_size=PAGE):
+            for page in obstore.list(self._store, prefix, offset=last, chunk_size=PAGE):
                 keys = [last, *[meta["path"] for meta in page if meta["size"]]]  # folder markers lack their slash
-                if keys != sorted(keys):
+                found += [info_of(meta) for meta in page if meta["path"].startswith(start)]
+                last = max(keys[-1], page[-1]["path"])
+                is_past = last > start and not last.startswith(start) and len(page) >= PAGE
+                if keys != sorted(keys) or (is_past and not self._skips_to(prefix, max(last, f"{prefix}~") + "~")):
                     found = [*self.list(prefix, False)]
                     break
-                found += [info_of(meta) for meta in page if meta["path"].startswith(start)]
-                if (last := keys[-1]) > start and not last.startswith(start):
+                if is_past:
                     break
         yield from found
+
+    def _skips_to(self, prefix: str, absent: str) -> bool:
+        """Whether a listing can begin after an absent key. A server that lists in another order cannot do that."""
+        first = next(iter(obstore.list(self._store, prefix, offset=absent, chunk_size=1)), ())
+        return all(meta["path"] > absent for meta in first)
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """Adds the endpoint and the region that this process has found, and with ``forward`` its current keys."""
@@ -185,7 +206,13 @@ _AZURE_FIELDS = {
     "AccountName": "account_name", "AccountKey": "account_key", "SharedAccessSignature": "sas_key",
     "BlobEndpoint": "endpoint",
 }  # fmt: skip
-_AZURE_CREDENTIALS = ("token", "account_key", "sas_key", "client_secret", "federated_token_file", "use_azure_cli")
+_AZURE_ALIASES = {
+    "access_key": "account_key", "master_key": "account_key", "sas_token": "sas_key", "bearer_token": "token",
+}  # fmt: skip
+_AZURE_CREDENTIALS = {  # in obstore's order, each with its credential_type
+    "token": "bearer_token", "account_key": "access_key", "federated_token_file": "workload_identity",
+    "client_secret": "client_secret", "sas_key": "sas_token", "use_azure_cli": "azure_cli",
+}  # fmt: skip
 
 
 class Azure(Cloud):
@@ -199,14 +226,18 @@ class Azure(Cloud):
     def __init__(self, root: str, settings: StoreSettings) -> None:
         super().__init__(root, settings)
         text = self.options.pop("connection_string", None)
-        given = _connection_options(text or "") | self.options
-        found = _connection_options(os.environ.get("AZURE_STORAGE_CONNECTION_STRING", ""))
+        given = _connection_options(text or "") | {_azure_option(name): value for name, value in self.options.items()}
+        by_string = _connection_options(os.environ.get("AZURE_STORAGE_CONNECTION_STRING", ""))
+        found = {}
         for option, names in _AZURE_VARIABLES.items():
             if value := next(filter(None, map(os.environ.get, names)), None):
-                found[option] = value
-        if settings.anonymous or given.keys() & {*_AZURE_CREDENTIALS}:
-            found = {name: found[name] for name in ("account_name", "endpoint") if name in found}
-        self.config = found | given | ({"endpoint": settings.endpoint} if settings.endpoint else {})
+                found[option] = value.strip()
+        chosen: dict[str, Any] = {}  # the last source that has credentials; obstore would mix them with the variables
+        for source in (by_string, given):
+            if settings.anonymous or source.keys() & {*_AZURE_CREDENTIALS}:
+                found, chosen = {name: value for name, value in found.items() if name not in _AZURE_CREDENTIALS}, source
+            found |= source
+        self.config = found | ({"endpoint": settings.endpoint} if settings.endpoint else {})
         if "@" in root:
             self.config.pop("account_name", None)
         elif "account_name" not in self.config:
@@ -214,6 +245,8 @@ class Azure(Cloud):
             raise UsageError(f"no storage account for {shown(root)}: {how}")
         name = next((name for name in _AZURE_CREDENTIALS if name in self.config), "")
         self.credentials = f"{name} in the {'options' if name in given else 'environment'}"
+        if name in chosen and not settings.anonymous:
+            self.config = {"credential_type": _AZURE_CREDENTIALS[name], "skip_signature": False} | self.config
         if not name and not settings.anonymous:
             is_signed_in = os.path.exists(os.path.join(_azure_folder(), "azureProfile.json"))
             self.credentials = "the Azure CLI" if is_signed_in else "a managed identity"
@@ -230,8 +263,17 @@ class Azure(Cloud):
 
 def _connection_options(text: str) -> dict[str, Any]:
     """Returns the options that an Azure connection string has."""
-    fields = dict([field.partition("=")[::2] for field in text.split(";")])
+    fields = dict([field.strip().partition("=")[::2] for field in text.split(";")])
+    if "AccountName" in fields and "EndpointSuffix" in fields:
+        host = f"{fields['AccountName']}.blob.{fields['EndpointSuffix']}"
+        fields.setdefault("BlobEndpoint", f"{fields.get('DefaultEndpointsProtocol', 'https')}://{host}")
     return {option: fields[name] for name, option in _AZURE_FIELDS.items() if name in fields}
+
+
+def _azure_option(name: str) -> str:
+    """Returns one name for all those that obstore has for an option."""
+    name = name.lower().removeprefix("azure_").removeprefix("storage_")
+    return _AZURE_ALIASES.get(name, name)
 
 
 def _azure_folder() -> str:

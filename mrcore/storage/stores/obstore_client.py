@@ -62,12 +62,15 @@ class ObstoreClient(Store):
         _requests_in = os.getpid()
         self.root, self.options = root, dict(settings.options)
         self.client = CLIENT | {name: self.options.pop(name) for name in _CLIENT_OPTIONS if name in self.options}
-        self.client |= {name: _milliseconds(self.client[name]) for name in CLIENT}
-        retries = {name: self.options.pop(name, default) for name, default in RETRIES.items()}
+        self.client |= {name: f"{round(1000 * _seconds(name, self.client[name]))}ms" for name in CLIENT}
+        count, patience = [str(self.options.pop(name, default)) for name, default in RETRIES.items()]
+        if not re.fullmatch(r"[0-9]{1,9}", count):
+            raise UsageError(f"invalid max_retries of a store: {shown(count)}: write a whole number")
         self.retries = {
-            "max_retries": int(retries["max_retries"]), "backoff": {"max_backoff": datetime.timedelta(seconds=5)},
-            "retry_timeout": datetime.timedelta(seconds=float(str(retries["retry_timeout"]).removesuffix("s"))),
+            "max_retries": int(count), "backoff": {"max_backoff": datetime.timedelta(seconds=5)},
+            "retry_timeout": datetime.timedelta(seconds=_seconds("retry_timeout", patience)),
         }  # fmt: skip
+        self.options = {name: str(value) if type(value) is int else value for name, value in self.options.items()}
         self.address = root  # for messages
 
     def get(self, store: Any, path: str, version: str, start: int, stop: int) -> Buffer:
@@ -120,7 +123,8 @@ class ObstoreClient(Store):
         if status == 429 or (status >= 500 and status != 501):
             return ConnectionError(f"{answer}, also after retries: the store is busy or down: try later, or lower -j")
         if status:
-            return OSError(f"{answer}: the store refused the request: check the URL, endpoint and region")
+            kind = PermissionError if answer == "400" else OSError  # all that a HEAD says of an expired token
+            return kind(f"{answer}: the store refused the request: check the URL, endpoint and region")
         why = self._without_answer(text)
         return ConnectionError(why) if why.startswith("no ") else OSError(why)
 
@@ -141,8 +145,10 @@ class ObstoreClient(Store):
         return re.sub(r"\?\S+", "", text.partition("\n")[0])[:300]
 
 
-def _milliseconds(value: Any) -> Any:
-    return f"{round(1000 * value)}ms" if isinstance(value, int | float) else value
+def _seconds(name: str, value: object) -> float:
+    if not (found := re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+)?) ?(ms|s|m|h|)", str(value))):
+        raise UsageError(f"invalid {name} of a store: {shown(str(value))}: write seconds, such as 30s")
+    return float(found[1]) * {"ms": 0.001, "m": 60, "h": 3600}.get(found[2], 1)
 
 
 def version_of(meta: Mapping[str, Any]) -> str:

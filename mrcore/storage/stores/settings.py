@@ -60,8 +60,13 @@ def configure_store(
     for name, value in {"endpoint": endpoint, "region": region, "profile": profile}.items():
         if value is not None and (not isinstance(value, str) or not value):
             raise UsageError(f"the {name} of a store must be a non-empty str, got {value!r}")
-    if endpoint is not None and (not is_http(endpoint) or without_secrets(endpoint) != endpoint):
-        raise UsageError(f"invalid endpoint: {shown(without_secrets(endpoint))}: write https://HOST[:PORT] or http://")
+    if endpoint is not None:
+        check_endpoint(endpoint)
+    if "*" in prefix and not is_http(prefix):
+        raise UsageError(f"the prefix of a store is no pattern: {shown(prefix)}: end it before the name with the *")
+    for name, switch in {"anonymous": anonymous, "forward": forward, "only_writer": only_writer}.items():
+        if switch not in (True, False):
+            raise UsageError(f"{name} must be True or False, got {switch!r}")
     if anonymous and profile is not None:
         raise UsageError(f"anonymous access to {shown(prefix)} uses no profile: remove one of the two")
     try:
@@ -70,6 +75,13 @@ def configure_store(
         raise UsageError("the options of a store must be a dict of strings, numbers, bools, lists and dicts") from None
     switches = bool(anonymous), bool(forward), bool(only_writer)
     _update("prefixes", prefix, encode_settings(StoreSettings(endpoint, region, profile, *switches, plain)))
+
+
+def check_endpoint(endpoint: str) -> None:
+    """Raises UsageError unless this is the address of a server, without a password."""
+    if not re.fullmatch(r"https?://([\w.-]+|\[[\da-fA-F:.]+\])(:\d{1,5})?(/[\w.~%/-]*)?", endpoint, re.ASCII):
+        given = re.sub(r"[^/]*@", "...@", without_secrets(endpoint))
+        raise UsageError(f"invalid endpoint: {shown(given)}: write https://HOST[:PORT] or http://")
 
 
 def configure_from_text(text: str) -> None:
@@ -96,7 +108,7 @@ def configure_from_text(text: str) -> None:
         elif name in ("endpoint", "region", "profile"):
             given[name] = value
         else:
-            given["options"][name] = int(value) if value.isdecimal() else value
+            given["options"][name] = int(value) if re.fullmatch(r"0|[1-9][0-9]{0,17}", value) else value
     configure_store(prefix, **given)
 
 
@@ -164,8 +176,8 @@ def settings_of(url: str) -> tuple[str, StoreSettings]:
 def accepted_url(path: str | bytes, what: str) -> str:
     """Returns the name that a URL has in plans, messages and records.
 
-    The query of an HTTP URL may be a signature, so it moves into the settings. If the same path had another query
-    before, the name gets a number in the place of a user: ``https://2@host/path``.
+    The query of an HTTP URL may be a signature, so it moves into the settings. The name then has a number in the
+    place of a user, which tells the queries of one path apart, and from none: ``https://1@host/path``.
 
     Raises:
         UsageError: see :func:`mrcore.urls.checked_url`.
@@ -175,7 +187,7 @@ def accepted_url(path: str | bytes, what: str) -> str:
         return url
     url, _, query = url.partition("#")[0].partition("?")
     with _lock:
-        name, number, prefixes = url, 1, configured()["prefixes"]
+        name, number, prefixes = url.replace("://", "://1@", 1) if query else url, 1, configured()["prefixes"]
         while query and prefixes.get(name.rstrip("/"), {}).get("options", {}).get(QUERY, query) != query:
             number += 1
             name = url.replace("://", f"://{number}@", 1)
@@ -184,6 +196,14 @@ def accepted_url(path: str | bytes, what: str) -> str:
             with_query = settings._replace(options={**settings.options, QUERY: query})
             _update("prefixes", name.rstrip("/"), encode_settings(with_query))
     return name
+
+
+def read_timeout(root: str, options: dict[str, Any]) -> float:
+    """Removes the option ``read_timeout`` and returns its seconds, for a client library that has no such option."""
+    given = str(options.pop("read_timeout", 60))
+    if not (found := re.fullmatch(r"(\d{1,6}(?:\.\d+)?)(m?)s?", given)) or not float(found[1]) or given[-1] == "m":
+        raise UsageError(f"invalid read_timeout for {shown(root)}: {shown(given)}: write seconds, such as 30s")
+    return float(found[1]) / (1000 if found[2] else 1)
 
 
 def encode_settings(settings: StoreSettings) -> dict[str, Any]:
