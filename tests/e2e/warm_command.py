@@ -221,7 +221,9 @@ def _import_all() -> None:
     left_out = ("mrcore.testing", "mrcore.__main__", "mrcore.executors.worker.", "mrcore.service.")
     for module in pkgutil.walk_packages(mrcore.__path__, "mrcore."):
         if not module.name.startswith(left_out):
-            importlib.import_module(module.name)
+            needs_extra = module.name.startswith("mrcore.storage.stores.")
+            with contextlib.suppress(*[ImportError] * needs_extra):
+                importlib.import_module(module.name)
     import argparse  # what verbs import late
     import json
     import traceback

@@ -365,7 +365,7 @@ def hdfs() -> Iterator[Hdfs]:
 
 def _start_rclone(launcher: _Launcher, protocol: str, *options: str) -> None:
     (launcher.data / BUCKET).mkdir()
-    serve = [_installed("conda/bin/rclone"), "serve", protocol, "--addr", launcher.address, "--dir-cache-time", "0s"]
+    serve = [_installed("conda/bin/rclone"), "serve", protocol, "--addr", launcher.address]
     launcher.start([*serve, *options, launcher.data])
 
 
@@ -386,7 +386,8 @@ def sftp() -> Iterator[Sftp]:
     """rclone's sftp server, with a new host key."""
     with contextlib.ExitStack() as stack:
         launcher = _Launcher(stack)
-        _start_rclone(launcher, "sftp", "--user", USER, "--pass", SECRET, "--authorized-keys", "")
+        uncached = "--dir-cache-time", "0s"  # the helpers write behind its back; the S3 server would hang in a delete
+        _start_rclone(launcher, "sftp", "--user", USER, "--pass", SECRET, "--authorized-keys", "", *uncached)
         launcher.wait_until(lambda: socket.create_connection(("127.0.0.1", launcher.port)).close())
         yield Sftp(launcher.port, launcher.data / BUCKET)
 
