@@ -75,8 +75,8 @@ def account_signature():
 
 
 @pytest.mark.parametrize(("server", "kind"), [
-    ("minio", "session"), ("minio", "signed"), ("azurite", "sas"),
-    pytest.param("azurite", "key", marks=pytest.mark.soak),
+    ("minio", "session"), ("minio", "signed"),
+    *[pytest.param("azurite", kind, marks=pytest.mark.soak) for kind in ("sas", "key")],
 ], indirect=["server"])  # fmt: skip
 def test_jobs_that_succeed_and_fail(server, shell, tmp_path, kind):
     server.put("good", b"a\nb\n")
@@ -126,6 +126,7 @@ def test_a_command_with_a_secret_is_refused_without_a_trace_of_it(shell, tmp_pat
     assert_nowhere(["hidden"], files_in(tmp_path) | {"said": done.out + done.err})
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("server", ["minio"], indirect=True)
 def test_the_service(server, tmp_path, monkeypatch):
     server.put("good", b"a\n")

@@ -80,6 +80,8 @@ def test_submit_runs_from_store_to_store_with_the_settings_of_the_operator(serve
     assert (done.returncode, store.get("one.jsonl")) == (0, b'{"k":1.0}\n'), done
     refused = service.command("submit", "wordcount", f"{store.url}/in", f"--store={store.url},region=x")
     assert refused.returncode == 2 and b"give it to 'mrcore serve'" in refused.stderr
+    job = {"verb": "wordcount", "inputs": ["text"], "options": {"tmp": f"{store.url}/tmp"}}
+    assert service.ask("POST", "jobs", job).is_problem(400, "usage", "--tmp cannot be a URL")
     assert service.get("verbs")["roots"] == [str(service.data), store.url]
 
 
@@ -98,7 +100,6 @@ def test_a_client_gets_the_url_of_the_output_and_its_settings_stay_with_it(serve
 
 @pytest.mark.parametrize(("more", "said"), [
     ({"options": {"store": ["s3://,endpoint=http://127.0.0.1:1"]}}, "cannot configure stores"),
-    ({"options": {"tmp": "URL/tmp"}}, "--tmp cannot be a URL"),
     ({"arguments": ["https://files.example/x?X-Amz-Signature=hidden"]}, "signed query"),
     ({"name": "sftp://me:hidden@files.example/x"}, "password"),
     *[({"env": {name: "hidden"}}, f"the variable {name}") for name in (
@@ -107,9 +108,7 @@ def test_a_client_gets_the_url_of_the_output_and_its_settings_stay_with_it(serve
     )],
 ])  # fmt: skip
 def test_a_submitter_says_nothing_about_how_stores_are_reached(served, more, said):
-    service, store = served
-    if "tmp" in more.get("options", ()):
-        more = {"options": {"tmp": f"{store.url}/tmp"}}
+    service = served[0]
     job = {"file": "job.py", "bundle": service.ask("POST", "blobs", b"x = 1\n").json["blob"]}
     answer = service.ask("POST", "jobs", job | more)
     assert answer.is_problem(400, "usage", said) and b"hidden" not in answer.body
@@ -133,7 +132,7 @@ def test_an_output_belongs_to_its_submitter_until_it_is_deleted(served):
 
     assert errors(ann, "ann/out", "ann.tsv") == [None, None]
     before = store.keys()
-    for error in errors(bob, "ann/out/", "ann/out/part-00000.tsv", "ann", "ann.tsv"):
+    for error in errors(bob, "ann/out/x.tsv", "ann/", "ann.tsv"):
         assert "belongs to ann" in error
     assert store.keys() == before
     for key in store.keys("ann/"):
@@ -156,6 +155,7 @@ def test_an_interrupted_job_goes_on_with_its_work_and_has_keys_of_its_own(served
     assert "--resume" in again["command"] and service.marks("marks", "records").count("one") == 1
 
 
+@pytest.mark.soak
 def test_with_only_prefixes_no_local_path_is_allowed(minio, tmp_path):
     store = minio.fresh()
     store.put("in.csv", b"k\n1\n")

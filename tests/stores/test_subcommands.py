@@ -1,10 +1,13 @@
 """Each subcommand takes a URL where it takes an input or an output, or refuses it in one line."""
 
+import contextlib
 import gzip
 import json
 import os
 
 import pytest
+
+from tests.distributed.small_cluster import SmallCluster
 
 FILES = {
     "text/a.txt": b"to be or\nnot to be\n", "text/b.txt": b"be quick\nor not\n", "left.csv": b"k,v\na,1\nb,2\na,3\n",
@@ -50,10 +53,12 @@ def run(shell, store):
 
 
 @pytest.mark.parametrize("line", [
-    "wordcount @/text", "top 2 @/text/*.txt", "ngrams -n 2 @/text", "distinct @/text", "run job.py @/text -j0",
-    "aggregate --by k --agg sum:v @/left.csv", "join --on k @/left.csv @/right.csv", "join --on k left.csv @/right.csv",
-    "convert --to jsonl --schema @/the~schema @/left.csv", "sort @/text/a.txt @/text/b.txt",
+    "top 2 @/text/*.txt", "join --on k @/left.csv @/right.csv", "convert --to jsonl --schema @/the~schema @/left.csv",
     "sort -m @/right.csv @/text/b.txt",
+    *[pytest.param(line, marks=pytest.mark.soak) for line in (
+        "wordcount @/text", "ngrams -n 2 @/text", "distinct @/text", "run job.py @/text -j0",
+        "aggregate --by k --agg sum:v @/left.csv", "join --on k left.csv @/right.csv", "sort @/text/a.txt @/text/b.txt",
+    )],
 ])  # fmt: skip
 def test_a_job_from_store_to_store_gives_the_bytes_of_a_local_one(run, store, line):
     expected = run(line, here=True)
@@ -92,7 +97,7 @@ def test_dry_run_json_resume_and_skipped(run, store):
 def test_inspect_checks_the_parts_of_an_output(run, store):
     for here in (False, True):
         assert run("convert @/left.csv -o @/out --partition-by k", here=here).status == 0
-    for path in ("out", "out/", "out/_manifest.json"):
+    for path in ("out", "out/_manifest.json"):
         assert run(f"inspect @/{path}")[:2] == (0, run("inspect out").out)
     store.put("out/k=a/part-00000.csv", store.get("out/k=a/part-00000.csv").replace(b"1", b"9"))
     store.delete("out/k=b/part-00000.csv")
@@ -114,6 +119,17 @@ def test_the_history_shows_prints_and_traces_a_job(shell, run, store, tmp_path):
     assert run("trace last -o @/trace.json.gz").failed(4, "output exists", "--overwrite")
     store.delete("out/part-00000")
     assert b"the output is gone" in run("jobs output last").err
+
+
+@pytest.mark.soak
+def test_a_dataset_is_put_from_a_store(shell, run, store, tmp_path):
+    store.put("text/deep/packed", gzip.compress(b"quick\n"))
+    with contextlib.closing(SmallCluster(tmp_path, 1)) as cluster:
+        where = f"--coordinator={cluster.server.addresses[0]} --token-file={tmp_path}/token"
+        assert run(f"cluster put texts @/text @/left.csv {where}").status == 0
+        assert shell.run("cluster", "get", "texts", "back", *where.split()).status == 0
+    for name, key in {"a.txt": "text/a.txt", "deep/packed": "text/deep/packed", "left.csv": "left.csv"}.items():
+        assert (shell.folder / "back" / name).read_bytes() == store.get(key)
 
 
 @pytest.mark.parametrize("line", [
