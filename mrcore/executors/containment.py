@@ -8,7 +8,9 @@ does not bring down the machine.
 
 from __future__ import annotations
 
+import os
 import resource
+import sys
 
 from mrcore import resources
 from mrcore.kernels.memory import limit_others, mapped_bytes
@@ -22,6 +24,16 @@ LOADED_BYTES = 64 << 20
 buffers."""
 
 
+def _stores_bytes() -> int:
+    """Returns what requests to stores may map later: stacks, also of a library's thread for each core, and blocks."""
+    if "mrcore.storage.stores.read_ahead" not in sys.modules:
+        return 0
+    from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCKS
+    from mrcore.storage.stores.request_threads import STACK_BYTES, THREADS_MAX
+
+    return THREADS_MAX * STACK_BYTES + len(os.sched_getaffinity(0)) * (2 << 20) + BLOCKS * BLOCK_MAX
+
+
 class Container:
     """The memory limit of this process, from a job's first task with users' functions on."""
 
@@ -32,7 +44,7 @@ class Container:
         """Sets the limit; to be called when the functions are loaded and before any is called."""
         if code.memory:
             self._before_bytes = self._before_bytes or resources.data_bytes() - mapped_bytes()
-            limit_others(self._before_bytes + code.memory + LOADED_BYTES)
+            limit_others(self._before_bytes + code.memory + LOADED_BYTES + _stores_bytes())
             return
         limit_others(0)
         if code.ceiling:

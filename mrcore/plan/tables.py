@@ -90,14 +90,15 @@ def _have_checked(paths: tuple[str | bytes, ...], schemas: Iterable[Iterable[str
 def _names_in(inputs: Sequence[Input], form: ColumnarForm) -> Iterator[Iterable[str]]:
     """Yields the column names of each columnar file."""
     from mrcore.formats.parquet_footer import expect_footers, open_footer
+    from mrcore.formats.schema_check import arrow_names, parquet_names
 
     with expect_footers(inputs):
         for source in inputs:
             with open_input(source.path) as fd:
                 if isinstance(form, Parquet):
-                    yield {leaf.path[0] for leaf in open_footer(fd, source.path).schema.leaves}
+                    yield parquet_names(open_footer(fd, source.path))
                 else:
-                    yield file_format(form).open(fd, source.path).types
+                    yield arrow_names(file_format(form).open(fd, source.path))
 
 
 def _with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
@@ -193,8 +194,10 @@ def columnar_table(
             with contextlib.suppress(InputError):  # a job says so, if it reads the file
                 some = sampled(inputs := find_inputs(paths))
                 found, is_sample = find(some, form, stated), len(some) < len(inputs)
+        if is_sample:  # the other objects may have wider types, and lack any column
+            found = tuple([msgspec.structs.replace(column, arrow="") for column in found])
         columns, inner = columns_and_inner(stated, found)
-        if is_sample:  # the other objects may lack any column
+        if is_sample:
             columns = tuple([msgspec.structs.replace(column, optional=True) for column in columns])
         return Table(paths, form, beside_folders(_folders(paths, [], {}, columns), columns), inner=inner)
     inputs = find_inputs(paths)

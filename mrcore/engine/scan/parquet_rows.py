@@ -19,7 +19,7 @@ from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import DECIMAL_DIGITS
 from mrcore.formats.column_notes import report_missing, report_truncated
 from mrcore.formats.parquet_codecs import codec_of
-from mrcore.formats.parquet_footer import read_footer
+from mrcore.formats.parquet_footer import Footer, read_footer
 from mrcore.formats.parquet_schema import INT96
 from mrcore.formats.row_form import Columnar, Parquet, file_format
 from mrcore.kernels.columns import BATCH, Columns
@@ -33,7 +33,7 @@ from mrcore.storage.remote_files import object_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from mrcore.engine.scan.pushdown import Pushdown
     from mrcore.engine.scan.table_rows import TableReader
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from mrcore.errors import InputError
     from mrcore.formats.arrow_arrays import Batch
     from mrcore.formats.parquet import TableFile
-    from mrcore.formats.parquet_footer import Chunk, Footer, RowGroup
+    from mrcore.formats.parquet_footer import Chunk, RowGroup
     from mrcore.formats.parquet_schema import Leaf
     from mrcore.formats.row_form import Column
     from mrcore.storage.byte_ranges import ByteRanges
@@ -134,7 +134,7 @@ class ParquetReader:
             if isinstance(self._source.form, Parquet):
                 source = ranges_of(fd)
                 footer = read_footer(source, span.path)
-                _check_names((leaf.path[0] for leaf in footer.schema.leaves), span)
+                _check_names(footer, span)
                 leaves = self._leaves_of(footer)
                 may_divide = not isinstance(leaves, str) and object_of(fd) is None  # both tasks would fetch its chunks
                 pieces, pruned = pieces_of(footer, span, self._wanted, self._pruner, may_divide=may_divide)
@@ -143,7 +143,7 @@ class ParquetReader:
                     yield from self._read_parquet(fd, source, footer, leaves, pieces)
             else:
                 file = self._open_table(fd, span.path)
-                _check_names(file.types, span)
+                _check_names(file, span)
                 owned = owned_groups(file.row_groups, span)
                 wanted = self._pruner.wanted(file, owned)
                 self.pruned += len(owned) - len(wanted)
@@ -269,11 +269,11 @@ class ParquetReader:
             yield columns
 
 
-def _check_names(names: Iterable[str], span: Span) -> None:
+def _check_names(file: Footer | TableFile, span: Span) -> None:
     if span.schemas:
-        from mrcore.formats.schema_check import check_names
+        from mrcore.formats.schema_check import arrow_names, check_names, parquet_names
 
-        check_names(dict.fromkeys(names), span.schemas, span.path)
+        check_names(parquet_names(file) if isinstance(file, Footer) else arrow_names(file), span.schemas, span.path)
 
 
 def _batch_rows(group: RowGroup, chunks: Sequence[Chunk | None]) -> int:

@@ -24,6 +24,7 @@ T = TypeVar("T")
 S = TypeVar("S")
 
 THREADS_MAX = 32
+STACK_BYTES = 1 << 20  # the usual 8 MiB would count against a worker's limit of memory
 NAME = "mrcore-store"
 _IDLE_S, _CHECK_S = 1.0, 0.25
 
@@ -91,12 +92,13 @@ def in_parallel(work: Callable[[S], T], items: Iterable[S]) -> Iterator[T]:
 
 def start_thread(work: Callable[[], None]) -> threading.Thread:
     """Starts a thread like those of the requests."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    before, stack = signal.pthread_sigmask(signal.SIG_BLOCK, ()), threading.stack_size(STACK_BYTES)
     try:
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals() - {signal.SIGSEGV, signal.SIGBUS})
         thread = threading.Thread(target=work, name=NAME, daemon=True)
         thread.start()
     finally:
+        threading.stack_size(0 if stack == STACK_BYTES else stack)  # which a concurrent call has set
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
     return thread
 
