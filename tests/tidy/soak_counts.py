@@ -5,6 +5,7 @@
 - ``soak``: repetitions with more seeds, sizes or combinations. Only ``-m soak`` runs them, as ``make soak`` does.
 - ``outside``: needs a browser or the extra of that name. Only ``-m outside`` runs them.
 - ``stores``: needs the servers that ``tests/stores/install`` installs. Only ``-m stores`` runs them.
+- ``engines``: needs Dask and Ray beside these servers. Only ``-m 'stores and engines'`` runs them.
 
 A soak test reports its counts with ``record_property("soak", "10,000 seeds: ...")``; ``--soak-counts=FILE`` lists them.
 """
@@ -16,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-ON_REQUEST = ("soak", "outside", "stores")
+ON_REQUEST = ("soak", "outside", "stores", "engines")
 HEAD = """# Soak
 
 | test | seconds | counted |
