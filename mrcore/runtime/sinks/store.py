@@ -176,11 +176,13 @@ class StoreSink:
         self._lease = Lease(self._url + WORK, name, self._taken)
         self._lease.claim(earlier)
         present = self._list()  # another job may have come and gone since the first look
-        self._check_free({key: one for key, one in present.items() if not re.fullmatch(WORK + LEASE, key)}, again=True)
+        of_leases = rf"{WORK}(?:{LEASE}|\.lease-.*\.mrcore)"  # the latter is that of a rival who is losing
+        self._check_free({key: one for key, one in present.items() if not re.fullmatch(of_leases, key)}, again=True)
         self._known(present)
         guard_url(self.path, claims=True)
         self.upload, self.resumed = f"{self._url}{WORK}{name}/", f"{WORK}{name}/{MARKER}" in present
         if self.resumed:
+            self._remove_staged([key for key in present if not key.startswith(WORK)], keeps_coming=True)
             return
         if self.may_resume and any(key.endswith(MARKER) for key in _ours(present)):
             note(f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: it runs again")

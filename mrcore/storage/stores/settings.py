@@ -94,7 +94,7 @@ def configure_from_text(text: str) -> None:
     given: dict[str, Any] = {"options": {}}
     for word in words:
         name, equals, value = word.partition("=")
-        name = name.strip().replace("-", "_")
+        name = name.strip() if "." in name else name.strip().replace("-", "_")  # Hadoop's settings have hyphens
         if is_secret_option(name):
             how = "put it into the environment, or into a profile"
             raise UsageError(f"--store takes no {shown(name)}, because other users can see arguments: {how}")

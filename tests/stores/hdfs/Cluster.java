@@ -1,4 +1,4 @@
-// A NameNode and a DataNode on 127.0.0.1, which end with standard input. Arguments: FOLDER RPC_PORT HTTP_PORT.
+// A NameNode and two DataNodes on 127.0.0.1, which end with standard input. Arguments: FOLDER RPC_PORT HTTP_PORT.
 
 import java.io.File;
 import java.io.OutputStream;
@@ -11,13 +11,15 @@ public class Cluster {
         try {
             Configuration settings = new HdfsConfiguration();
             settings.set("dfs.blocksize", "8m"); // so that files of moderate size have several blocks
-            settings.set("dfs.replication", "1");
+            settings.set("dfs.replication", "2");
+            // With this and a second replica, closing a file does not wait for 0.5 s.
+            settings.set("dfs.namenode.file.close.num-committed-allowed", "1");
             settings.set("dfs.datanode.hostname", "127.0.0.1");
             new MiniDFSCluster.Builder(settings, new File(arguments[0]))
                 .nameNodePort(Integer.parseInt(arguments[1]))
                 .nameNodeHttpPort(Integer.parseInt(arguments[2]))
                 .checkDataNodeHostConfig(true)
-                .numDataNodes(1)
+                .numDataNodes(2)
                 .storagesPerDatanode(1)
                 .build();
             System.in.transferTo(OutputStream.nullOutputStream());
