@@ -81,6 +81,7 @@ HOMES = {  # an optional dependency -> the only place that may import it
     "zstandard": "mrcore.formats",
     "compression": "mrcore.formats",
     **dict.fromkeys(("obstore", "botocore", "hdfs_native", "fsspec"), "mrcore.storage.stores"),
+    **dict.fromkeys(("paramiko", "huggingface_hub"), "mrcore.storage.stores.fsspec_store"),
     "distributed": "mrcore.distributed.dask_ray.dask_pool",
     "ray": "mrcore.distributed.dask_ray.ray_pool",
     "starlette": "mrcore.service",

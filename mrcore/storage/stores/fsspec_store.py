@@ -1,0 +1,305 @@
+"""All other schemes, through fsspec and its plug-ins: read-only, because they have no reliable create-only write."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import threading
+import time
+from typing import Any, TypeVar
+
+from mrcore.errors import InputError, UsageError, shown
+from mrcore.storage.stores.access import EXTRA
+from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo, Store
+from mrcore.storage.stores.settings import read_timeout
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+
+    from mrcore.storage.stores.base import StoreSettings
+
+T = TypeVar("T")
+
+REFUSED = (
+    "async_wrapper", "asynclocal", "asyncwrapper", "blockcache", "cached", "dask", "data", "dir", "dvc", "file",
+    "filecache", "generic", "git", "libarchive", "local", "memory", "reference", "simplecache", "tar", "zip",
+)  # fmt: skip
+"""They reach this machine's files or memory, or wrap another file system."""
+PIN_S = 60.0  # how long listings use the commit that a branch was found at
+_SIGNS_OF_CHANGE = (
+    "ETag", "etag", "sha", "xet_hash", "content_hash", "md5Checksum", "mtime", "modify", "modified",
+    "modificationTime", "last_modified", "LastModified", "timeModified",
+)  # fmt: skip
+"""fsspec has no standard name for a version. The first of these that a file system reports is used."""
+_KNOWN_HOSTS = "~/.ssh/known_hosts", "/etc/ssh/ssh_known_hosts"
+_LIMITED_TRIES = 5  # of a request that is answered with 429
+
+
+def open_store(root: str, settings: StoreSettings) -> Store:
+    """Returns the store of a scheme that mrcore has no client for.
+
+    Raises:
+        UsageError: the scheme is unknown or refused, or a library is missing.
+    """
+    scheme = root.partition("://")[0]
+    unknown = f"unknown URL scheme: {shown(root)}: use s3://, gs://, az://, hdfs://, http:// or https://"
+    if scheme in REFUSED:
+        why = "it stands for local data, or wraps another URL: use a plain path, or the URL of the file itself"
+        raise UsageError(f"unsupported URL scheme: {shown(root)}: {why}")
+    try:
+        import fsspec
+    except ImportError:
+        raise UsageError(f"{unknown}; others, such as hf:// and sftp://, need fsspec: {EXTRA}") from None
+    try:
+        kind = fsspec.get_filesystem_class(scheme)
+    except ValueError:
+        raise UsageError(f"{unknown}, or install an fsspec plug-in for {scheme}://") from None
+    except ImportError as error:
+        name = (getattr(error.__cause__, "name", None) or "").partition(".")[0]
+        raise UsageError(f"{shown(root)} needs a library: {error.args[0] or f'install {name}'}") from None
+    if scheme == "hf" and root != "hf://buckets":
+        return Hub(root, settings, kind)
+    return (Sftp if scheme in ("sftp", "ssh") else FsspecStore)(root, settings, kind)
+
+
+class FsspecStore(Store):
+    """A file system of fsspec, which gets the options. Only asynchronous ones take several requests at a time."""
+
+    credentials = "the options, fsspec's configuration, or the plug-in's own sources"
+
+    def __init__(self, root: str, settings: StoreSettings, kind: Any) -> None:
+        self.root, self.options, self._is_async = root, dict(settings.options), kind.async_impl
+        self._lock = contextlib.nullcontext() if self._is_async else threading.Lock()
+        self._system: Any = None
+        self._top = ""  # the path of the root
+
+    def connect(self, **more: Any) -> Any:
+        """Returns a new file system."""
+        import fsspec.core
+
+        options = ({"use_listings_cache": False} if self._is_async else {}) | self.options | more
+        try:
+            system, path = fsspec.core.url_to_fs(f"{self.root}/x", **options, skip_instance_cache=True)
+        except (TypeError, ValueError) as error:
+            how = "check them and the URL, or upgrade fsspec"
+            raise UsageError(f"invalid options for {shown(self.root)}: {error}: {how}") from None
+        self._top = path.removesuffix("x")
+        return system
+
+    def ask(self, work: Callable[[Any], T]) -> T:
+        """Calls the file system without its cached listings. After a failure, it tries a new connection once."""
+        with self._lock:
+            if (system := self._system) is not None:
+                try:
+                    if not self._is_async:
+                        system.invalidate_cache()
+                        system.dircache.clear()  # the base class does not
+                    return work(system)
+                except (FileNotFoundError, NotADirectoryError, PermissionError):
+                    raise
+                except Exception:
+                    self._system = None
+            try:
+                system = self._system = self.connect()
+                return work(system)
+            except (ConnectionError, TimeoutError, EOFError) as error:
+                why = getattr(error, "strerror", None) or str(error) or "timed out"
+                raise ConnectionError(f"no answer from {self.root}: {why}: check the address and the network") from None
+
+    def details(self, key: str) -> Mapping[str, Any] | None:
+        """Returns what the file system says about a file or a folder; None if there is none."""
+        try:
+            return self.ask(lambda system: system.info(self._top + key))  # type: ignore[no-any-return]
+        except (FileNotFoundError, NotADirectoryError):
+            return None
+
+    def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
+        """See :meth:`mrcore.Store.list`. fsspec's own ``find`` omits the folders that it cannot read."""
+        if prefix and (self.details(prefix[:-1]) or {}).get("type") != "directory":
+            return
+        waiting = [prefix]
+        while waiting:
+            folder = waiting.pop()
+            for entry in self.ask(lambda system, folder=folder: system.ls(self._top + folder, detail=True)):  # type: ignore[misc]
+                if entry["name"].strip("/") == (self._top + folder).strip("/"):  # the marker of the folder
+                    continue
+                key = folder + entry["name"].rstrip("/").rpartition("/")[2]
+                if entry["type"] == "directory" and deep:
+                    waiting.append(f"{key}/")
+                elif entry["type"] == "directory":
+                    yield ObjectInfo(f"{key}/")
+                elif found := _info(key, entry) or self.head(key):  # as locally, only links to files are followed
+                    yield found
+
+    def head(self, key: str) -> ObjectInfo | None:
+        """See :meth:`mrcore.Store.head`."""
+        return None if (details := self.details(key)) is None else _info(key, details)
+
+    def read(self, key: str, version: str, start: int, stop: int) -> bytes:
+        """See :meth:`mrcore.Store.read`. No condition can be sent, so the version is compared afterwards."""
+        try:
+            data = self.ask(lambda system: self.fetch(system, self._top + key, start, stop))
+        except Exception:
+            self._check(key, version)
+            raise
+        self._check(key, version)
+        return data
+
+    def fetch(self, system: Any, path: str, start: int, stop: int) -> bytes:
+        """Returns a range of a file."""
+        return system.cat_file(path, start=start, end=stop)  # type: ignore[no-any-return]
+
+    def _check(self, key: str, version: str) -> None:
+        if (now := self.head(key)) is None:
+            raise InputError("it was deleted")
+        if now.version != ("" if version.startswith(UNVERSIONED) else version):
+            raise InputError("it was replaced")
+
+
+def _info(key: str, details: Mapping[str, Any]) -> ObjectInfo | None:
+    if details["type"] != "file":
+        return None
+    if details.get("size") is None:
+        raise OSError("the file system does not tell the size: download the file first")
+    sign = next((str(details[name]).strip('"') for name in _SIGNS_OF_CHANGE if details.get(name)), "")
+    return ObjectInfo(key, int(details["size"]), sign and f"{sign}, {details['size']} bytes")
+
+
+class Sftp(FsspecStore):
+    """``sftp://[USER@]HOST[:PORT]``. fsspec trusts any host and reads no ``known_hosts``, so that is done here."""
+
+    credentials = "the options, the SSH agent, or the keys in ~/.ssh"
+
+    def __init__(self, root: str, settings: StoreSettings, kind: Any) -> None:
+        import logging
+
+        super().__init__(root, settings, kind)
+        self._seconds = read_timeout(root, self.options)
+        self._files = [str(self.options.pop("known_hosts"))] if "known_hosts" in self.options else _KNOWN_HOSTS
+        if not (log := logging.getLogger("paramiko")).handlers:  # it would print the tracebacks of what it raises
+            log.addHandler(logging.NullHandler())
+
+    def connect(self, **more: Any) -> Any:
+        """Adds timeouts, and the check of the host unless the user has chosen a laxer policy."""
+        import fsspec.config
+        import paramiko
+
+        given = fsspec.config.conf.get("sftp", {}) | fsspec.config.conf.get("ssh", {}) | self.options
+        more = {name: given.get(name, self._seconds) for name in ("timeout", "banner_timeout", "channel_timeout")}
+        if given.get("host_key_policy", "reject") == "reject":
+            check = {"missing_host_key": lambda _, client, host, key: self._check_host(host, key)}
+            more["host_key_policy"] = type("KnownHosts", (paramiko.MissingHostKeyPolicy,), check)
+        try:
+            system = super().connect(**more)
+        except paramiko.SSHException as error:
+            if "uthentication" not in str(error):
+                raise ConnectionError(str(error)) from None
+            how = "write sftp://USER@HOST, and give a key to the SSH agent, or a password to mr.configure_store()"
+            raise PermissionError(f"the login was refused: {how}") from None
+        except OSError as error:
+            raise ConnectionError(error.strerror or str(error)) from None
+        system.ftp.get_channel().settimeout(self._seconds)
+        return system
+
+    def _check_host(self, host: str, key: Any) -> None:
+        """Looks for the lines with the key. paramiko's own parser fails at a line with a marker."""
+        import paramiko
+
+        names = []
+        for path in map(os.path.expanduser, self._files):
+            with contextlib.suppress(OSError), open(path, errors="replace") as file:
+                names += [name for row in map(str.split, file) if key.get_base64() in row for name in row[0].split(",")]
+        hashed = [paramiko.HostKeys.hash_host(host, name) if name.startswith("|1|") else host for name in names]
+        if "@revoked" in names or not any(map(str.__eq__, names, hashed)):
+            name, _, port = host[1:].partition("]:") if host.startswith("[") else (host, "", "22")
+            what = f"the host key of {shown(self.root)} is unknown, changed or revoked: {key.fingerprint}"
+            raise UsageError(f"{what}: if it is the right one: ssh-keyscan -p {port} {name} >> {self._files[0]}")
+
+    def fetch(self, system: Any, path: str, start: int, stop: int) -> bytes:
+        """Asks for all pieces at once. ``cat_file`` waits for each 32 KiB."""
+        with system.open(path, "rb") as file:
+            return b"".join(file.readv([(start, stop - start)]))
+
+
+class Hub(FsspecStore):
+    """The repositories of the Hugging Face Hub. The version of a file is the commit at which it was listed."""
+
+    credentials = "the option token, HF_TOKEN, or the saved login"
+
+    def __init__(self, root: str, settings: StoreSettings, kind: Any) -> None:
+        from huggingface_hub import HfApi
+
+        super().__init__(root, settings, kind)
+        self.options |= {"endpoint": settings.endpoint} if settings.endpoint else {}
+        self.options |= {"token": False} if settings.anonymous else {}
+        self._system = self.connect()
+        self._api = HfApi(endpoint=self._system.endpoint, token=self._system.token)
+        self._commits: dict[tuple[str, str, str], tuple[str, float]] = {}  # each with the time at which it was found
+
+    def ask(self, work: Callable[[Any], T]) -> T:
+        """Keeps the listings, which are of commits. The library waits after a 429 only in some of its requests."""
+        with self._lock:
+            for _ in range(_LIMITED_TRIES):
+                try:
+                    return work(self._system)
+                except Exception as error:
+                    if getattr(answer := getattr(error, "response", None), "status_code", 0) != 429:
+                        raise
+                    said = f"t={answer.headers.get('Retry-After')};{answer.headers.get('RateLimit')}"  # type: ignore[union-attr]
+                    time.sleep(min(300, int(found[1])) if (found := re.search(r"\bt=(\d+)", said)) else 10)
+        raise ConnectionError("429, also after waiting: the Hub limits the requests: set HF_TOKEN, or try later")
+
+    def _place(self, key: str) -> Any:
+        try:
+            return self.ask(lambda system: system.resolve_path(self._top + key))
+        except (FileNotFoundError, ValueError):
+            how = "write hf://datasets/OWNER/NAME[@REVISION]/PATH, and set HF_TOKEN if it is private"
+            raise OSError(f"no such repository or revision: {how}") from None
+
+    def _pinned(self, key: str) -> tuple[str, str]:
+        """Returns the path of a key at a commit, and the commit."""
+        place = self._place(key.removesuffix("/"))
+        name, revision, kind = repository = place.repo_id, place.revision, place.repo_type
+
+        def commit_of(_: object) -> str:
+            if repository not in self._commits or time.monotonic() - self._commits[repository][1] > PIN_S:
+                found = self._api.repo_info(name, revision=revision, repo_type=kind, timeout=60)
+                self._commits[repository] = found.sha, time.monotonic()
+            return self._commits[repository][0]
+
+        commit = self.ask(commit_of)
+        return f"{'' if kind == 'model' else f'{kind}s/'}{name}@{commit}/{place.path_in_repo}".rstrip("/"), commit
+
+    def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
+        """See :meth:`mrcore.Store.list`."""
+        path, commit = self._pinned(prefix)
+        with contextlib.suppress(FileNotFoundError):
+            for entry in self.ask(lambda system: system.find(path, detail=True).values() if deep else system.ls(path)):
+                if entry["name"].startswith(f"{path}/"):  # a file lists itself
+                    key = prefix + entry["name"][len(path) + 1 :]
+                    yield ObjectInfo(key, entry["size"], commit) if entry["type"] == "file" else ObjectInfo(f"{key}/")
+
+    def head(self, key: str) -> ObjectInfo | None:
+        """See :meth:`mrcore.Store.head`."""
+        path, commit = self._pinned(key)
+        with contextlib.suppress(FileNotFoundError):
+            if (entry := self.ask(lambda system: system.info(path)))["type"] == "file":
+                return ObjectInfo(key, entry["size"], commit)
+        return None
+
+    def read(self, key: str, version: str, start: int, stop: int) -> bytes:
+        """See :meth:`mrcore.Store.read`. ``cat_file`` would list the folder again in each worker."""
+        from huggingface_hub import hf_hub_url
+        from huggingface_hub.utils import build_hf_headers, http_backoff
+
+        place = self._place(key)
+        how = {"repo_type": place.repo_type, "revision": version, "endpoint": self._api.endpoint}
+        headers = build_hf_headers(token=self._api.token) | {"Range": f"bytes={start}-{stop - 1}"}
+        answer = http_backoff("GET", hf_hub_url(place.repo_id, place.path_in_repo, **how), headers=headers, timeout=60)
+        if answer.status_code in (401, 403):
+            raise PermissionError(f"{answer.status_code}: set HF_TOKEN, and accept the repository's terms on the Hub")
+        if answer.status_code not in (200, 206):
+            raise OSError(f"{answer.status_code}: the Hub does not send it at commit {version}: run the job again")
+        return answer.content if answer.status_code == 206 else answer.content[start:stop]  # type: ignore[no-any-return]
