@@ -1,12 +1,17 @@
-"""Tests for others to use: streams that a test plays, the contract of executors, and a simulated world."""
+"""Tests for others to use: streams that a test plays, the contracts of executors and stores, and a simulated world."""
 
 from __future__ import annotations
 
-_HOMES = dict.fromkeys(("StreamDriver", "stream_source"), "mrcore.testing.stream_driver")
+_HOMES = {
+    **dict.fromkeys(("ReadOnlyStoreContract", "StoreContract"), "mrcore.testing.store_contract"),
+    **dict.fromkeys(("StreamDriver", "stream_source"), "mrcore.testing.stream_driver"),
+}
 __all__ = sorted(_HOMES)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.testing.store_contract import ReadOnlyStoreContract as ReadOnlyStoreContract
+    from mrcore.testing.store_contract import StoreContract as StoreContract
     from mrcore.testing.stream_driver import StreamDriver as StreamDriver
     from mrcore.testing.stream_driver import stream_source as stream_source
 
