@@ -21,6 +21,8 @@ COMPRESSIONS = ("auto", "none")
 AS_BYTES = "--compression none, in Python compression='none'"
 READABLE = ("gzip", "bzip2", "xz", "lzma", "zstd", "lz4", "deflate", "hadoop-snappy", "hadoop-lz4")
 UNICODE = ("utf-16", "utf-32")
+RECODED = "text"
+"""The packing of a plain file in another encoding than UTF-8, which tasks have to read as UTF-8."""
 WINDOWS = {"zstd": 8 << 20, "xz": 64 << 20, "lzma": 64 << 20}
 """By format, the largest window that its tool chooses by a level alone."""
 

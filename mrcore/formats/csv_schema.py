@@ -19,14 +19,14 @@ from mrcore.errors import InputError, UsageError, did_you_mean, shown
 from mrcore.formats.csv_dialect import CsvOptions, Text, describe, detect, show_dialect, with_detected
 from mrcore.formats.csv_header import HEADER_BYTES, Header, fill_row, header_in, hint, read_header, reader_of
 from mrcore.formats.decompression import CR_LINES, expect_heads, open_head, open_start
-from mrcore.formats.inputs import OUTPUT_MANIFEST, is_beside_output, sampled
+from mrcore.formats.inputs import OUTPUT_MANIFEST, sampled
 from mrcore.formats.row_form import BOM, Column, check_type
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
 from mrcore.notes import note
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import STDIN, shown_name
-from mrcore.storage.remote_files import read_at
+from mrcore.storage.remote_files import is_beside_output, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

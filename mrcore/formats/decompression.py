@@ -21,6 +21,7 @@ from mrcore.formats.compressed import (
     AS_BYTES,
     HEAD_BYTES,
     READABLE,
+    RECODED,
     UNICODE,
     kind_of,
     large_window,
@@ -605,8 +606,6 @@ def without_guess(source: Input) -> Input:
     """Returns an input with the packing that its first bytes show. It keeps a packing if its name gave it one."""
     if not source.is_guess:
         return source
-    from mrcore.formats.inputs import RECODED
-
     packing = packing_of(source.path, sample(source.copy, 0, HEAD_BYTES))
     return source._replace(packing=packing or RECODED * bool(source.packing), is_guess=False)
 

@@ -22,7 +22,7 @@ from bisect import bisect_right
 from mrcore.errors import InputError, shown
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import read_at, size_of
+from mrcore.storage.remote_files import is_beside_output, read_at, size_of
 from mrcore.tuples import NamedTuple
 from mrcore.urls import is_url
 
@@ -79,8 +79,6 @@ def read_current(folder: bytes) -> Current | None:
     Raises:
         InputError: it cannot be read, or another version of mrcore has written it.
     """
-    from mrcore.formats.inputs import is_beside_output
-
     if is_url(path := os.path.join(folder, CURRENT)) and not is_beside_output(path):
         return None
     try:

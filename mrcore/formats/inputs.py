@@ -21,6 +21,7 @@ import stat
 
 from mrcore.errors import InputError, MrcoreError, shown
 from mrcore.formats.compressed import HEAD_BYTES, UNICODE, compression_of, has_packed_name, packing_of
+from mrcore.formats.compressed import RECODED as RECODED
 from mrcore.formats.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
 from mrcore.formats.epoch_folders import CURRENT, without_replaced
 from mrcore.formats.paths import Operands, options_of
@@ -37,7 +38,6 @@ from mrcore.storage.remote_files import (
     is_remote,
     look_there,
     read_at,
-    remember_object,
 )
 from mrcore.storage.replaced import REPLACED, where_it_is
 from mrcore.storage.small_files import NEW
@@ -59,8 +59,6 @@ LOOK_FILES = 16  # so many small files of a folder are looked at all the same, t
 SAMPLED_OBJECTS = 64  # at which planning looks for their columns; tasks check the others
 LOOK_REMOTE_FILES = 2  # each of these costs a connection
 EXPANSION = 4  # bytes of text for each compressed byte, about
-RECODED = "text"
-"""The packing of a plain file in another encoding than UTF-8, which tasks have to read as UTF-8."""
 STREAM = "stream"
 """The packing of a stream of rows, whose first bytes the planner has read (:mod:`mrcore.storage.streams`)."""
 _UNCOMPRESSED = frozenset(("", STREAM, RECODED, *UNICODE))
@@ -215,17 +213,6 @@ def _with_compression(source: Input) -> Input:
         return source._replace(raw=False)
     with open_input(source.path) as fd, reading(source.path):
         return source._replace(packing=compression_of(source.path, read_at(fd, HEAD_BYTES, 0)))
-
-
-def is_beside_output(path: bytes) -> bool:
-    """Whether a file like ``_manifest.json`` exists. One in a store can then be opened by its URL."""
-    if not is_url(path):
-        return os.path.isfile(path)
-    from mrcore.storage.stores.access import head
-
-    with contextlib.suppress(InputError):  # the rights may not reach so far
-        return (found := head(path.decode())) is not None and bool(remember_object(found))
-    return False
 
 
 def spread(inputs: Sequence[Input], count: int) -> Sequence[Input]:

@@ -142,7 +142,8 @@ class ObjectListing:
             self._load(folders, deep=False, stem=stem)
             found = list(self._entries(folders, parts[-1], "/" * pattern.endswith("/")))
         else:
-            found = [StoredObject(folder, 0, "") for folder in folders]
+            self._load(folders, deep=True)
+            found = [StoredObject(folder, 0, "") for folder in folders if self._levels[folder]]
         found = [one for one in found if not skipping.skips_match(one.url.encode(), asked, is_folder=one.is_folder)]
         self._load([one.url for one in found if one.is_folder], deep=True)
         for one in found:

@@ -14,12 +14,12 @@ from mrcore.engine.expr.pruning import may_be_true
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.column_ranges import Range
 from mrcore.formats.folders import columns_in, value_of
-from mrcore.formats.inputs import OUTPUT_MANIFEST, is_beside_output
+from mrcore.formats.inputs import OUTPUT_MANIFEST
 from mrcore.formats.paths import options_of
 from mrcore.formats.patterns import find_matches
 from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, Column, Csv
 from mrcore.storage.mapped import open_input
-from mrcore.storage.remote_files import host_and_place, read_at, size_of
+from mrcore.storage.remote_files import host_and_place, is_beside_output, read_at, size_of
 from mrcore.urls import is_url
 
 TYPE_CHECKING = False

@@ -237,6 +237,17 @@ def expect_samples(places: Iterable[tuple[bytes, int, int]]) -> contextlib.Abstr
     return expecting([[one] for one in ranges if not is_cached(*one)], SAMPLES_BYTES, keeps=True)
 
 
+def is_beside_output(path: bytes) -> bool:
+    """Whether a file like ``_manifest.json`` exists. One in a store can then be opened by its URL."""
+    if not is_url(path):
+        return os.path.isfile(path)
+    from mrcore.storage.stores.access import head
+
+    with contextlib.suppress(InputError):  # the rights may not reach so far
+        return (found := head(path.decode())) is not None and bool(remember_object(found))
+    return False
+
+
 def local_copy(path: bytes, *, must_exist: bool = False) -> contextlib.AbstractContextManager[bytes]:
     """Gives code that reads only local files a local path; see :func:`mrcore.storage.stores.object_reader.download`."""
     if not is_url(path):

@@ -228,7 +228,7 @@ class Azure(Cloud):
         text = self.options.pop("connection_string", None)
         given = _connection_options(text or "") | {_azure_option(name): value for name, value in self.options.items()}
         by_string = _connection_options(os.environ.get("AZURE_STORAGE_CONNECTION_STRING", ""))
-        found = {}
+        found: dict[str, Any] = {}
         for option, names in _AZURE_VARIABLES.items():
             if value := next(filter(None, map(os.environ.get, names)), None):
                 found[option] = value.strip()
