@@ -10,6 +10,11 @@ import os
 import re
 
 from mrcore.errors import UsageError, shown
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 _URL = r"(?s)((?:[A-Za-z][A-Za-z0-9+.-]*::)*[A-Za-z][A-Za-z0-9+.-]*)://(.*)"  # fsspec chains schemes with ::
 _FOLDED = r"^(s3a?|gs|gcs|az|abfss?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
@@ -18,6 +23,27 @@ _PASSWORD = rf"(?:(?<=://)[^/@\s]*:[^/\s]*@|{_HTTP_USER})"
 _SIGNATURE = r"(?:[^\s'\"]*&)?[\w-]*(?:sig|signature|token|secret|password|key)="  # behind the question mark
 _QUERY = rf"(?i)(\bhttps?://[^?\s]*|://[^?\s]*(?=\?{_SIGNATURE}))\?[^\s'\"]+(?<!:)"
 _ALIASES = {"s3a": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "abfss": "az"}
+OBJECT = b"\0\0"
+"""Begins the reference of an object, and no other path."""
+stop_checks: dict[int, Callable[[], None]] = {}
+"""By thread, what it calls while it waits for a store: that raises an error if its job is to stop."""
+
+
+class StoredObject(NamedTuple):
+    """One version of an object in a store, or a folder in a listing. It names no endpoint and no secret."""
+
+    url: str
+    size: int
+    version: str
+
+    @property
+    def is_folder(self) -> bool:
+        """Whether it is a folder of a listing."""
+        return self.url.endswith("/")
+
+    def reference(self) -> bytes:
+        """Returns a path under which any process can open this version with :mod:`mrcore.storage.remote_files`."""
+        return OBJECT + f"{self.size}\0{self.url}\0{self.version}".encode()
 
 
 def is_url(path: str | bytes) -> bool:

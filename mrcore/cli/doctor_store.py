@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from mrcore.cli.doctor import Check
-    from mrcore.storage.remote_files import StoredObject
+    from mrcore.urls import StoredObject
 
 LISTED_MAX = 100
 PROBE = ".mrcore-probe-"  # readers skip hidden names

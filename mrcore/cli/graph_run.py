@@ -13,7 +13,7 @@ from mrcore.errors import UsageError, shown
 from mrcore.formats.registry import COLUMNAR
 from mrcore.plan.nodes import Apply, Collect, End, Node, Scan, Size, Sort
 from mrcore.plan.options import check_reducers
-from mrcore.runtime.sinks.names import target_of
+from mrcore.runtime.sinks.names import parts_sink, single_sink, target_of
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.remote_files import dataset_of
 
@@ -160,7 +160,7 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
 
     It sets ``arguments.target``, and ``arguments.single`` if the name of the output says so.
     """
-    from mrcore.runtime.sinks.single import DescriptorSink, FileSink, single_sink
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 
     path = os.fsencode(arguments.output or "")
     single, resume = getattr(arguments, "single", True), getattr(arguments, "resume", False)
@@ -179,8 +179,6 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
             dataset, single=single, overwrite=overwrite, resume=resume, spelling=spelling, note=write_note
         )
     if path and not target.single:
-        from mrcore.runtime.sinks.directory import parts_sink
-
         return parts_sink(path, overwrite=overwrite, resume=resume)
     sink: FileSink | DescriptorSink = DescriptorSink(stdout)
     if path:

@@ -241,9 +241,9 @@ def _compressed(blocks: Iterable[bytes], compression: str) -> Iterator[bytes]:
 
 
 def _single_sink(arguments: argparse.Namespace) -> FileSink | DescriptorSink:
-    from mrcore.runtime.sinks.names import target_of
+    from mrcore.runtime.sinks.names import single_sink, target_of
     from mrcore.runtime.sinks.replacing import ReplacingSink
-    from mrcore.runtime.sinks.single import DescriptorSink, FileSink, single_sink
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 
     path = os.fsencode(arguments.output or "")
     sink: FileSink | DescriptorSink = DescriptorSink(1)

@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.storage.remote_files import StoredObject
+    from mrcore.urls import StoredObject
 
 _LOCAL = ("FILE", "DIR", "STATE", "VIEW", "JOB.py[:NAME]")  # metavars
 _ANYWHERE = ("paths", "schema", "skipped", "files0_from", "otlp")  # whatever their metavar is
@@ -62,9 +62,8 @@ def object_at(path: bytes) -> StoredObject | None:
 
 def pieces_of(one: StoredObject) -> Iterator[bytes]:
     """Yields the bytes of an object."""
-    from mrcore.storage.remote_files import SAMPLES_BYTES
     from mrcore.storage.stores.object_reader import open_file
-    from mrcore.storage.stores.read_ahead import expecting
+    from mrcore.storage.stores.read_ahead import SAMPLES_BYTES, expecting
 
     with expecting([[(one, 0, one.size)]], SAMPLES_BYTES), open_file(one) as file:
         yield from iter(lambda: file.read(_PIECE_BYTES), b"")

@@ -83,8 +83,7 @@ def _check_target(path: bytes, *, overwrite: bool) -> None:
 
 def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
     from mrcore.formats.compression import compressed
-    from mrcore.runtime.sinks.names import compression_of
-    from mrcore.runtime.sinks.single import single_sink
+    from mrcore.runtime.sinks.names import compression_of, single_sink
     from mrcore.runtime.sinks.spelling import COMMAND
 
     sink = single_sink(url, overwrite=overwrite, spelling=COMMAND)

@@ -37,8 +37,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskResult, TaskSpec
     from mrcore.formats.parquet_footer import Footer, RowGroup
     from mrcore.formats.row_form import Column
-    from mrcore.storage.remote_files import StoredObject
     from mrcore.storage.stores.read_ahead import Range
+    from mrcore.urls import StoredObject
 
 MARK = b"mrstaged"
 MARGIN = 65 << 10  # around a span, in which its first and last records are looked for

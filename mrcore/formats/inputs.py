@@ -38,6 +38,7 @@ from mrcore.storage.remote_files import (
     is_remote,
     look_there,
     read_at,
+    remember_object,
 )
 from mrcore.storage.replaced import REPLACED, where_it_is
 from mrcore.storage.small_files import NEW
@@ -202,7 +203,7 @@ def _listing_of(options: Paths, paths: Sequence[bytes]) -> ObjectListing | None:
     from mrcore.formats.object_listing import ObjectListing
 
     shared = [] if options.listing is None else options.listing
-    shared += [] if shared else [ObjectListing()]
+    shared += [] if shared else [ObjectListing(OUTPUT_SIGNS, OUTPUT_EXTRAS)]
     shared[0].look_up(urls)
     return shared[0]
 
@@ -301,7 +302,7 @@ class _Found:
 
     def add_objects(self, url: bytes) -> None:
         """Adds the object that a URL names, or those of its prefix or pattern, ordered by their URLs."""
-        from mrcore.formats.object_inputs import inputs_of
+        from mrcore.formats.object_inputs import state_of_object, with_content
 
         listing, text = self._listing, url.decode()
         assert listing is not None
@@ -309,7 +310,13 @@ class _Found:
         by_url = {one.url.encode(): one for one in ([named] if named else listing.listed(text, self.skipping))}
         kept = by_url if named else without_replaced(by_url.keys)
         objects = [by_url[path] for path in kept if path not in self._urls]
-        inputs = inputs_of(objects, None if self._raw else self._looked_at)
+        inputs = [
+            Input(remember_object(one), one.size, self._raw, state_of_object(one), copy=one.reference())
+            for one in objects
+        ]
+        if not self._raw:
+            filled = [source for source in inputs if source.size]
+            inputs = with_content(inputs, [*filled[:LOOK_FILES], *spread(filled, LOOK_FILES)], self._looked_at)
         self._urls.update([source.path for source in inputs])
         self.inputs += inputs
         if self._paths.reader == "table" and not self._paths.all_files:

@@ -13,7 +13,6 @@ from xxhash import xxh3_64_intdigest
 
 from mrcore.formats.compressed import HEAD_BYTES, READABLE, kind_of, large_window, packing_by_name
 from mrcore.formats.content import TABLES, has_binary_name
-from mrcore.formats.inputs import LOOK_FILES, Input, spread
 from mrcore.storage.mapped import FileState
 from mrcore.storage.remote_files import expect_samples, remember_object
 
@@ -22,28 +21,30 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
     from contextlib import AbstractContextManager
 
-    from mrcore.storage.remote_files import StoredObject
+    from mrcore.formats.inputs import Input
+    from mrcore.urls import StoredObject
 
 DEVICE = -1 << 40  # of no file
+KINDS_MAX = 16  # extensions of which one object is looked at
 CUT_BYTES = 8 << 20  # a larger object without the name of a compression is looked at, because tasks may share it
 
 
-def inputs_of(objects: Sequence[StoredObject], look: Callable[[Input], Input] | None) -> list[Input]:
-    """Returns an input for each object, and lets this process open it by its URL.
+def state_of_object(one: StoredObject) -> FileState:
+    """Returns what stands for the place and the time of a file: hashes of the URL and of the version."""
+    place, version = [xxh3_64_intdigest(text.encode()) >> 1 for text in (one.url, one.version)]
+    return FileState(DEVICE, place, one.size, version)
+
+
+def with_content(inputs: Sequence[Input], sample: Sequence[Input], look: Callable[[Input], Input]) -> list[Input]:
+    """Returns the inputs with their packing and content, as seen or as assumed.
 
     Args:
-        look: returns an input with what its first bytes say; None: the bytes are taken as they are.
+        sample: those that are looked at in any case.
+        look: returns an input with what its first bytes say.
     """
-    inputs = []
-    for one in objects:
-        path = remember_object(one)
-        state = FileState(DEVICE, xxh3_64_intdigest(path) >> 1, one.size, xxh3_64_intdigest(one.version.encode()) >> 1)
-        inputs.append(Input(path, one.size, look is None, state, copy=one.reference()))
-    if look is None:
-        return inputs
     filled = [source for source in inputs if source.size]
     kinds = [*{_extension(source): source for source in filled}.values()]
-    looked = _looked_at([*filled[:LOOK_FILES], *spread(filled, LOOK_FILES), *kinds[:LOOK_FILES]], look)
+    looked = _looked_at([*sample, *kinds[:KINDS_MAX]], look)
     like: dict[bytes, Input] = {}  # by extension; one without special content if there is any
     for source in sorted(looked.values(), key=lambda source: not source.content):
         like[_extension(source)] = source
@@ -63,7 +64,7 @@ def inputs_of(objects: Sequence[StoredObject], look: Callable[[Input], Input] | 
 
 
 def expect_looks(objects: Iterable[StoredObject]) -> AbstractContextManager[None]:
-    """Fetches in parallel what :func:`inputs_of` looks at, for a body that calls it with each of these objects."""
+    """Fetches in parallel what :func:`with_content` looks at, for a body that calls it with each of these objects."""
     return expect_samples([(remember_object(one), 0, HEAD_BYTES) for one in objects])
 
 

@@ -13,14 +13,12 @@ import glob
 import re
 
 from mrcore.errors import InputError, shown
-from mrcore.formats.inputs import OUTPUT_EXTRAS, OUTPUT_SIGNS
 from mrcore.formats.skipping import INCLUDE, TABLE_LOGS, format_by_log, tell_versioned
-from mrcore.storage.remote_files import StoredObject
 from mrcore.storage.stores import access
 from mrcore.storage.stores.base import Store
 from mrcore.storage.stores.lease import NAME as LEASE
 from mrcore.storage.stores.request_threads import in_parallel
-from mrcore.urls import split_url
+from mrcore.urls import StoredObject, split_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -29,17 +27,22 @@ if TYPE_CHECKING:
     from mrcore.formats.paths import Paths
     from mrcore.formats.skipping import Skipping
 
-_SIGNS, _EXTRAS = [{name.decode() for name in names} for names in (OUTPUT_SIGNS, OUTPUT_EXTRAS)]
 _OF_WORK = rf"{LEASE}|[0-9a-f]{{32}}/|\..*\.mrcore"
 _FOLDERS_MAX = 32  # in which the log of a table is looked for
 _LOG_NAMES = 1000  # one request
 
 
 class ObjectListing:
-    """What has been asked of stores. It asks nothing twice, so all users of one listing see the same versions."""
+    """What has been asked of stores. It asks nothing twice, so all users of one listing see the same versions.
 
-    def __init__(self) -> None:
+    Args:
+        signs: names by which a folder is known to be mrcore's output.
+        extras: names that are not data in such a folder.
+    """
+
+    def __init__(self, signs: Iterable[bytes], extras: Iterable[bytes]) -> None:
         access.refresh()
+        self._signs, self._extras = [{name.decode() for name in names} for names in (signs, extras)]
         self._heads: dict[str, StoredObject | InputError | None] = {}
         self._levels: dict[str, dict[str, StoredObject]] = {}  # by folder and name; those of folders end with a slash
         self._stems: dict[str, str] = {}  # of the levels that have only some names
@@ -179,7 +182,7 @@ class ObjectListing:
     def _data_in(self, folder: str) -> Iterator[tuple[str, StoredObject]]:
         """Yields the entries of a folder without mrcore's bookkeeping, and without the empty markers of folders."""
         level = self._levels.get(folder, {})
-        hidden = _EXTRAS if any(sign in level for sign in _SIGNS) else set[str]()
+        hidden = self._extras if any(sign in level for sign in self._signs) else set[str]()
         if "_work/" in level and not hidden:
             self._load([f"{folder}_work/"], deep=False)
             names = self._levels[f"{folder}_work/"]

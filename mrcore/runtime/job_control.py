@@ -9,7 +9,7 @@ import threading
 from mrcore.executors.job_events import Watcher
 from mrcore.runtime.progress.meter import ProgressMeter
 from mrcore.runtime.trace.context import current_parent
-from mrcore.storage.remote_files import stop_checks
+from mrcore.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -21,7 +21,7 @@ from typing import Protocol, TypeAlias
 
 from mrcore.errors import InputError, shown
 from mrcore.tuples import NamedTuple
-from mrcore.urls import is_url
+from mrcore.urls import OBJECT, StoredObject, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,11 +33,7 @@ _PARTIAL = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._-]*:[^/]")
 CLUSTER = "cluster"
 """Stands in the place of a host before the name of a dataset."""
 _REFERENCE = b"\0"  # begins no path of a file
-_OBJECT = b"\0\0"  # begins the reference of an object, and no other
-SAMPLES_BYTES = 16 << 20  # that are fetched ahead for a sampler
 _PIECE_BYTES = 1 << 20  # read at a time
-stop_checks: dict[int, Callable[[], None]] = {}
-"""By thread, what it calls while it waits for a store: that raises an error if its job is to stop."""
 
 
 class RemoteFile(NamedTuple):
@@ -73,23 +69,6 @@ class RemoteFile(NamedTuple):
         import msgspec
 
         return _REFERENCE + msgspec.msgpack.encode(self)
-
-
-class StoredObject(NamedTuple):
-    """One version of an object in a store, or a folder in a listing. It names no endpoint and no secret."""
-
-    url: str
-    size: int
-    version: str
-
-    @property
-    def is_folder(self) -> bool:
-        """Whether it is a folder of a listing."""
-        return self.url.endswith("/")
-
-    def reference(self) -> bytes:
-        """Returns a path under which any process can open this version with the functions of this package."""
-        return _OBJECT + f"{self.size}\0{self.url}\0{self.version}".encode()
 
 
 class RemoteReader(Protocol):
@@ -205,15 +184,15 @@ def remember_object(one: StoredObject) -> bytes:
 
 def find_object(path: bytes) -> StoredObject | None:
     """Returns the object that a URL or a reference stands for; None for other paths."""
-    if not path.startswith(_OBJECT):
+    if not path.startswith(OBJECT):
         return _objects.get(path)
-    size, url, version = path[len(_OBJECT) :].decode().split("\0", 2)
+    size, url, version = path[len(OBJECT) :].decode().split("\0", 2)
     return StoredObject(url, int(size), version)
 
 
 def is_object(reference: bytes) -> bool:
     """Whether a path is the reference of an object."""
-    return reference.startswith(_OBJECT)
+    return reference.startswith(OBJECT)
 
 
 def is_remote(path: bytes) -> bool:
@@ -232,7 +211,7 @@ def expect_samples(places: Iterable[tuple[bytes, int, int]]) -> contextlib.Abstr
     if not (ranges := [(one, start, stop) for path, start, stop in places if (one := find_object(path)) is not None]):
         return contextlib.nullcontext()
     from mrcore.storage.stores.object_reader import is_cached
-    from mrcore.storage.stores.read_ahead import expecting
+    from mrcore.storage.stores.read_ahead import SAMPLES_BYTES, expecting
 
     return expecting([[one] for one in ranges if not is_cached(*one)], SAMPLES_BYTES, keeps=True)
 
@@ -259,7 +238,7 @@ def local_copy(path: bytes, *, must_exist: bool = False) -> contextlib.AbstractC
 
 def find_remote(path: bytes) -> RemoteFile | None:
     """Returns the file on another machine that a path stands for; None for other paths."""
-    if not path.startswith(_REFERENCE) or path.startswith(_OBJECT):
+    if not path.startswith(_REFERENCE) or path.startswith(OBJECT):
         return _found.get(path)
     import msgspec
 

@@ -15,7 +15,8 @@ from mrcore.executors.job_events import AttemptEnded
 from mrcore.plan.options import Options
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.sinks.directory import DirectorySink
-from mrcore.runtime.sinks.single import DescriptorSink, FileSink, single_sink
+from mrcore.runtime.sinks.names import single_sink
+from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 
 NOBODY = 65534
 LINES = b"a\t2\nb\t1\n"

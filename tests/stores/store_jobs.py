@@ -76,8 +76,11 @@ class Running:
 
     def wait(self):
         if self._done is None:
-            self._done = Done(-signal.SIGKILL, b"", b"", 0)  # if the wait fails, it kills the command
-            self._done = Done(*self._command.communicate(b"", 120), 0)
+            try:
+                self._done = Done(*self._command.communicate(b"", 120), 0)
+            except BaseException:  # it has killed the command
+                self._done = Done(-signal.SIGKILL, b"", b"", 0)
+                raise
         return self._done
 
     def __enter__(self):

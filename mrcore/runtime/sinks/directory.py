@@ -38,13 +38,12 @@ from mrcore.storage.partfile import PartWriter, copy_part
 from mrcore.storage.removal import list_names, remove_empty
 from mrcore.storage.work_files import DONE, MOVES, OLD, Remedies, check_work, foreign, open_to_others
 from mrcore.storage.workdir import LOCK, WorkDir
-from mrcore.urls import checked_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from mrcore.runtime.sinks.base import FileId, ResumableSink
+    from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
 
 _OTHERS = stat.S_IWGRP | stat.S_IWOTH
@@ -399,15 +398,6 @@ class DirectorySink:
         with contextlib.suppress(OSError):
             for path in reversed(self._made):
                 remove_empty(path)
-
-
-def parts_sink(path: bytes, *, overwrite: bool, resume: bool, spelling: Spelling = COMMAND) -> ResumableSink:
-    """Returns the sink for part files in a directory, or under a URL."""
-    if not is_url(path):
-        return DirectorySink(path, overwrite=overwrite, resume=resume, spelling=spelling)
-    from mrcore.runtime.sinks.store import StoreSink
-
-    return StoreSink(checked_url(path, "output"), overwrite=overwrite, resume=resume, spelling=spelling)
 
 
 def check_flags(overwrite: bool, resume: bool, spelling: Spelling) -> None:

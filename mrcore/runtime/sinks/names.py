@@ -1,4 +1,4 @@
-"""What the name of an output says: one file or a directory, its compression, and the format of its rows.
+"""What the name of an output says: one file or a directory, its sink, its compression, and the format of its rows.
 
 Options win over the name, and the name of a directory says nothing. ``docs/guides/writing.md`` has the rules.
 """
@@ -12,12 +12,15 @@ from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.text_options import TextOptions
 from mrcore.notes import note
+from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.remote_files import dataset_of
 from mrcore.tuples import NamedTuple
-from mrcore.urls import refuse_url
+from mrcore.urls import checked_url, is_url, refuse_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.runtime.sinks.base import ResumableSink
+    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.sinks.spelling import Spelling
 
 FILE_ENDINGS = tuple(b"." + ending for ending in (
@@ -131,6 +134,30 @@ def target_of(
     if ending in _COMPRESSED or ending in _UNWRITABLE:
         ending = os.path.splitext(stem)[1]
     return Target(path, single, resume, compression, _FORMATS.get(ending, "") if single else "", spelling)
+
+
+def parts_sink(path: bytes, *, overwrite: bool, resume: bool, spelling: Spelling = COMMAND) -> ResumableSink:
+    """Returns the sink for part files in a directory, or under a URL."""
+    if is_url(path):
+        from mrcore.runtime.sinks.store import StoreSink
+
+        return StoreSink(checked_url(path, "output"), overwrite=overwrite, resume=resume, spelling=spelling)
+    from mrcore.runtime.sinks.directory import DirectorySink
+
+    return DirectorySink(path, overwrite=overwrite, resume=resume, spelling=spelling)
+
+
+def single_sink(
+    path: bytes, *, overwrite: bool, stdout: int = 1, inherited: bool = False, spelling: Spelling = COMMAND
+) -> FileSink | DescriptorSink:
+    """Returns the sink for one object, or what :func:`mrcore.runtime.sinks.single.local_sink` does."""
+    if is_url(path):
+        from mrcore.runtime.sinks.store_file import ObjectSink
+
+        return ObjectSink(checked_url(path, "output"), overwrite=overwrite, spelling=spelling)
+    from mrcore.runtime.sinks.single import local_sink
+
+    return local_sink(path, overwrite=overwrite, stdout=stdout, inherited=inherited, spelling=spelling)
 
 
 def names_a_file(path: bytes) -> bool:

@@ -6,8 +6,7 @@ import os
 
 from mrcore.errors import UsageError
 from mrcore.runtime.sinks.dataset import dataset_sink
-from mrcore.runtime.sinks.directory import parts_sink
-from mrcore.runtime.sinks.single import single_sink
+from mrcore.runtime.sinks.names import parts_sink, single_sink
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.remote_files import dataset_of
 from mrcore.urls import checked_url, is_url, unfolded

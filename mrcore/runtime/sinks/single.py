@@ -25,7 +25,6 @@ from mrcore.storage.partfile import pieces_of_part
 from mrcore.storage.work_files import foreign
 from mrcore.storage.workdir import WorkDir, temporary
 from mrcore.terminal import ControlEscaper, escape_pieces, needs_escapes
-from mrcore.urls import checked_url, is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -391,10 +390,10 @@ class DeviceSink(DescriptorSink):
             os.close(fd)
 
 
-def single_sink(
+def local_sink(
     path: bytes, *, overwrite: bool, stdout: int = 1, inherited: bool = False, spelling: Spelling = COMMAND
 ) -> FileSink | DescriptorSink:
-    """Returns the sink for one output: a file, an object, a device, or a descriptor by its name, as ``/dev/stdout``.
+    """Returns the sink for one output: a file, a device, or a descriptor by its name, as ``/dev/stdout``.
 
     Args:
         stdout: the descriptor that is standard output.
@@ -403,10 +402,6 @@ def single_sink(
     Raises:
         OutputExistsError: the path is a disk or a socket, or a descriptor that is not open or not inherited.
     """
-    if is_url(path):
-        from mrcore.runtime.sinks.store_file import ObjectSink
-
-        return ObjectSink(checked_url(path, "output"), overwrite=overwrite, spelling=spelling)
     fd = _descriptor_of(path)
     if fd is not None:
         with writing(path):

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.runtime.sinks.names import compression_of
-from mrcore.runtime.sinks.single import single_sink
+from mrcore.runtime.sinks.names import compression_of, single_sink
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.skipped import Skipped
 from mrcore.storage.workdir import choose_tmp

@@ -36,15 +36,15 @@ from mrcore.storage.output_guard import guard_url, job_is_running
 from mrcore.storage.ownership import open_own_file, open_own_folder, others_may_write
 from mrcore.storage.part_list import FolderPart
 from mrcore.storage.partfile import PartWriter
-from mrcore.storage.remote_files import StoredObject
 from mrcore.storage.small_files import read_beginning
 from mrcore.storage.stores import access
 from mrcore.storage.stores.lease import NAME as LEASE
 from mrcore.storage.stores.lease import Lease
+from mrcore.storage.stores.object_reader import open_file
 from mrcore.storage.stores.request_threads import THREADS_MAX, Request, in_parallel
 from mrcore.storage.work_files import foreign
 from mrcore.storage.workdir import LOCK, WorkDir
-from mrcore.urls import split_url
+from mrcore.urls import StoredObject, split_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -332,11 +332,18 @@ class StoreSink:
         return moves
 
     def _move(self, moves: Mapping[str, StoredObject]) -> None:
+        def move(name: str) -> None:
+            if limit is None or moves[name].size <= limit:
+                access.move(moves[name].url, self._url + name)
+                return
+            with open_file(moves[name]) as file:
+                access.put(self._url + name, file)
+
         names, limit = [*moves], access.store_of(self._url).copy_bytes_max
         count = 1 if limit is not None and any(one.size > limit for one in moves.values()) else THREADS_MAX - 1
         for first in range(0, len(names), count):
             self._lease.check()
-            for _ in in_parallel(lambda name: access.move(moves[name], self._url + name), names[first : first + count]):
+            for _ in in_parallel(move, names[first : first + count]):
                 pass
 
     def _await_copies(self, named: Mapping[str, TaskResult]) -> None:

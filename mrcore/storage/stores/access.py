@@ -12,7 +12,6 @@ from typing import TypeVar
 from mrcore.errors import InputError, MrcoreError, OutputExistsError, UsageError, reason, shown
 from mrcore.notes import note
 from mrcore.storage.attachments import STORES_VARIABLE
-from mrcore.storage.remote_files import StoredObject
 from mrcore.storage.stores.base import UNVERSIONED, Store
 from mrcore.storage.stores.request_threads import Request, call
 from mrcore.storage.stores.settings import (
@@ -21,7 +20,7 @@ from mrcore.storage.stores.settings import (
     registered_factory,
     settings_of,
 )
-from mrcore.urls import split_url, without_secrets
+from mrcore.urls import StoredObject, split_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -230,16 +229,9 @@ def put_new(url: str, data: bytes) -> bool:
         return False
 
 
-def move(one: StoredObject, to: str) -> None:
-    """Gives an object another URL in its store; the old one may stay. Too large an object passes this process."""
-    from mrcore.storage.stores.object_reader import open_file
-
-    limit = store_of(to).copy_bytes_max
-    if limit is None or one.size <= limit:
-        _ask(to, lambda store, key: store.move(split_url(one.url)[1], key), writes=True)
-        return
-    with open_file(one) as file:
-        put(to, file)
+def move(url: str, to: str) -> None:
+    """Gives an object another URL in its store; the old one may stay."""
+    _ask(to, lambda store, key: store.move(split_url(url)[1], key), writes=True)
 
 
 def delete(urls: Sequence[str]) -> None:

@@ -25,7 +25,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from mrcore.storage.remote_files import StoredObject
+    from mrcore.urls import StoredObject
 
 RENEW_S, EXPIRY_S = 2.0, 10.0
 NAME = r"lease-([1-9][0-9]{0,17})"

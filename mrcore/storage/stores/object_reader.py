@@ -9,9 +9,8 @@ import threading
 
 from mrcore.errors import InputError, shown
 from mrcore.storage.files import writing
-from mrcore.storage.remote_files import SAMPLES_BYTES
 from mrcore.storage.stores.access import head, read_range
-from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCK_MIN, BLOCKS, announced, expecting
+from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCK_MIN, BLOCKS, SAMPLES_BYTES, announced, expecting
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.storage.remote_files import StoredObject
+    from mrcore.urls import StoredObject
 
 CACHE_BYTES = 12 << 20
 """Of headers, footers and samples, which planning reads several times."""

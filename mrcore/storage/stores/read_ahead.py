@@ -21,11 +21,12 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from mrcore.storage.remote_files import StoredObject
+    from mrcore.urls import StoredObject
 
     Range = tuple[StoredObject, int, int]
 
 BLOCK_MIN, BLOCK_MAX = 64 << 10, 8 << 20
+SAMPLES_BYTES = 16 << 20  # the window of a sampler
 BLOCKS = 5  # in a window: the one that is read, and four in flight
 BEHIND = 128 << 10  # so far a reader may go back without another request
 GAP_MAX = 1 << 10  # ranges of a group that are this close, or within a tenth of their size, share a request

@@ -14,7 +14,7 @@ import signal
 import threading
 from typing import Generic, TypeVar
 
-from mrcore.storage.remote_files import stop_checks
+from mrcore.urls import stop_checks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
