@@ -55,7 +55,7 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     Args:
         closed: the standard descriptors that were closed when the process began.
     """
-    if any(":/" in word for word in arguments.command):
+    if has_urls := any(":/" in word for word in arguments.command):
         from mrcore.cli.store_urls import check_urls
 
         check_urls(arguments.parser, arguments)
@@ -65,6 +65,10 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
         configure_from_text(text)
     if arguments.verb != "submit":  # whose job runs elsewhere
         _get_ready(arguments)
+        if has_urls:
+            from mrcore.cli.store_urls import start_workers
+
+            start_workers(arguments)
     status: int = arguments.run(arguments, closed)
     if sys.stdout is not None:
         write_out()

@@ -37,6 +37,14 @@ def check_urls(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -
                 refuse_folded(path)
 
 
+def start_workers(arguments: argparse.Namespace) -> None:
+    """Prepares the workers of a local job without user functions, if it reads or writes objects."""
+    if getattr(arguments, "executor", "") == "local" and "job_arguments" not in arguments and arguments.workers != 0:
+        from mrcore.executors.local.early import start_for_objects
+
+        start_for_objects([*getattr(arguments, "paths", ()), getattr(arguments, "output", None) or ""])
+
+
 def named(given: str) -> bytes:
     """Returns a path that the user has given, or a URL without its query."""
     from mrcore.formats.paths import Paths

@@ -11,7 +11,8 @@ from typing import Any, TypeVar, overload
 
 from mrcore.dataflow.arguments import Path, paths_of, types_of
 from mrcore.errors import UsageError
-from mrcore.executors.local.early import start_for_native
+from mrcore.executors.job_modules import COLUMNAR, ROWS
+from mrcore.executors.local.early import start_for_native, start_for_objects
 from mrcore.formats.paths import table_paths, text_paths
 from mrcore.gc_pause import PausedGC
 
@@ -235,6 +236,7 @@ def read_files(
     how: dict[str, Any] = {"all_files": all_files, "hive_partitioning": hive_partitioning, "follow": follow}
     found = table_paths(paths_of(paths), **how)
     found.is_quiet = True
+    start_for_objects(found, ROWS)
     name = format_of(found, raw=False) if format is None else check_format(format)
     if name in ("csv", "jsonl"):
         return read_csv(found, schema=schema, **how) if name == "csv" else read_jsonl(found, schema=schema, **how)
@@ -258,6 +260,7 @@ def _table(
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
     """Returns the dataset of a reader. ``said`` has its arguments that say how files hold rows."""
     if not paths.is_followed:
+        start_for_objects(paths, ROWS if form in ("csv", "jsonl") else COLUMNAR)
         return _dataset(infer())
     from mrcore.dataflow.followed_tables import InferredTable, followed
 

@@ -47,7 +47,6 @@ class ObjectListing:
         self._levels: dict[str, dict[str, StoredObject]] = {}  # by folder and name; those of folders end with a slash
         self._stems: dict[str, str] = {}  # of the levels that have only some names
         self._whole: set[str] = set()  # folders whose subfolders are all known, too
-        self._logs: dict[str, list[bytes]] = {}
 
     def look_up(self, urls: Iterable[str]) -> None:
         """Finds out in parallel which of the URLs name objects."""
@@ -116,10 +115,10 @@ class ObjectListing:
                 above = [names[:depth] for depth in range(len(names) + 1) if not depth or "=" not in names[depth - 1]]
                 folders |= {"/".join([root, *some]): None for some in reversed(above)}
         logs = [f"{folder}/{name.decode()}" for folder in [*folders][:_FOLDERS_MAX] for name in TABLE_LOGS]
-        wanted = [log for log in logs if log not in self._logs]
-        self._logs.update(zip(wanted, in_parallel(_first_names, wanted), strict=True))
+        wanted = [log for log in logs if log not in paths.logs]
+        paths.logs.update(zip(wanted, in_parallel(_first_names, wanted), strict=True))
         for log in logs:
-            if self._logs[log] and (kind := format_by_log(log.encode(), lambda _, log=log: self._logs[log])):  # type: ignore[misc]
+            if paths.logs[log] and (kind := format_by_log(log.encode(), lambda _, log=log: paths.logs[log])):  # type: ignore[misc]
                 tell_versioned(kind, log.rpartition("/")[0].encode(), paths, are_named=are_named)
                 return
 

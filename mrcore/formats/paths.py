@@ -33,6 +33,7 @@ class Paths(tuple[str | bytes, ...]):
         is_from_shell: several of them may be what a shell has made of a pattern.
         is_quiet: no notes are printed, because a later listing prints them.
         told: the notes about them so far.
+        logs: by URL, the first names in each folder of a store that might be the log of a table.
         listing: a list for the listing of their URLs, if all later looks are to use the first one.
         schemas: the :func:`mrcore.formats.schema_check.digest_of_names` of each set of columns in a sample of their
             objects, if tasks have to check the others.
@@ -52,6 +53,7 @@ class Paths(tuple[str | bytes, ...]):
 
     def __init__(self, paths: Iterable[str | bytes] = ()) -> None:
         self.told: list[str] = []
+        self.logs: dict[str, list[bytes]] = {}
 
     def tell(self, text: str) -> None:
         """Prints a note about these paths once, however often they are listed."""

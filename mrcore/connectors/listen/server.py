@@ -59,12 +59,11 @@ class Server:
         self._last_accepts = 0  # since the end has begun
         self._resting: dict[int, float] = {}  # until when
         self._selector = selectors.PollSelector()  # which takes files, too
-        self._door = None if listener.address == "-" else open_door(listener.address, anyone=listener.anyone)
+        self._senders = Senders(spool)  # first, because senders take an open address to mean that it is ready
         try:
-            self._senders = Senders(spool)
+            self._door = None if listener.address == "-" else open_door(listener.address, anyone=listener.anyone)
         except BaseException:
-            if self._door is not None:
-                self._door.close()
+            self._senders.close()
             raise
         if self._door is not None:
             self._door.socket.setblocking(False)

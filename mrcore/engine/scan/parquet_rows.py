@@ -13,7 +13,7 @@ from typing import Any
 
 from mrcore.engine.scan.bad_values import bad_value
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
-from mrcore.engine.scan.parquet_splits import Piece, Pruner, owned_groups, pieces_of
+from mrcore.engine.scan.parquet_splits import Piece, Pruner, leaves_under, owned_groups, pieces_of
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import DECIMAL_DIGITS
@@ -49,6 +49,7 @@ if TYPE_CHECKING:
 
 SAMPLE_BATCHES = 2  # at each place of a file that is sampled
 SAMPLE_ROWS = 1 << 16  # most rows that are read for them, if the source keeps only a fraction
+SAMPLE_BYTES = 256 << 10  # of a column chunk in an object are fetched ahead for them
 _DAY_US = 86_400_000_000
 
 
@@ -279,6 +280,15 @@ def _check_names(file: Footer | TableFile, span: Span) -> None:
 def _batch_rows(group: RowGroup, chunks: Sequence[Chunk | None]) -> int:
     size = sum([chunk.decoded_size for chunk in chunks if chunk is not None])
     return min(BATCH, BATCH_BYTES * group.rows // max(1, size))
+
+
+def sampled_chunks(path: bytes, columns: Sequence[Column], places: int) -> list[tuple[bytes, int, int]]:
+    """Returns about the ranges of a Parquet file that :meth:`ParquetReader.sample` reads."""
+    with open_input(path) as fd, reading(path):
+        footer = read_footer(ranges_of(fd), path)
+    leaves = leaves_under(footer, columns)
+    chunks = [footer.chunk(one.group, leaf) for one in _sampled(footer, places) if not one.start for leaf in leaves]
+    return [(path, chunk.start, chunk.start + min(chunk.size, SAMPLE_BYTES)) for chunk in chunks]
 
 
 def _sampled(footer: Footer, places: int) -> Iterator[Piece]:

@@ -21,7 +21,7 @@ from mrcore.engine.text.keys import KeyFeed
 from mrcore.errors import BudgetError, InputError
 from mrcore.formats.decompression import open_head
 from mrcore.formats.inputs import Input
-from mrcore.formats.row_form import Columnar
+from mrcore.formats.row_form import Columnar, Parquet
 from mrcore.kernels.grouping import GroupTable, States
 from mrcore.storage.mapped import FileState
 from mrcore.storage.remote_files import expect_samples
@@ -85,13 +85,23 @@ def plan_row_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
     total = sum(source.bytes for source in inputs)
     if wanted.partitions < 2 or not total:
         return ()
-    batches = _sample(inputs, total, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
     is_text = not isinstance(wanted.rows.form, Columnar)
+    if not is_text and wanted.grouping is not None and wanted.grouping.by and not wanted.rows.steps:
+        wanted = _with_keys_only(wanted, wanted.grouping)
+    batches = _sample(inputs, total, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
     with expect_samples(sampled_ranges(inputs if is_text else (), PLACES, PLACE_BYTES + LOOK_AHEAD, LOOK_BEHIND + 1)):
         if wanted.grouping is not None:
             return splitters_of(_group_keys(wanted, wanted.grouping, batches), wanted.partitions)
         assert wanted.text is not None
         return splitters_of(_text_keys(wanted.text, batches), wanted.partitions)
+
+
+def _with_keys_only(wanted: RowKeys, grouping: Grouping) -> RowKeys:
+    """Returns the question without the columns that only aggregates need."""
+    keys = sorted({grouping.index_of(name) for name in grouping.by})
+    read, grouped = [tuple([one.columns[index] for index in keys]) for one in (wanted.rows, grouping)]
+    replace = msgspec.structs.replace
+    return replace(wanted, rows=replace(wanted.rows, columns=read), grouping=Grouping(grouped, grouping.by, ()))
 
 
 def _group_keys(wanted: RowKeys, grouping: Grouping, batches: Iterator[Columns]) -> Iterable[bytes]:
@@ -120,11 +130,25 @@ def _text_keys(keys: KeyExtraction, batches: Iterator[Columns]) -> Iterable[byte
     return sink.seen
 
 
+def _chunks_of(inputs: list[Input], rows: RowSource, places: int) -> Iterator[tuple[bytes, int, int]]:
+    """Yields the ranges of Parquet objects that are sampled."""
+    if isinstance(rows.form, Parquet):
+        from mrcore.engine.scan.parquet_rows import sampled_chunks
+        from mrcore.formats.parquet_footer import TAIL_BYTES
+
+        objects = [source for source in inputs if source.copy]
+        with expect_samples([(source.path, source.bytes - TAIL_BYTES, source.bytes) for source in objects]):
+            chunks = [sampled_chunks(source.path, rows.columns, places) for source in objects]
+        yield from [one for some in chunks for one in some]
+
+
 def _sample(inputs: list[Input], total: int, rows: RowSource, row_groups: int) -> Iterator[Columns]:
     if isinstance(rows.form, Columnar):
         chosen = inputs[:: -(-len(inputs) // PLACES)]
-        for source in chosen:
-            yield from reader_of(rows, MEMORY).sample(source.path, -(-row_groups // len(chosen)))
+        places = -(-row_groups // len(chosen))
+        with expect_samples(_chunks_of(chosen, rows, places)):
+            for source in chosen:
+                yield from reader_of(rows, MEMORY).sample(source.path, places)
         return
     reader, before, step = reader_of(rows, MEMORY), 0, -(-total // PLACES)
     for source in inputs:

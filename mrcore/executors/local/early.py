@@ -15,7 +15,8 @@ from types import FunctionType
 from mrcore import resources
 from mrcore.config import EQUAL_SPLIT_MIN, SMALL_INPUT
 from mrcore.errors import MrcoreError
-from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, FUNCTIONS, PROGRAMS, ROW_STAGES, ROWS
+from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, FUNCTIONS, PROGRAMS, ROW_STAGES, ROWS, STORES
+from mrcore.urls import is_url
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,6 +37,19 @@ def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -
             _start(size, workers, (*EVERY_JOB, *ROWS))
 
 
+def start_for_objects(paths: Sequence[str | bytes], readers: tuple[str, ...] = ()) -> None:
+    """Forks the template before the first request for any of these paths, because that starts threads.
+
+    Args:
+        readers: the modules that its tasks will need besides.
+    """
+    if any(map(is_url, paths)) and "mrcore.executors.local.pool" not in sys.modules:
+        from mrcore.executors.worker_process import is_worker
+
+        if not is_worker():
+            _fork_template((*EVERY_JOB, *readers, *STORES))
+
+
 def start_for_plan(plan: Node, options: Options) -> None:
     """Starts processes for a program's first job, if it reads files that are not small."""
     from mrcore.formats.row_form import Columnar
@@ -45,10 +59,12 @@ def start_for_plan(plan: Node, options: Options) -> None:
         return
     nodes = walk(plan)
     codes = [node.code for node in nodes if isinstance(node, Apply | Batches | RowBatches)]
+    paths = [path for node in nodes if isinstance(node, Scan | Table) for path in node.paths]
     if any(isinstance(code, FunctionType) and not str(code.__module__).startswith("mrcore.") for code in codes):
-        paths = [path for node in nodes if isinstance(node, Scan | Table) for path in node.paths]
         if _size_of(paths) > SMALL_INPUT:
             start_for_functions(paths, options.workers)
+    elif any(map(is_url, paths)) and options.workers != 0:
+        start_for_objects(paths)
     elif not codes and not any(isinstance(node, Scan | Group) for node in nodes) and options.workers != 0:
         tables = [node for node in nodes if isinstance(node, Table)]
         if _size_of([path for table in tables for path in table.paths]) > SMALL_INPUT and resources.cores() > 1:
