@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
     from typing import BinaryIO
 
+    from typing_extensions import Buffer
+
     from mrcore.storage.stores.base import ObjectInfo
     from mrcore.storage.stores.settings import Factory
 
@@ -173,10 +175,16 @@ def list_folder(
     return found
 
 
-def read_range(one: StoredObject, start: int, stop: int) -> memoryview:
-    """Returns a non-empty range of an object, in the version that was found."""
+def read_range(one: StoredObject, start: int, stop: int, buffer: Buffer | None = None) -> memoryview:
+    """Returns a non-empty range of an object, in the version that was found; perhaps in the beginning of a buffer."""
+
+    def read(store: Store, key: str) -> Buffer:
+        if buffer is None:
+            return store.read(key, one.version, start, stop)
+        return store.read_into(key, one.version, start, memoryview(buffer)[: stop - start])
+
     try:
-        data = memoryview(_ask(one.url, lambda store, key: store.read(key, one.version, start, stop)))
+        data = memoryview(_ask(one.url, read))
     except InputError as error:
         if one.url in str(error) or shown(one.url) in str(error):
             raise

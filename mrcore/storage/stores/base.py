@@ -111,6 +111,10 @@ class Store:
         """Deletes objects. Absent keys are no error."""
         raise NotImplementedError
 
+    def read_into(self, key: str, version: str, start: int, buffer: memoryview) -> Buffer:
+        """Optional: does what :meth:`read` does for ``len(buffer)`` bytes, and may return the buffer, filled."""
+        return self.read(key, version, start, start + len(buffer))
+
     def move(self, key: str, to: str) -> None:
         """Optional: does what :meth:`copy` does, and may remove the source. Override it if the store can rename."""
         self.copy(key, to)

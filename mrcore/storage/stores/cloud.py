@@ -96,6 +96,13 @@ class Cloud(ObstoreClient):
             check_version(response.meta, version)
             return memoryview(response.bytes())
 
+    def read_into(self, key: str, version: str, start: int, buffer: memoryview) -> Buffer:
+        """See :meth:`mrcore.Store.read_into`."""
+        try:
+            return self.get(self._store, key, version, start, start + len(buffer), buffer)
+        except NoRangesError:
+            return super().read_into(key, version, start, buffer)
+
     def put(self, key: str, file: BinaryIO) -> None:
         """See :meth:`mrcore.Store.put`."""
         size = file.seek(0, io.SEEK_END)

@@ -73,8 +73,8 @@ class ObstoreClient(Store):
         self.options = {name: str(value) if type(value) is int else value for name, value in self.options.items()}
         self.address = root  # for messages
 
-    def get(self, store: Any, path: str, version: str, start: int, stop: int) -> Buffer:
-        """Does what :meth:`mrcore.Store.read` does."""
+    def get(self, store: Any, path: str, version: str, start: int, stop: int, into: memoryview | None = None) -> Buffer:
+        """Does what :meth:`mrcore.Store.read` does, or with a buffer :meth:`mrcore.Store.read_into`."""
         options: dict[str, Any] = {"range": (start, stop)}
         if not version.startswith((_MODIFIED, UNVERSIONED, "W/")):
             options["if_match"] = f'"{version}"'
@@ -82,7 +82,13 @@ class ObstoreClient(Store):
             with self.errors():
                 response = obstore.get(store, path, options=options)
                 check_version(response.meta, version)  # some servers ignore the condition
-                return memoryview(response.bytes())
+                if into is None:
+                    return memoryview(response.bytes())
+                at = 0
+                for piece in response.stream(min_chunk_size=0):
+                    into[at : at + len(piece)] = piece
+                    at += len(piece)
+                return into[:at]
         except FileNotFoundError:
             raise InputError("it was deleted") from None
         except FileExistsError:

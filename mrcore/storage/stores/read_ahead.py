@@ -13,6 +13,8 @@ from __future__ import annotations
 import collections
 import contextlib
 import contextvars
+import functools
+import mmap
 
 from mrcore.storage.stores.access import read_range
 from mrcore.storage.stores.request_threads import THREADS_MAX, Request
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
 BLOCK_MIN, BLOCK_MAX = 64 << 10, 8 << 20
 SAMPLES_BYTES = 16 << 20  # the window of a sampler
 BLOCKS = 5  # in a window: the one that is read, and four in flight
+REUSED_MIN = 256 << 10  # bytes of a block whose buffer serves the next one
 BEHIND = 128 << 10  # so far a reader may go back without another request
 GAP_MAX = 1 << 10  # ranges of a group that are this close, or within a tenth of their size, share a request
 
@@ -35,11 +38,12 @@ GAP_MAX = 1 << 10  # ranges of a group that are this close, or within a tenth of
 class Block:
     """A part of an announced range."""
 
-    __slots__ = ("group", "is_passed", "object", "range", "request", "start", "stop")
+    __slots__ = ("buffer", "group", "is_passed", "object", "range", "request", "start", "stop")
 
     def __init__(self, one: StoredObject, start: int, stop: int, group: int, number: int) -> None:
         self.object, self.start, self.stop, self.group, self.range = one, start, stop, group, number
         self.request: Request[memoryview] | None = None
+        self.buffer: mmap.mmap | None = None
         self.is_passed = False
 
 
@@ -63,11 +67,15 @@ class ReadAhead:
                 self._of_url.setdefault(block.object.url, []).append(block)
         self._held: dict[Block, None] = {}
         self._unread: set[Block] = set()
+        self._spare: list[mmap.mmap] = []  # of dropped blocks; malloc would return them to the system, or hoard them
         self._bytes, self._group = 0, 0
         self._fill()
 
     def find(self, one: StoredObject, offset: int) -> tuple[int, memoryview] | None:
-        """Returns the start and the bytes of the block with an offset; None if no block has it, or not any more."""
+        """Returns the start and the bytes of the block with an offset; None if no block has it, or not any more.
+
+        The bytes are valid until the next call, unless the blocks are kept.
+        """
         found = self._first(self._held, one, offset) or self._first(self._of_url.get(one.url, ()), one, offset)
         if found is None:
             return None
@@ -82,6 +90,7 @@ class ReadAhead:
         request = found.request or self._begin(found)
         self._unread.discard(found)
         self._fill()
+        self._spare.clear()
         return found.start, request.result()
 
     def _first(self, blocks: Iterable[Block], one: StoredObject, offset: int) -> Block | None:
@@ -102,7 +111,11 @@ class ReadAhead:
 
     def _begin(self, block: Block) -> Request[memoryview]:
         one, start, stop = block.object, block.start, block.stop
-        block.request = Request(lambda: read_range(one, start, stop))
+        if stop - start >= REUSED_MIN and not self.keeps:
+            size = -(-(stop - start) // BLOCK_MIN) * BLOCK_MIN
+            self._spare = [spare for spare in self._spare if len(spare) == size]
+            block.buffer = self._spare.pop() if self._spare else _new_buffer(size)
+        block.request = Request(functools.partial(read_range, one, start, stop, block.buffer))
         self._held[block] = None
         self._unread.add(block)
         self._bytes += stop - start
@@ -112,7 +125,9 @@ class ReadAhead:
         block.is_passed = True
         if block.request is not None:
             block.request.cancel()
-            block.request = None
+            if block.buffer is not None and block.request.wait(0):
+                self._spare.append(block.buffer)
+            block.request = block.buffer = None
             del self._held[block]
             self._unread.discard(block)
             self._bytes -= block.stop - block.start
@@ -123,6 +138,17 @@ class ReadAhead:
         self._of_url.clear()
         for block in list(self._held):
             self._drop(block)
+        self._spare.clear()
+
+
+def _new_buffer(size: int) -> mmap.mmap:
+    try:
+        buffer = mmap.mmap(-1, size, mmap.MAP_PRIVATE)
+    except OSError:
+        raise MemoryError from None
+    with contextlib.suppress(OSError):
+        buffer.madvise(mmap.MADV_HUGEPAGE)
+    return buffer
 
 
 def _blocks_of(group: Sequence[Range], number: int, window: int) -> list[Block]:
