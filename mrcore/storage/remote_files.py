@@ -294,6 +294,12 @@ def read_into(fd: int, view: memoryview, offset: int) -> int:
     return os.preadv(fd, [view], offset)
 
 
+def block_at(fd: int, offset: int) -> tuple[int, memoryview]:
+    """Returns the start and the bytes of an object's block with an offset, valid until the next read; else no bytes."""
+    lend = getattr(_open.get(fd), "block_at", None)
+    return (offset, memoryview(b"")) if lend is None else lend(offset, 1)
+
+
 def read_at(fd: int, size: int, offset: int) -> bytes:
     """Returns up to so many bytes of an input file from an offset on; see :func:`read_into`."""
     if not _open or (remote := _open.get(fd)) is None:

@@ -120,6 +120,15 @@ def test_jobs(filled, shell, command):
     filled.same(shell, command)
 
 
+def test_text_in_several_large_blocks(twins, shell):
+    rng = random.Random(2)
+    lines = [b" ".join([b"%x" % rng.getrandbits(9) for _ in range(rng.randrange(30))]) + b"\n" for _ in range(5000)]
+    text = b"".join(rng.choices(lines, k=100_000)) + b"long" * 100_000 + b"".join(rng.choices(lines, k=110_000))
+    twins.put({"a": text[: len(text) // 100 * 100]})
+    for command in ("wordcount", "ngrams --cross-lines", "sort -s -k 2,2", "sort --record-size 100"):
+        twins.same(shell, f"{command} -j 0 --memory 250M @/a")
+
+
 @pytest.mark.parametrize("name", ["a.csv.gz", "a.parquet", *[pytest.param(f"a.{end}", marks=SOAK) for end in ENDS]])
 def test_head_and_schema(filled, shell, name):
     filled.same(shell, f"head @/{name}")

@@ -39,6 +39,7 @@ FEW_BUCKETS, LINE_FACTOR = 256, 4  # beyond so many, buckets of lines are so muc
 BUCKETS_MAX = 4096  # a map task appends to all of them at once
 OVERSAMPLING = 4  # sampled keys for each bucket
 PLACES_MIN, PLACES_MAX, PLACE_EVERY = 24, 512, 2 * MIB  # each place is a seek
+PLACES_OF_OBJECTS = 32  # each is a request
 TOKEN_BYTES = 12  # about, with its separator
 LINE_WINDOW = 2 * KIB  # read at a place first; quadrupled while it has no start of a line
 WINDOWS_BYTES = 32 * MIB  # limits all windows together
@@ -76,6 +77,8 @@ Sampled = tuple[bytes, int, int]  # key, document, offset
 def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layout) -> Buckets:
     """Returns buckets with about equally many distinct keys."""
     total, wanted, places = _sizes(inputs, layout)
+    if (layout.by_hash or layout.parts == 1) and any(source.copy for source in inputs):  # no part depends on the sample
+        places = min(places, PLACES_OF_OBJECTS)
     sink, size = KeyCollector(keys), max(256, OVERSAMPLING * TOKEN_BYTES * wanted // max(1, places))
     feed = KeyFeed(keys, sink)
     for place in _places(inputs, places, size):

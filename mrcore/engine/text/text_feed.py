@@ -20,7 +20,7 @@ from mrcore.kernels.fault import TruncatedError
 from mrcore.storage.files import reading
 from mrcore.storage.mapped import changed, open_bytes, open_input
 from mrcore.storage.mapping import NoMappingError
-from mrcore.storage.remote_files import is_remote, read_at, read_into
+from mrcore.storage.remote_files import block_at, is_remote, read_at, read_into
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 STREAM_BUFFER = 1 << 20  # bytes per read of a stream; fits the L2 cache
 ALIGN_BYTES = 64 << 10  # read of a remote file at a time, to find where a token ends
+BLOCK_LEAST = 2 * MIB  # bytes of a block of an object from which it pays to feed it in place
 TASK_BYTES = 512 * MIB  # more than the tables and buffers of a task grow to, however much memory it has
 
 
@@ -53,7 +54,7 @@ def feed_span(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, cop
     if not is_remote(span.place):
         with contextlib.suppress(NoMappingError):  # raised before anything is fed
             return _feed_mapped(feed, span, progress, copied=copied)
-    return _feed_unmapped(feed, span, progress)
+    return _feed_unmapped(feed, span, progress, copied=copied)
 
 
 def feed_bytes(feed: KeyFeed, path: bytes, text: bytes, progress: Callable[[int], None], *, copied: bool) -> int:
@@ -98,9 +99,8 @@ def _feed_map(feed: KeyFeed, data: object, at: int, stop: int, progress: Callabl
         at = fed
 
 
-def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None]) -> int:
+def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
     """Feeds a span of a remote file, or of one that cannot be mapped. It reads forward only, for the read-ahead."""
-    stop, is_aligned = span.stop, False
 
     def read(view: memoryview, total: int) -> int:
         nonlocal stop, is_aligned
@@ -112,9 +112,32 @@ def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None]) -
         if not span.raw and not span.start:
             check_head(span.path, read_at(fd, HEAD_BYTES, 0))
         at = _align(feed, fd, span.start, span.size)
-        if at < stop and _feed_stream(feed, span.path, read, progress, at) < stop - at:
-            raise changed(span.path, span.state)
+        while at < span.stop:
+            stop, is_aligned = span.stop, False
+            if not copied and (found := _feed_block(feed, span, fd, at, progress)) is not None:
+                at, stop = found, min(stop, found + 2 * ALIGN_BYTES)  # what lies around the block's end is copied
+            if at < stop and _feed_stream(feed, span.path, read, progress, at) < stop - at:
+                raise changed(span.path, span.state)
+            at = stop
     return max(0, span.stop - span.start)
+
+
+def _feed_block(feed: KeyFeed, span: Span, fd: int, at: int, progress: Callable[[int], None]) -> int | None:
+    """Feeds most of a large block of an object without a copy, and returns where it stopped; None: it cannot."""
+    start, block = block_at(fd, at)
+    if len(block) < BLOCK_LEAST or getattr(feed, "record_size", 0):  # only the spans of records are aligned
+        return None
+    last = min(len(block), span.stop - start) - ALIGN_BYTES
+    if last <= at - start:
+        return at
+    try:
+        if (cut := feed.align(block, last)) >= len(block):
+            return None
+        feed.locate(start)
+        _feed_map(feed, block, at - start, cut, progress)
+    except TokenTooLong as error:
+        raise too_long(span.path, TokenTooLong(start + error.at, error.size), feed) from error
+    return start + cut
 
 
 def _align(feed: KeyFeed, fd: int, place: int, size: int) -> int:

@@ -44,12 +44,13 @@ class ObjectReader:
         """See :meth:`mrcore.storage.remote_files.RemoteReader.read`."""
         if offset >= self.file.size or not view:
             return 0
-        start, data = self._block_at(offset, len(view))
+        start, data = self.block_at(offset, len(view))
         count = min(len(view), start + len(data) - offset)
         view[:count] = data[offset - start : offset - start + count]
         return count
 
-    def _block_at(self, offset: int, wanted: int) -> tuple[int, memoryview]:
+    def block_at(self, offset: int, wanted: int) -> tuple[int, memoryview]:
+        """Returns the start and the bytes of a block with an offset inside the object, valid until the next read."""
         most = BLOCK_MAX
         for ahead in announced.get():
             if (found := ahead.find(self.file, offset)) is not None:
