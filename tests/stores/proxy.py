@@ -10,7 +10,7 @@ It forwards each request unchanged, the Host header included, so signatures stay
 Every rule takes ``when``, a predicate on the :class:`Request` (default: all); ``skip``, how many matching requests pass
 first (default: 0); and ``times``, how many it then applies to (default: 1; None for all). Rules can be combined.
 
-``python -m tests.stores.proxy ENDPOINT --delay SECONDS`` runs it for a benchmark. It prints its endpoint, answers each
+``python -P proxy.py ENDPOINT --delay SECONDS`` runs it for a benchmark. It prints its endpoint, answers each
 line of its standard input with the totals since the last one, as JSON, and ends when that input does.
 """
 

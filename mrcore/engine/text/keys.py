@@ -101,6 +101,7 @@ class KeyFeed:
         self.sink, self.skipped = sink, 0  # rows that were left out
         self._stages = _stages(keys)
         self._borders = CountTable(border_tokenizer(keys))
+        self.can_cut = not keys.cross_lines  # whether a span may be fed as several, which end where align() says
         self._out = [bytearray(LINES_BYTES) for _ in self._stages]
         self._held = [0] * len(self._stages)  # bytes at the front of each buffer that wait for more text
 

@@ -41,7 +41,7 @@ class LineFeed:
         keys = LineKeys(order)
         self.memory = min(memory, MEMORY_MAX)
         self.key_share = (GIANT_SHARE + 1) * (1 + -(-keys.bound(1 << 20) // (1 << 20)))
-        self.record_size = order.record_size
+        self._record_size, self.can_cut = order.record_size, not order.record_size
         self._buckets = Distributor(memory // 2, buckets, lines=keys, line_max=self.memory // GIANT_SHARE)
         self._span: Span
         self._run: RunWriter
@@ -58,7 +58,7 @@ class LineFeed:
         self._run, self.sizes = run, [0] * run.partitions
         self.lines = self.spills = bytes_in = 0
         for span in source.spans:
-            if (size := self.record_size) and not span.packing and not span.is_stream:
+            if (size := self._record_size) and not span.packing and not span.is_stream:
                 span = replace(span, start=span.start + -span.start % size, stop=span.stop + -span.stop % size)
             self._span = span
             self.locate(0)
@@ -73,7 +73,7 @@ class LineFeed:
 
     def align(self, data: Buffer, start: int) -> int:
         """Returns the first offset from ``start`` on at which a line begins. Spans of records are aligned already."""
-        return start if self.record_size else self._buckets.align(data, start)
+        return start if self._record_size else self._buckets.align(data, start)
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         """Takes the lines that end in ``data[start:stop]``, and returns the offset to continue from."""
@@ -84,9 +84,9 @@ class LineFeed:
             self._write()
             start = buckets.feed(data, start, stop, final)
         if buckets.long_size:
-            raise TokenTooLong(start, self.record_size or min(stop, buckets.align(data, start + 1)) - start - 1)
+            raise TokenTooLong(start, self._record_size or min(stop, buckets.align(data, start + 1)) - start - 1)
         if final and start < stop:
-            raise partial_record(self._span.path, self._base + stop, self.record_size)
+            raise partial_record(self._span.path, self._base + stop, self._record_size)
         return start
 
     def _write(self) -> None:

@@ -114,7 +114,7 @@ def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *
         at = _align(feed, fd, span.start, span.size)
         while at < span.stop:
             stop, is_aligned = span.stop, False
-            if not copied and (found := _feed_block(feed, span, fd, at, progress)) is not None:
+            if not copied and feed.can_cut and (found := _feed_block(feed, span, fd, at, progress)) is not None:
                 at, stop = found, min(stop, found + 2 * ALIGN_BYTES)  # what lies around the block's end is copied
             if at < stop and _feed_stream(feed, span.path, read, progress, at) < stop - at:
                 raise changed(span.path, span.state)
@@ -125,7 +125,7 @@ def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *
 def _feed_block(feed: KeyFeed, span: Span, fd: int, at: int, progress: Callable[[int], None]) -> int | None:
     """Feeds most of a large block of an object without a copy, and returns where it stopped; None: it cannot."""
     start, block = block_at(fd, at)
-    if len(block) < BLOCK_LEAST or getattr(feed, "record_size", 0):  # only the spans of records are aligned
+    if len(block) < BLOCK_LEAST:
         return None
     last = min(len(block), span.stop - start) - ALIGN_BYTES
     if last <= at - start:
