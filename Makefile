@@ -18,7 +18,7 @@ outside: # the service, in Debian's chromium and with requests that are made fro
 	$(BIN)/pytest -q -m outside tests/service
 
 stores: # object stores, on real servers on loopback, which are installed in SERVERS
-	$(BIN)/python .ci/requirements.py stores | xargs -d '\n' $(BIN)/python -m pip install --quiet hdfs-native fsspec paramiko
+	$(BIN)/python .ci/requirements.py stores | xargs -d '\n' $(BIN)/python -m pip install --quiet paramiko
 	tests/stores/install $(SERVERS)
 	MRCORE_TEST_SERVERS=$(abspath $(SERVERS)) $(BIN)/pytest -q -n auto --dist loadgroup -m stores tests/stores
 

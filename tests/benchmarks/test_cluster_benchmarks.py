@@ -21,7 +21,7 @@ def crdts(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
     return importlib.import_module("bench_crdts")
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_set_keeps_nothing_of_what_was_removed(crdts: ModuleType) -> None:
     state, _ = crdts.churned_set(20_000)
     assert 0 < len(state) < 16 and len(state.encode()) <= 200 and len(state.context) == 4
@@ -36,7 +36,7 @@ def test_stamps_are_measured(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(importlib.import_module("bench_stamps").figures(count=10)) == 4
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("output", ["pulled", "shared"])
 def test_outputs_of_jobs_take_the_way_that_was_asked_for(
     output: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

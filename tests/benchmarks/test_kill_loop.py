@@ -19,7 +19,7 @@ def kill_loop(folder, *arguments):
     return counts
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("job", ["distinct", "sort-in-place"])
 def test_one_run_with_kills(tmp_path, job):
     assert "2 runs" in kill_loop(tmp_path, job, "--seconds", "0", "--mib", "24"), "one without kills, one with"

@@ -13,7 +13,7 @@ SCRIPT = Path(__file__).resolve().parents[2] / "benchmarks" / "service" / "bench
 RUN = "import mrcore, runpy, sys; runpy.run_path(sys.argv.pop(1), run_name='__main__')"
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("figure", ["submissions", "queue", "dashboard", "history"])
 def test_it_runs(figure, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(Path(mrcore.__file__).parents[1]))

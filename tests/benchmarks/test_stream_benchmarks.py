@@ -31,7 +31,7 @@ def events_of(count: int, keys: int) -> list[tuple[int, int, int]]:
     return made
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_events_are_counted(throughput: ModuleType, tmp_path: Path) -> None:
     events, job = events_of(150_000, 1000), throughput.JOBS["tumbling-1k"]
     drawn = importlib.import_module("events")
@@ -54,7 +54,7 @@ def test_all_formats_have_the_same_events(throughput: ModuleType, tmp_path: Path
     assert lines == [f"{ts},{key},{value}" for ts, key, value in events_of(3000, 10)]
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_workers_share_files(throughput: ModuleType, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     importlib.import_module("workers").share_files(tmp_path, 10_000, 100, 1, 2)
     lines = capsys.readouterr().out.splitlines()
@@ -62,7 +62,7 @@ def test_workers_share_files(throughput: ModuleType, tmp_path: Path, capsys: pyt
     assert len({line.split(";")[1] for line in lines}) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_filter_and_a_loop_agree(throughput: ModuleType, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     importlib.import_module("functions").functions(tmp_path, 2000, 500, 1, "64MiB", "csv")
     assert "2,000 rows, 500 keys, the same in both" in capsys.readouterr().out

@@ -9,7 +9,7 @@ import pytest
 SCRIPT = Path(__file__).resolve().parents[2] / "benchmarks" / "service" / "bench_tracing.py"
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_jobs_parts_and_files_are_measured():
     small = ["--rounds", "1", "--tasks", "3", "--task-bytes", "100", "--record-tasks", "10"]
     words = [sys.executable, "-P", str(SCRIPT), "words", "files", *small]

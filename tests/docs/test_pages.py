@@ -335,7 +335,7 @@ def test_all_pages_with_commands_are_read():
     with_commands = {
         str(page.relative_to(ROOT)) for page in pages if re.search(r"^```(sh|python|sql)$", page.read_text(), re.M)
     }
-    assert with_commands == {*PAGES, "docs/operations/service.md"}  # which has a file of its own
+    assert with_commands == {*PAGES, "docs/operations/service.md", "docs/guides/stores.md"}  # with tests of their own
 
 
 INPUTS = {

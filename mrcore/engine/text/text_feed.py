@@ -101,6 +101,7 @@ def _feed_map(feed: KeyFeed, data: object, at: int, stop: int, progress: Callabl
 
 def _feed_unmapped(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
     """Feeds a span of a remote file, or of one that cannot be mapped. It reads forward only, for the read-ahead."""
+    stop, is_aligned = span.stop, False
 
     def read(view: memoryview, total: int) -> int:
         nonlocal stop, is_aligned

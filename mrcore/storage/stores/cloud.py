@@ -258,7 +258,7 @@ class Azure(Cloud):
             is_signed_in = os.path.exists(os.path.join(_azure_folder(), "azureProfile.json"))
             self.credentials = "the Azure CLI" if is_signed_in else "a managed identity"
             self.config |= {"use_azure_cli": True} if is_signed_in else {}
-        self.connect(settings, self.config.get("endpoint"))
+        self.connect(settings, settings.endpoint or found.get("endpoint"))
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """Adds the account and the endpoint that this process has found, and with ``forward`` its secrets."""

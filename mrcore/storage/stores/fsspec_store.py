@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import sys
 import threading
 import time
 from typing import Any, TypeVar
@@ -176,7 +177,9 @@ class Sftp(FsspecStore):
         import logging
 
         super().__init__(root, settings, kind)
-        self._seconds = read_timeout(root, self.options)
+        if not hasattr(sys.modules[kind.__module__], "HOST_KEY_POLICIES"):
+            raise UsageError(f"this fsspec cannot check the host of {shown(root)}: pip install --upgrade fsspec")
+        self._seconds = read_timeout(self.options)
         self._files = [str(self.options.pop("known_hosts"))] if "known_hosts" in self.options else _KNOWN_HOSTS
         if not (log := logging.getLogger("paramiko")).handlers:  # it would print the tracebacks of what it raises
             log.addHandler(logging.NullHandler())

@@ -65,7 +65,7 @@ class Hdfs(Store):
             what = f"cannot use {shown(root)} in a process that was forked after a request to HDFS"
             raise UsageError(f"{what}: start it with the method 'spawn' or 'forkserver'")
         _requests_in, options = os.getpid(), dict(settings.options)
-        self._seconds = read_timeout(root, options)
+        self._seconds = read_timeout(options)
         arguments = {name: options.pop(name) for name in _ARGUMENTS if name in options}
         if unknown := [name for name in options if "." not in name]:
             how = f"use a setting of Hadoop, read_timeout, {', '.join(_ARGUMENTS)}"

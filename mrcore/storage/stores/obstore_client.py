@@ -13,6 +13,7 @@ from obstore import exceptions
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo, Store
+from mrcore.storage.stores.settings import seconds_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -62,13 +63,13 @@ class ObstoreClient(Store):
         _requests_in = os.getpid()
         self.root, self.options = root, dict(settings.options)
         self.client = CLIENT | {name: self.options.pop(name) for name in _CLIENT_OPTIONS if name in self.options}
-        self.client |= {name: f"{round(1000 * _seconds(name, self.client[name]))}ms" for name in CLIENT}
+        self.client |= {name: f"{round(1000 * seconds_of(name, self.client[name]))}ms" for name in CLIENT}
         count, patience = [str(self.options.pop(name, default)) for name, default in RETRIES.items()]
         if not re.fullmatch(r"[0-9]{1,9}", count):
             raise UsageError(f"invalid max_retries of a store: {shown(count)}: write a whole number")
         self.retries = {
             "max_retries": int(count), "backoff": {"max_backoff": datetime.timedelta(seconds=5)},
-            "retry_timeout": datetime.timedelta(seconds=_seconds("retry_timeout", patience)),
+            "retry_timeout": datetime.timedelta(seconds=seconds_of("retry_timeout", patience)),
         }  # fmt: skip
         self.options = {name: str(value) if type(value) is int else value for name, value in self.options.items()}
         self.address = root  # for messages
@@ -149,12 +150,6 @@ class ObstoreClient(Store):
             why = next((why for sign, why in causes.items() if sign in text.partition("Debug")[2]), "connection lost")
             return f"no answer from {self.address}: {why}, also after retries: check the endpoint and the network"
         return re.sub(r"\?\S+", "", text.partition("\n")[0])[:300]
-
-
-def _seconds(name: str, value: object) -> float:
-    if not (found := re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+)?) ?(ms|s|m|h|)", str(value))):
-        raise UsageError(f"invalid {name} of a store: {shown(str(value))}: write seconds, such as 30s")
-    return float(found[1]) * {"ms": 0.001, "m": 60, "h": 3600}.get(found[2], 1)
 
 
 def version_of(meta: Mapping[str, Any]) -> str:

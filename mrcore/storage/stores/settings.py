@@ -198,12 +198,16 @@ def accepted_url(path: str | bytes, what: str) -> str:
     return name
 
 
-def read_timeout(root: str, options: dict[str, Any]) -> float:
+def seconds_of(name: str, value: object) -> float:
+    """Returns the seconds of an option that is a duration."""
+    if not (found := re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+)?) ?(ms|s|m|h|)", str(value))):
+        raise UsageError(f"invalid {name} of a store: {shown(str(value))}: write seconds, such as 30s")
+    return float(found[1]) * {"ms": 0.001, "m": 60, "h": 3600}.get(found[2], 1)
+
+
+def read_timeout(options: dict[str, Any]) -> float:
     """Removes the option ``read_timeout`` and returns its seconds, for a client library that has no such option."""
-    given = str(options.pop("read_timeout", 60))
-    if not (found := re.fullmatch(r"(\d{1,6}(?:\.\d+)?)(m?)s?", given)) or not float(found[1]) or given[-1] == "m":
-        raise UsageError(f"invalid read_timeout for {shown(root)}: {shown(given)}: write seconds, such as 30s")
-    return float(found[1]) / (1000 if found[2] else 1)
+    return max(0.001, seconds_of("read_timeout", options.pop("read_timeout", 60)))
 
 
 def encode_settings(settings: StoreSettings) -> dict[str, Any]:
