@@ -13,7 +13,7 @@ import msgspec
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.inputs import OUTPUT_IDENTITY
 from mrcore.notes import note
-from mrcore.runtime.sinks.base import resumable
+from mrcore.runtime.sinks.group import resumable
 from mrcore.storage.remote_files import local_copy
 from mrcore.storage.workdir import default_tmp
 from mrcore.tuples import NamedTuple

@@ -19,7 +19,7 @@ from mrcore.notes import note
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.finished import cannot_resume
-from mrcore.runtime.sinks.base import resumable
+from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.stages.step_numbers import KeptSteps
 from mrcore.runtime.trace.context import names_collector

@@ -7,7 +7,7 @@ are *ordered*: the job then partitions by key range, so that the partitions, one
 
 from __future__ import annotations
 
-from typing import Protocol, cast
+from typing import Protocol
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -115,8 +115,3 @@ class ResumableSink(Sink, Protocol):
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""
         ...
-
-
-def resumable(sink: Sink | None) -> ResumableSink | None:
-    """Returns the sink if it is resumable."""
-    return cast("ResumableSink", sink) if sink is not None and sink.is_resumable else None

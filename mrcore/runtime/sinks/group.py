@@ -10,9 +10,10 @@ of them are on the workers: no job that writes a dataset can be resumed.
 
 from __future__ import annotations
 
+from typing import cast
+
 from mrcore.errors import MrcoreError, shown
 from mrcore.ids import parse_step
-from mrcore.runtime.sinks.base import resumable
 from mrcore.runtime.sinks.dataset import DatasetSink
 
 TYPE_CHECKING = False
@@ -21,9 +22,14 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from mrcore.plan.options import ClusterPlace, EnginePlace
-    from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.sinks.base import ResumableSink, Sink
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.workdir import WorkDir
+
+
+def resumable(sink: Sink | None) -> ResumableSink | None:
+    """Returns the sink if it is resumable."""
+    return cast("ResumableSink", sink) if sink is not None and sink.is_resumable else None
 
 
 class SinkGroup:

@@ -116,7 +116,7 @@ class StoreSink:
         present = self._list()
         if not _is_complete(present):
             return None
-        self._has_leftovers = bool(_ours(present))
+        self._has_leftovers = bool(_ours(present)) or any(re.fullmatch(WORK + LEASE, name) for name in present)
         if (parts := self._parts_in(present.get(MANIFEST))) is None:
             raise foreign(self._in(MANIFEST), "it is not an mrcore manifest", self._elsewhere)
         for part in parts:

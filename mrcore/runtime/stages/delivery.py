@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from mrcore.formats.text_encoder import TextEncoder
 from mrcore.plan.physical.stages import Elements, Lines, Number, Top
-from mrcore.runtime.sinks.base import resumable
+from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.stages.left_parts import remove_file
 
 TYPE_CHECKING = False
