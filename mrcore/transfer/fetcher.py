@@ -245,8 +245,10 @@ class Fetcher:
         self._spare += file.taken
 
     def _keep_time(self) -> None:
-        while not self._is_over:
+        while True:
             with self._lock:
+                if self._is_over:
+                    return
                 due_ns, now_ns = self._core.deadline_ns, time.monotonic_ns()
                 if due_ns is None or due_ns > now_ns:
                     self._due_ns = due_ns or NEVER

@@ -177,6 +177,29 @@ def test_cancel_in_the_middle_leaves_no_file_and_no_thread(port):
         fetcher.add([port.wanted(large.name, WHOLE, between, **known(large))])
         reached.wait(30)
         fetcher.cancel()
-        assert list(port.target.iterdir()) == []
-        assert [thread for thread in threading.enumerate() if thread.name.startswith("fetch")] == []
+        left = [*port.target.iterdir(), *[one for one in threading.enumerate() if one.name.startswith("fetch")]]
         gone.set()
+    assert left == []
+
+
+def test_the_clock_ends_if_the_fetcher_is_closed_while_it_waits_for_the_lock(plain):
+    class Lock:
+        def __enter__(self):
+            wanted.set()
+            closed.wait(30)
+            lock.acquire()
+
+        def __exit__(self, *error):
+            lock.release()
+
+    fetcher, wanted, closed = plain.fetcher(), threading.Event(), threading.Event()
+    lock, clock = fetcher._lock, fetcher._threads[0]
+    with lock:
+        fetcher._lock = Lock()
+        fetcher._has_deadline.notify()
+    assert wanted.wait(30)
+    fetcher._lock = lock
+    fetcher.close()
+    closed.set()
+    clock.join(5)
+    assert not clock.is_alive()
