@@ -83,7 +83,7 @@ def has_secret(text: str) -> bool:
 
 
 def refuse_folded(path: str) -> None:
-    """Raises UsageError if an output is a URL that has lost a slash, as by ``os.path.normpath``."""
+    """Raises UsageError if a path is a URL that has lost a slash, as by ``os.path.normpath``."""
     if ":/" in path and (url := re.sub(_FOLDED, r"\1://", path)) != path:
         how = f"write {shown(without_secrets(url))}; for a local folder of that name, put ./ before it"
         raise UsageError(f"a URL needs two slashes: {how}")

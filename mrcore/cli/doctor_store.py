@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 LISTED_MAX = 100
 PROBE = ".mrcore-probe-"  # readers skip hidden names
-_SEE_DOCTOR = r": [^:]*mrcore doctor URL.*"
+_SEE_DOCTOR = r": [^:]*mrcore doctor .*"
 _KEYS = {"S3": "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN", "Azure": "AZURE_STORAGE_*"}
 
 

@@ -99,7 +99,8 @@ class ObjectListing:
         if isinstance(error := self._heads.get(url), InputError):
             raise error
         if not can_list:
-            raise InputError(f"cannot read: {shown(url)}: not found: name each file, as this store has no listings")
+            how = "name each file, as this store has no listings" if "*" in url or url == folder else "check the URL"
+            raise InputError(f"cannot read: {shown(url)}: not found: {how}")
         if not is_pattern:
             raise InputError(f"cannot read: {shown(url)}: no such object or prefix: check the URL")
         but = f" except those skipped as not data: add {INCLUDE}" * (len(skipping.skipped) > before)

@@ -21,7 +21,7 @@ from typing import Protocol, TypeAlias
 
 from mrcore.errors import InputError, shown
 from mrcore.tuples import NamedTuple
-from mrcore.urls import OBJECT, StoredObject, is_url
+from mrcore.urls import OBJECT, StoredObject, is_url, refuse_folded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -167,6 +167,7 @@ def look_there(host: str, place: bytes, *, is_raw: bool) -> list[tuple[bytes, Fo
         InputError: there are none, or nobody has said in which cluster the host is.
     """
     if not _finders:
+        refuse_folded(f"{host}:{os.fsdecode(place)}")
         raise InputError(
             f"no such file, and no cluster with a host {host}: {shown(b'%s:%s' % (host.encode(), place))}: "
             "add --executor cluster, or set MRCORE_COORDINATOR"

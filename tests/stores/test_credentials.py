@@ -218,12 +218,30 @@ def test_a_refusal_gives_one_line_without_retries(shell, mock, status, code, sai
         ({}, ",max_retries=many", "s3://bucket/a", "max_retries"),
         ({}, ",read_timeout=soon", "s3://bucket/a", "read_timeout"),
         ({}, ",colour=red", "s3://bucket/a", "unknown option for s3://bucket: colour"),
+        ({}, ",endpiont=x", "s3://bucket/a", "endpiont: did you mean 'endpoint'?"),
     ],
 )
 def test_an_invalid_setting_gives_one_line(shell, mock, variables, store, url, said):
     shell.env |= KEYS | variables
     assert count(shell, "--store", f"s3://,read_timeout=9.5{store}", url=url).failed(2, said)
     assert mock.headers == []
+
+
+def test_an_endpoint_without_tls_is_named(shell, mock):
+    shell.env |= KEYS | {"AWS_ENDPOINT_URL": mock.endpoint.replace("http:", "https:")}
+    assert count(shell, "--store", "s3://,max_retries=0").failed(3, "does not speak TLS", "http://")
+
+
+def test_a_refusal_names_the_url_as_it_was_given_and_the_command_that_explains_it(shell, mock):
+    shell.env |= KEYS
+    mock.refusal = lambda request: (403, "AccessDenied")
+    done = count(shell, url="s3://bucket/a b/c")
+    assert done.failed(3, "s3://bucket/a b/c: 403", "mrcore doctor 's3://bucket/a b/c/'")
+
+
+def test_an_azure_key_that_is_cut_off(shell, mock):
+    shell.env |= {"AZURE_STORAGE_ACCOUNT_NAME": "a", "AZURE_STORAGE_ACCOUNT_KEY": "a!"}
+    assert count(shell, "--store", f"az://,endpoint={mock.endpoint}", url="az://box/a").failed(3, "not Base64")
 
 
 def test_a_refusal_of_gcs_gives_one_line(shell, mock):

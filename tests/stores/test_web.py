@@ -199,7 +199,7 @@ def test_an_answer_without_a_length_is_refused(shell, site, has_ranges):
 
 def test_errors_are_one_line(shell, site):
     site.files |= {"/private": 403, "/loop": "/loop"}
-    assert shell.run("wordcount", f"{site.url}/absent").failed(3, "/absent", "not found")
+    assert shell.run("wordcount", f"{site.url}/absent").failed(3, "/absent", "not found: check the URL")
     assert shell.run("wordcount", f"{site.url}/*.txt").failed(3, "/*.txt", "name each file")
     assert shell.run("wordcount", f"{site.url}/private").failed(3, "/private", "403")
     assert [path for path, _ in site.requests].count("/private") == 1

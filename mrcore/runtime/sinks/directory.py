@@ -186,9 +186,8 @@ class DirectorySink:
         if OUTPUT_WORK in present:
             how = f"continue it with {words.resume}, or start over with {words.overwrite}"
             return OutputExistsError(f"output of an unfinished job: {shown(self.path)}: {how}")
-        return OutputExistsError(
-            f"output exists: {shown(self.path)}: choose another directory, or replace it with {words.overwrite}"
-        )
+        how = f"choose another directory, or add {words.overwrite}, which replaces only mrcore's own files"
+        return OutputExistsError(f"output exists: {shown(self.path)}: {how}")
 
     def _check_kind(self) -> None:
         """Refuses the path of a file, as the user may mean a single file."""

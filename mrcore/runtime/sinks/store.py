@@ -226,7 +226,7 @@ class StoreSink:
         if is_unfinished and not _is_complete(present):
             how = f"if it was interrupted, continue it with {words.resume}, or start over with {words.overwrite}"
             raise OutputExistsError(f"another job is writing there, or has not finished: {shown(self.path)}: {how}")
-        how = f"choose another prefix, or replace it with {words.overwrite}"
+        how = f"choose another prefix, or add {words.overwrite}, which replaces only mrcore's own objects"
         raise OutputExistsError(f"output exists: {shown(self.path)}: {how}")
 
     def _known(self, present: Mapping[str, StoredObject], coming: Iterable[str] = ()) -> list[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 import io
 import os
+import shlex
 import threading
 import time
 from typing import TypeVar
@@ -120,7 +121,9 @@ def _ask(url: str, work: Callable[[Store, str], T], *, writes: bool = False) -> 
 
 def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
     why = reason(error) if isinstance(error, OSError) else f"{type(error).__name__}: {error}"
-    why = without_secrets(why.partition("\n")[0])
+    folder = shlex.quote(shown(url[: url.rfind("/") + 1] if split_url(url)[1] else url))
+    why = without_secrets(why.partition("\n")[0]).replace("mrcore doctor URL", f"mrcore doctor {folder}")
+    url = url.removesuffix("/")  # a listing has added it to what may be the name of an object
     if not writes:
         return InputError(f"cannot read: {shown(url)}: {why}")
     found = OutputExistsError(f"cannot write: {shown(url)}: {why}")

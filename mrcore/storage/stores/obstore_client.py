@@ -11,8 +11,8 @@ from typing import Any
 import obstore
 from obstore import exceptions
 
-from mrcore.errors import InputError, UsageError, shown
-from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo, Store
+from mrcore.errors import InputError, UsageError, did_you_mean, shown
+from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo, Store, StoreSettings
 from mrcore.storage.stores.settings import seconds_of
 
 TYPE_CHECKING = False
@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from typing_extensions import Buffer
-
-    from mrcore.storage.stores.base import StoreSettings
 
 CLIENT = {"connect_timeout": "5s", "read_timeout": "20s", "timeout": "24h"}
 """A silent server ends a request, and a slow one does not: ``timeout`` covers the whole body."""
@@ -101,9 +99,10 @@ class ObstoreClient(Store):
         try:
             yield
         except exceptions.UnknownConfigurationKeyError as error:
-            name = re.search(r"'(\w*)'", str(error))
-            what = f"unknown option for {shown(self.root)}: {name and name[1]}"
-            raise UsageError(f"{what}: see the options in docs/guides/stores.md") from None
+            name = found[1] if (found := re.search(r"'(\w*)'", str(error))) else ""
+            how = did_you_mean(name, [*StoreSettings._fields, *_CLIENT_OPTIONS, *RETRIES])
+            how = how or ": see the options in docs/guides/stores.md"
+            raise UsageError(f"unknown option for {shown(self.root)}: {name}{how}") from None
         except (exceptions.AlreadyExistsError, exceptions.PreconditionError):
             raise FileExistsError("it exists: try again") from None
         except (exceptions.BaseError, FileNotFoundError, NotImplementedError, ValueError) as error:
@@ -141,6 +140,10 @@ class ObstoreClient(Store):
             return f"{what}: rename it, or choose a prefix without it"
         if "Content-Length" in text:
             return "the server does not tell the size: download it first, or pipe it in with curl"
+        if "Invalid Access Key" in text:
+            return "the account key is not Base64: copy it again, whole"
+        if "InvalidContentType" in text:
+            return f"{self.address} does not speak TLS: if that is intended, write the endpoint with http://"
         if "ertificate" in text:
             return f"the certificate of {self.address} is not trusted: set SSL_CERT_FILE to that of its issuer"
         if re.search(r"metadata/identity|computeMetadata|oauth2|TokenRequest|AzureCli", text):
