@@ -402,6 +402,8 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
 class SketchWrite(msgspec.Struct, frozen=True, array_like=True, tag="sketch"):
     """The registers of a HyperLogLog."""
 
+    counts_all: bool = False  # the number of all keys instead, in 8 bytes
+
 
 class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
     """No file. The task only reports how many keys there are."""

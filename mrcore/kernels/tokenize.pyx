@@ -10,6 +10,8 @@ from libc.stdint cimport int64_t, uint8_t
 
 from mrcore.kernels cimport _c
 from mrcore.kernels.cpu cimport dispatch
+from mrcore.kernels.fault cimport guard_call, guard_install
+from mrcore.kernels.fault import TruncatedError
 
 TOKENIZERS = ("whitespace", "ascii", "lines")  # in the order of the C enumeration
 WORD_TOKENIZERS = ("whitespace", "ascii")  # the tokenizers that find words
@@ -121,35 +123,67 @@ def fill_spans(const uint8_t[::1] data not None, size_t start, size_t stop, bint
     return count + 1, stop
 
 
-cdef size_t count_starts(_c.mr_tokenize_fn tokenize, const uint8_t *text, size_t size,
-                         _c.mr_token_block *block) noexcept nogil:
-    cdef size_t at = 0, starts = 0
-    while at < size:
-        tokenize(text + at, min(size - at, <size_t>_c.MR_TOKEN_BLOCK), block)
-        starts += block.starts
+cdef struct count_call:
+    _c.mr_tokenize_fn tokenize
+    const uint8_t *text
+    size_t size
+    size_t starts
+    _c.mr_token_block block
+
+
+cdef _c.mr_status count_starts(void *context) noexcept nogil:
+    cdef count_call *call = <count_call *>context
+    cdef size_t at = 0
+    while at < call.size:
+        call.tokenize(call.text + at, min(call.size - at, <size_t>_c.MR_TOKEN_BLOCK), &call.block)
+        call.starts += call.block.starts
         at += _c.MR_TOKEN_BLOCK
-    return starts
+    return _c.MR_OK
+
+
+cdef class TokenCounter:
+    """Counts the tokens of text that comes in pieces, without the GIL. Tokens may have any length.
+
+    Raises:
+        ValueError: ``tokenizer`` is not one of :data:`TOKENIZERS`.
+    """
+
+    cdef count_call call
+
+    def __cinit__(self, str tokenizer not None):
+        self.call.tokenize = dispatch().tokenize[<int>tokenizer_of(tokenizer)]
+        guard_install()
+
+    @property
+    def tokens(self):
+        """The number of tokens that have begun."""
+        return self.call.starts
+
+    def feed(self, const uint8_t[::1] data not None, size_t start, size_t stop, bint final):
+        """Counts the tokens that begin in ``data[start:stop]``, and returns ``stop``. With ``final``, the text ends.
+
+        Raises:
+            IndexError: ``start`` and ``stop`` are not a window of ``data``.
+            TruncatedError: ``data`` is a mapping whose file became shorter.
+        """
+        cdef _c.mr_status status
+        if start > stop or stop > <size_t>data.shape[0]:
+            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+        while start < stop:
+            self.call.text, self.call.size = &data[start], min(stop - start, <size_t>COUNT_STEP)
+            with nogil:
+                status = guard_call(count_starts, &self.call, self.call.text, self.call.size)
+            if status == _c.MR_FAULT:
+                raise TruncatedError
+            start += self.call.size
+            PyErr_CheckSignals()
+        if final:
+            self.call.block.inside = 0
+        return stop
 
 
 def count(const uint8_t[::1] data not None, str tokenizer not None="whitespace"):
-    """Counts the tokens of ``data``, without the GIL.
-
-    Args:
-        data: contiguous buffer of bytes, which is only read, and only during the call.
-        tokenizer: one of :data:`TOKENIZERS`.
-
-    Raises:
-        ValueError: ``tokenizer`` is unknown, or the items of ``data`` are not unsigned bytes.
-        BufferError: ``data`` is not contiguous.
-    """
-    cdef _c.mr_tokenize_fn tokenize = dispatch().tokenize[<int>tokenizer_of(tokenizer)]
-    cdef _c.mr_token_block block
-    cdef size_t at = 0, size = data.shape[0], step, tokens = 0
-    block.inside = 0
-    while at < size:
-        step = min(size - at, <size_t>COUNT_STEP)
-        with nogil:
-            tokens += count_starts(tokenize, &data[at], step, &block)
-        PyErr_CheckSignals()
-        at += step
-    return tokens
+    """Counts the tokens of ``data``; see :class:`TokenCounter`."""
+    counter = TokenCounter(tokenizer)
+    counter.feed(data, 0, data.shape[0], True)
+    return counter.tokens

@@ -20,6 +20,7 @@ from mrcore.kernels.merge import decode
 from mrcore.kernels.process import memfd_create
 from mrcore.kernels.radix import SortBuffer
 from mrcore.kernels.table import CountTable
+from mrcore.kernels.tokenize import TokenCounter
 
 PAGE = mmap.PAGESIZE
 
@@ -34,7 +35,7 @@ def truncated_map() -> mmap.mmap:
     return pages
 
 
-def refused(table: CountTable, pages: mmap.mmap) -> bool:
+def refused(table: CountTable | TokenCounter, pages: mmap.mmap) -> bool:
     try:
         table.feed(pages, 0, len(pages), True)
     except TruncatedError:
@@ -52,6 +53,7 @@ def truncation_is_an_error_on_every_cpu_path_again_and_again() -> None:
     pages = truncated_map()
     for level in cpu.available():
         with cpu.forced(level):
+            assert refused(TokenCounter("lines"), pages)
             for lower in (False, True):
                 for tokenizer in ("whitespace", "ascii"):
                     table = CountTable(tokenizer, lower)

@@ -26,13 +26,12 @@ if TYPE_CHECKING:
     from mrcore.engine.text.indexer import Indexer
 
 
-
 def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Runs a native map task; see :func:`mrcore.engine.task.run_task`."""
     source, target = spec.source, spec.target
     assert isinstance(source, TextSource)
     if isinstance(target, SketchWrite):
-        return _run_sketch(spec, source, env)
+        return _run_sketch(spec, source, target, env)
     assert isinstance(target, ShuffleWrite)
     partitions = target.partitions if target.splitters is None else len(target.splitters) + 1
     memory = spec.memory - held_by_unpacking(source, spec.memory) - (0 if is_plain(source.keys) else EXPANDED_BYTES)
@@ -88,10 +87,12 @@ def _index(source: TextSource, sink: Indexer, feed: KeyFeed, env: TaskEnv) -> in
     return bytes_in
 
 
-def _run_sketch(spec: TaskSpec, source: TextSource, env: TaskEnv) -> TaskResult:
-    from mrcore.engine.text.sketch import Sketch
+def _run_sketch(spec: TaskSpec, source: TextSource, target: SketchWrite, env: TaskEnv) -> TaskResult:
+    from mrcore.engine.text.sketch import KeyCounter, Sketch
 
-    sink = Sketch(*table_keys(source.keys), spec.memory)
+    tokenizer, lower = table_keys(source.keys)
+    sink = KeyCounter(tokenizer) if target.counts_all else Sketch(tokenizer, lower, spec.memory)
+    sink.memory = spec.memory
     feed = KeyFeed(source.keys, sink)
     bytes_in = _feed_all(source, feed, env)
     with PartWriter(env.output, sync=spec.sync) as part:

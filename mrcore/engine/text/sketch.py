@@ -1,9 +1,10 @@
-"""Estimates how many distinct keys there are, with a HyperLogLog instead of table and runs."""
+"""Counts keys without table and runs: all of them exactly, or the distinct ones with a HyperLogLog."""
 
 from __future__ import annotations
 
 from mrcore.engine.text.combiner import WINDOW, TokenTooLong
 from mrcore.kernels.hyperloglog import HyperLogLog
+from mrcore.kernels.tokenize import TokenCounter
 from mrcore.storage.partfile import read_part
 
 TYPE_CHECKING = False
@@ -49,6 +50,17 @@ class Sketch:
     def memory_bytes(self) -> int:
         """Bytes of memory in use."""
         return self._sketch.memory_bytes
+
+
+class KeyCounter(TokenCounter):
+    """Counts all keys; a sink like :class:`Sketch`."""
+
+    window, key_share, memory, memory_bytes = WINDOW, Sketch.key_share, 0, 0
+
+    @property
+    def registers(self) -> bytes:
+        """The number as bytes, on which workers can agree."""
+        return self.tokens.to_bytes(8, "little")
 
 
 def merge_sketches(results: Iterable[TaskResult]) -> HyperLogLog:

@@ -83,7 +83,7 @@ def _show_made(stage: Stage) -> str:
     if stage.line_order is not None:
         return ", partitioned"
     if stage.exchange is None or stage.fold is None:
-        return ", distinct count"
+        return ", only their number"
     if stage.is_sketched:
         return ", sketched (HyperLogLog)"
     return ", with the files they are in" if isinstance(stage.fold.aggregate, Postings) else ", counted"

@@ -71,7 +71,8 @@ class NativeStages:
             self._steps.run(index, Step("map", []))  # tells a resumed job that the stage needs its input no more
             self._steps.deliveries[index].take_number(found)
             return
-        maps, _ = self._steps.run(index, Step("map", tasks.map_specs(SketchWrite()), reads_input=True))
+        target = SketchWrite(counts_all=self._graph.stages[index].exchange is None)
+        maps, _ = self._steps.run(index, Step("map", tasks.map_specs(target), reads_input=True))
         self._steps.counters.add_maps(maps, native=True, reads_input=True)
         self._steps.counters.add_reduces((), native=True)
         self._steps.deliveries[index].take_number(_counted(self._graph.stages[index], maps))
