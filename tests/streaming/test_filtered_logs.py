@@ -67,6 +67,7 @@ def test_a_log_whose_dropped_rows_have_no_known_times_becomes_idle(tmp_path, idl
     stream = start(program(tmp_path, "flat_map", idle=idle), tmp_path)
     until(lambda: totals(tmp_path) == {"ann": 20})
     append(tmp_path / "b.csv", (30, "bob"), (31, "bob"))
+    cut_behind(stream, 33)  # the log is idle, so these rows would be late if the next one were read first
     append(tmp_path / "a.csv", (60, "cat"))
     times = itertools.count(32)
     until(lambda: append(tmp_path / "b.csv", (next(times), "dropped")) or totals(tmp_path) == {"ann": 30, "bob": 2})
