@@ -203,6 +203,8 @@ def test_errors_are_one_line(shell, site):
     assert shell.run("wordcount", f"{site.url}/*.txt").failed(3, "/*.txt", "name each file")
     assert shell.run("wordcount", f"{site.url}/private").failed(3, "/private", "403")
     assert [path for path, _ in site.requests].count("/private") == 1
+    site.files["/private?sig=x"] = 403
+    assert shell.run("wordcount", f"{site.url}/private?sig=x").failed(3, "403", "mrcore doctor URL")
     assert shell.run("wordcount", f"{site.url}/loop").failed(3, "/loop", "redirect")
     for flags in ([], ["--single"]):
         done = shell.run("wordcount", f"{site.url}/a.txt", "-o", f"{site.url}/out", *flags)

@@ -21,7 +21,7 @@ from mrcore.storage.stores.settings import (
     registered_factory,
     settings_of,
 )
-from mrcore.urls import StoredObject, split_url, without_secrets
+from mrcore.urls import StoredObject, is_http, split_url, without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -121,8 +121,10 @@ def _ask(url: str, work: Callable[[Store, str], T], *, writes: bool = False) -> 
 
 def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
     why = reason(error) if isinstance(error, OSError) else f"{type(error).__name__}: {error}"
-    folder = shlex.quote(shown(url[: url.rfind("/") + 1] if split_url(url)[1] else url))
-    why = without_secrets(why.partition("\n")[0]).replace("mrcore doctor URL", f"mrcore doctor {folder}")
+    why = without_secrets(why.partition("\n")[0])
+    if not is_http(url):  # which has no folders, and is shown without its query
+        folder = url[: url.rfind("/") + 1] if split_url(url)[1] else url
+        why = why.replace("mrcore doctor URL", f"mrcore doctor {shlex.quote(shown(folder))}")
     url = url.removesuffix("/")  # a listing has added it to what may be the name of an object
     if not writes:
         return InputError(f"cannot read: {shown(url)}: {why}")
