@@ -150,7 +150,7 @@ cdef class TokenCounter:
 
     cdef count_call call
 
-    def __cinit__(self, str tokenizer not None):
+    def __init__(self, str tokenizer not None):
         self.call.tokenize = dispatch().tokenize[<int>tokenizer_of(tokenizer)]
         guard_install()
 
@@ -167,6 +167,7 @@ cdef class TokenCounter:
             TruncatedError: ``data`` is a mapping whose file became shorter.
         """
         cdef _c.mr_status status
+        assert self.call.tokenize != NULL
         if start > stop or stop > <size_t>data.shape[0]:
             raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
         while start < stop:

@@ -90,13 +90,11 @@ def _index(source: TextSource, sink: Indexer, feed: KeyFeed, env: TaskEnv) -> in
 def _run_sketch(spec: TaskSpec, source: TextSource, target: SketchWrite, env: TaskEnv) -> TaskResult:
     from mrcore.engine.text.sketch import KeyCounter, Sketch
 
-    tokenizer, lower = table_keys(source.keys)
-    sink = KeyCounter(tokenizer) if target.counts_all else Sketch(tokenizer, lower, spec.memory)
-    sink.memory = spec.memory
+    sink = (KeyCounter if target.counts_all else Sketch)(*table_keys(source.keys), spec.memory)
     feed = KeyFeed(source.keys, sink)
     bytes_in = _feed_all(source, feed, env)
     with PartWriter(env.output, sync=spec.sync) as part:
-        part.write(sink.registers)
+        part.write(sink.state)
     return TaskResult(
         spec.task, env.output, bytes_in, part.size, sink.tokens, 1, part.check, sink.tokens, memory=sink.memory_bytes,
         skipped=feed.skipped,

@@ -42,8 +42,8 @@ class Sketch:
         return self._sketch.tokens
 
     @property
-    def registers(self) -> bytes:
-        """The sketch as bytes."""
+    def state(self) -> bytes:
+        """The registers."""
         return self._sketch.registers
 
     @property
@@ -55,10 +55,14 @@ class Sketch:
 class KeyCounter(TokenCounter):
     """Counts all keys; a sink like :class:`Sketch`."""
 
-    window, key_share, memory, memory_bytes = WINDOW, Sketch.key_share, 0, 0
+    window, key_share, memory_bytes = WINDOW, Sketch.key_share, 0
+
+    def __init__(self, tokenizer: str, lower: bool, memory: int) -> None:
+        super().__init__(tokenizer)
+        self.memory = memory
 
     @property
-    def registers(self) -> bytes:
+    def state(self) -> bytes:
         """The number as bytes, on which workers can agree."""
         return self.tokens.to_bytes(8, "little")
 

@@ -85,7 +85,7 @@ def test_a_sketch_that_changed_is_corrupt(words, tmp_path):
 def test_what_it_holds_is_16_kib():
     sketch = Sketch("whitespace", False, 1 << 20)
     assert (1 << PRECISION) <= sketch.memory_bytes <= (1 << PRECISION) + 4096
-    assert sketch.registers == HyperLogLog(PRECISION).registers
+    assert sketch.state == HyperLogLog(PRECISION).registers
 
 
 def test_a_token_of_any_length_below_the_window_is_taken(words, tmp_path):
