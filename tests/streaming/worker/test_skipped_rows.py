@@ -288,16 +288,23 @@ def killed(run, action, count, *, is_behind):
 def test_kills_neither_lose_nor_repeat_a_letter(tmp_path, monkeypatch, action, is_behind):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 256)
     bad = {0: b"?\n", 3: TOO_LARGE}
-    (tmp_path / "a.log").write_bytes(b"".join([bad.get(row % 7) or lines([row]) for row in range(400)]))
-    rows, good = of_json(tmp_path / "a.log").map(checked), [row for row in range(400) if row % 7 not in bad]
+    log, written = tmp_path / "a.log", [bad.get(row % 7) or lines([row]) for row in range(400)]
+    log.write_bytes(b"".join(written[:100]))
+    rows, good = of_json(log).map(checked), [row for row in range(400) if row % 7 not in bad]
 
-    def run():
+    def run(step=2):
+        """Appends a few rows for each epoch, so that the action comes often however fast they are read."""
         snapshot = "1us" if action == "Compact" else "1h"
-        return submit(rows, tmp_path, skip_bad=400 - len(good), epoch="0s", snapshot=snapshot).drain()
+        stream = submit(rows, tmp_path, skip_bad=400 - len(good), epoch="0s", snapshot=snapshot)
+        for first in range(log.read_bytes().count(b"\n"), 400, step):
+            with log.open("ab") as file:
+                file.write(b"".join(written[first : first + step]))
+            stream.cut()
+        return stream.drain()
 
     for count in (1, 2):
         killed(run, action, count, is_behind=is_behind)
-    assert run().counters == {"records_skipped": 400 - len(good)}
+    assert run(400).counters == {"records_skipped": 400 - len(good)}
     assert ids_in(tmp_path) == good
     assert len({one["byte"] for one in letters(tmp_path)}) == len(letters(tmp_path)) == 400 - len(good)
 
