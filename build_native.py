@@ -4,7 +4,7 @@ A *unit* is one object file: a C file of csrc, or a kernel that Cython translate
 (C text, object, archive, shared object) is kept in ``build/units`` under a digest of all that its bytes depend on:
 sources, headers, flags, the compiler, Python, Cython. A product whose digest is there is used as it is, so that
 after a change of one Python file nothing is compiled. Nothing is compared by time. A digest takes
-in too much rather than too little: one header that changes compiles all of csrc again.
+in too much rather than too little: a unit depends on each header whose name occurs in anything that it sees.
 
 Units are built in as many processes as there are processors, the longest first; then the kernels are linked.
 """
@@ -65,7 +65,7 @@ class Recipe(NamedTuple):
     link: tuple[str, ...]
     archive: tuple[str, ...]
     tools: str  # what identifies compiler, system and Python
-    headers: str  # a digest of csrc's
+    headers: tuple[tuple[str, str], ...]  # name and text of each of csrc's
     declarations: tuple[tuple[str, str], ...]  # name and text of each .pxd file of the kernels
     cython: str  # its version
     directives: tuple[tuple[str, object], ...]
@@ -132,11 +132,13 @@ def build_object(unit: Unit, recipe: Recipe) -> tuple[Product, Product | None]:
     text: Product | None = None
     source = unit.source
     if source.endswith(".c"):
-        content = digest_files([source])
+        texts = [read_text(source)]
+        content = digest(source, texts)
     else:
-        content = digest(unit.name, kernel_text(unit, recipe), recipe.cython, recipe.directives, recipe.shared)
+        texts = kernel_text(unit, recipe)
+        content = digest(unit.name, texts, recipe.cython, recipe.directives, recipe.shared)
     command = (*recipe.compile, *unit.flags)
-    key = digest("object", content, recipe.headers, command, recipe.tools)
+    key = digest("object", content, with_named(texts, recipe.headers), command, recipe.tools)
 
     def compile_unit(path: str) -> None:
         nonlocal text, source
@@ -149,30 +151,33 @@ def build_object(unit: Unit, recipe: Recipe) -> tuple[Product, Product | None]:
     return (made._replace(seconds=made.seconds - text.seconds) if text else made), text
 
 
-def read_declarations() -> tuple[tuple[str, str], ...]:
-    found = []
-    for path in sorted(glob("mrcore/kernels/*.pxd")):
-        with open(path, encoding="utf-8") as file:
-            found.append((os.path.basename(path)[: -len(".pxd")], file.read()))
-    return tuple(found)
+def read_text(path: str) -> str:
+    with open(path, encoding="utf-8") as file:
+        return file.read()
+
+
+def read_named(pattern: str) -> tuple[tuple[str, str], ...]:
+    """The name without its suffix, and the text, of each file."""
+    return tuple([(os.path.splitext(os.path.basename(path))[0], read_text(path)) for path in sorted(glob(pattern))])
+
+
+def with_named(texts: list[str], files: tuple[tuple[str, str], ...], first: Iterable[str] = ()) -> list[str]:
+    """Texts, and those of the files that are ``first`` or whose name occurs in any of these.
+
+    That a name occurs is more than that it is included or cimported, never less.
+    """
+    found, left = list(texts), dict(files)
+    words, new = set(first), texts
+    while new:
+        words.update(re.findall(r"\w+", "\n".join(new)))
+        new = [left.pop(name) for name in sorted(words & left.keys())]
+        found += new
+    return found
 
 
 def kernel_text(unit: Unit, recipe: Recipe) -> list[str]:
-    """A kernel's source and all declarations that it may see: its own, and those whose name occurs in what it sees.
-
-    That a name occurs is more than that it is cimported, never less.
-    """
-    if not unit.source:
-        return []
-    with open(unit.source, encoding="utf-8") as file:
-        texts = [file.read()]
-    left = dict(recipe.declarations)
-    wanted = [name for name in ("__init__", unit.name) if name in left]
-    while wanted:
-        texts += [left.pop(name) for name in wanted]
-        words = set(re.findall(r"\w+", "\n".join(texts)))
-        wanted = sorted(words & left.keys())
-    return texts
+    """A kernel's source and all declarations that it may see."""
+    return with_named([read_text(unit.source)], recipe.declarations, ("__init__", unit.name)) if unit.source else []
 
 
 def translate(unit: Unit, recipe: Recipe, path: str) -> None:
@@ -289,8 +294,8 @@ class BuildKernels(build_ext):
             link=(*self.compiler.linker_so, *self.native.link_flags),
             archive=(self.compiler.archiver[0], "rcsD"),
             tools=identify_tools(self.compiler.compiler_so),
-            headers=digest_files(glob("csrc/*.h")),
-            declarations=read_declarations(),
+            headers=read_named("csrc/*.h"),
+            declarations=read_named("mrcore/kernels/*.pxd"),
             cython=Cython.__version__,
             directives=tuple(sorted(self.native.directives.items())),
             shared=self.native.shared,

@@ -31,7 +31,7 @@ RECIPE = native.Recipe(
     link=("gcc", "-shared"),
     archive=("ar", "rcsD"),
     tools="gcc 12, Python 3.11",
-    headers="1",
+    headers=(("mr_key", "mr_bytes"), ("mr_bytes", "1"), ("mr_other", "1")),
     declarations=(("fold", "1"), ("table", "1"), ("radix", "")),
     cython="3.1.0",
     directives=(("language_level", "3"),),
@@ -55,8 +55,8 @@ def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(native, "call", call)
     monkeypatch.setattr(native, "translate", translate)
-    Path("fold.pyx").write_text("from kernels.table cimport Table\ndef fold(): pass")
-    Path("mr_fold.c").write_text("int fold;")
+    Path("fold.pyx").write_text("from kernels.table cimport Table\ncdef extern from 'mr_key.h': pass\ndef fold(): pass")
+    Path("mr_fold.c").write_text('#include "mr_key.h"\nint fold;')
     return done
 
 
@@ -76,7 +76,8 @@ def test_what_did_not_change_is_not_made_again(work: list[str]) -> None:
     [
         ({"tools": "gcc 13, Python 3.11"}, True, ["compile"]),
         ({"compile": ("gcc", "-m32")}, True, ["compile"]),
-        ({"headers": "2"}, True, ["compile"]),
+        ({"headers": (("mr_key", "mr_bytes"), ("mr_bytes", "2"), ("mr_other", "1"))}, True, ["compile"]),
+        ({"headers": (("mr_key", "mr_bytes"), ("mr_bytes", "1"), ("mr_other", "2"))}, False, []),
         ({"cython": "3.1.1"}, False, ["translate", "compile"]),
         ({"declarations": (("fold", "2"), ("table", "1"), ("radix", ""))}, False, ["translate", "compile"]),
         ({"declarations": (("fold", "1"), ("table", "2"), ("radix", ""))}, False, ["translate", "compile"]),
@@ -87,7 +88,8 @@ def test_what_did_not_change_is_not_made_again(work: list[str]) -> None:
     ids=[
         "tools",
         "command",
-        "header",
+        "a header of a header",
+        "another header",
         "Cython",
         "its own declarations",
         "those it cimports",
