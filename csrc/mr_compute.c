@@ -396,6 +396,8 @@ static mr_status compute(const mr_vector *vector, const mr_step *step, mr_column
     mr_operation operation = (mr_operation)step->operation;
     size_t count = *rows;
     out->dictionary = NULL;
+    if (operation == MR_CALL)
+        return step->function->call(step->function->state, out, a, b, c, count, text);
     if (step->operation >= MR_CONVERT)
         return mr_convert((mr_conversion)step->operation, out, a, b, c, count, text);
     if (operation <= MR_ABSOLUTE_INT)

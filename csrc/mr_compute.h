@@ -60,8 +60,16 @@ typedef enum {
     MR_NUMBER = 41, /* the number of each row in the batch, from 0                   */
     MR_IS_IN = 42,  /* whether a is in the set b                                     */
     MR_REPEAT = 43, /* in all rows, the constant that is the only value of the set a */
-    MR_PARSE = 44   /* the int or float in a text or in JSON; null of mr_is_missing() */
+    MR_PARSE = 44,  /* the int or float in a text or in JSON; null of mr_is_missing() */
+    MR_CALL = 45    /* what the step's function makes                                */
 } mr_operation;
+
+/* An operation that is defined elsewhere, with its options in `state`. The other arguments are those of mr_convert(). */
+typedef struct {
+    mr_status (*call)(void *state, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c,
+                      size_t rows, mr_arena *text);
+    void *state;
+} mr_function;
 
 /* A set is a column without nulls whose numbers[0] says how many values it has, which may be more than MR_BATCH.
  * Numbers follow behind that one, ascending as uint64_t; of floats, zero is 0.0 and NaN is MR_SET_NAN. Texts are in
@@ -72,6 +80,7 @@ typedef enum {
  * `out` is none of the others, except of TAKE. `cache` is 0, or 1 + the index of the step's mr_step_cache. */
 typedef struct {
     uint32_t operation, out, a, b, c, cache;
+    const mr_function *function; /* of CALL */
 } mr_step;
 
 /* Memory for a column of MR_BATCH rows. */

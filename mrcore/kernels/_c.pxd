@@ -411,6 +411,12 @@ cdef extern from "mr_compute.h" nogil:
         MR_IS_IN
         MR_REPEAT
         MR_PARSE
+        MR_CALL
+    ctypedef struct mr_function:
+        mr_status (*call)(
+            void *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, mr_arena *
+        ) noexcept nogil
+        void *state
     ctypedef struct mr_step:
         uint32_t operation
         uint32_t out
@@ -418,6 +424,7 @@ cdef extern from "mr_compute.h" nogil:
         uint32_t b
         uint32_t c
         uint32_t cache
+        const mr_function *function
     ctypedef struct mr_room:
         uint64_t *numbers
         mr_string *strings

@@ -1,6 +1,7 @@
 from collections.abc import Sequence
 
 from mrcore.kernels.columns import Columns
+from mrcore.kernels.function import Function
 
 OPERATIONS: dict[str, int]
 
@@ -11,7 +12,7 @@ class Computer:
         types: Sequence[str],
         read: int,
         constants: Sequence[tuple[int, bool | int | float | str | None]],
-        steps: Sequence[tuple[str, int, int, int, int]],
+        steps: Sequence[tuple[str | Function, int, int, int, int]],
         results: Sequence[int],
         sets: Sequence[tuple[int, Sequence[bool | int | float | str]]] = (),
         watched: Sequence[int] = (),

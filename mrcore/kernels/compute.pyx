@@ -5,6 +5,7 @@ from mrcore.kernels cimport _c
 from mrcore.kernels._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.columns cimport Columns
 from mrcore.kernels.cpu cimport dispatch
+from mrcore.kernels.function cimport Function
 from mrcore.kernels.memory cimport Pages, numbers_of
 from mrcore.kernels.value cimport number_of_type
 
@@ -90,8 +91,11 @@ numbered["keep"], numbered["take"], numbered["number"] = _c.MR_KEEP, _c.MR_TAKE,
 OPERATIONS = dict(numbered)
 
 
-cdef bint is_worth_caching(uint32_t operation, _c.mr_type argument) noexcept:
+cdef bint is_worth_caching(const _c.mr_step *step, _c.mr_type argument) noexcept:
     """Whether an operation takes longer than to look its result up by code. All of these give null for a null."""
+    cdef uint32_t operation = step.operation
+    if operation == _c.MR_CALL:
+        return (<Function>step.function.state).is_cached
     if operation == _c.MR_TO_TIME:
         return _c.mr_type_is_text(argument)
     return (
@@ -107,7 +111,7 @@ cdef class Computer:
         types: of all columns, computed ones included.
         read: how many of them are those of the batch; they come first.
         constants: pairs of a column and the value that it has in all rows.
-        steps: operation, result, and three arguments, which are columns.
+        steps: operation, result, and three arguments, which are columns. An operation is a name or a ``Function``.
         results: the columns that come out.
         sets: pairs of a column and its values, for ``is_in`` and ``repeat``. Such a column has no rows.
         watched: the numbers of the steps that may make a value null, in ascending order.
@@ -132,8 +136,12 @@ cdef class Computer:
         for index, (operation, out, a, b, c) in enumerate(steps):
             if max(out, a, b, c) >= self.columns:
                 raise IndexError(f"step {index}: {self.columns} columns")
-            step[index].operation, step[index].out = OPERATIONS[operation], out
-            step[index].a, step[index].b, step[index].c = a, b, c
+            if isinstance(operation, Function):
+                step[index].operation, step[index].function = _c.MR_CALL, &(<Function>operation).function
+                self.texts.append(operation)
+            else:
+                step[index].operation = OPERATIONS[operation]
+            step[index].out, step[index].a, step[index].b, step[index].c = out, a, b, c
         values = dict(sets)
         with_rows = [number for number in range(len(types)) if number not in values]
         size = self.columns * (sizeof(mr_column) + sizeof(_c.mr_room))
@@ -178,7 +186,7 @@ cdef class Computer:
         cdef list chosen = []
         for index in range(self.count):
             sources = set(steps[index][2:]) - fixed
-            if len(sources) != 1 or not is_worth_caching(step[index].operation, column[step[index].a].type):
+            if len(sources) != 1 or not is_worth_caching(&step[index], column[step[index].a].type):
                 continue
             is_text = _c.mr_type_is_text(column[step[index].out].type)
             size = values * (1 + sizeof(mr_string)) + CACHE_TEXT_BYTES if is_text else values * (1 + sizeof(uint64_t))
@@ -291,7 +299,7 @@ cdef class Computer:
 
         Raises:
             OverflowError: an int left its range. The argument is the number of the step. If it is a text that
-                is no number, that is a second argument.
+                is no number, that is a second argument. A ``Function`` raises its own errors.
         """
         cdef size_t index
         if columns.count != self.read:
@@ -337,6 +345,8 @@ cdef class Computer:
                 if index < <size_t>len(self.watched):
                     self.watch(stop - 1, &column[steps[stop - 1].a], &column[steps[stop - 1].out])
                 start = stop
+        if status == _c.MR_CORRUPT and steps[failed].operation == _c.MR_CALL:
+            raise (<Function>steps[failed].function.state).error
         if status == _c.MR_CORRUPT:
             text = column[steps[failed].a].strings[self.computer.rows]
             found = (<const char *>text.at)[:text.size].decode(errors="replace")

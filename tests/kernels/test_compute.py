@@ -59,7 +59,7 @@ def expressions(kind: str, depth: int = 2) -> st.SearchStrategy[Expression]:
     if not depth:
         return leaves
     made = []
-    for name, known in [(name, known) for name, known in OPERATIONS.items() if known.native]:
+    for name, known in [(name, known) for name, known in OPERATIONS.items() if known.native and "." not in name]:
         for like in EDGES:
             if set(known.takes) & {"time", "date", "timestamp"}:  # tests/kernels/test_compute_times.py has them
                 continue

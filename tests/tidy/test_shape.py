@@ -94,7 +94,9 @@ RULES: dict[Rule, dict[str, str]] = {
     kernels_are_tested: {"mrcore/kernels/a.pyx": ""},
     named_modules_exist: {"mrcore/engine/__init__.py": 'PRELOAD = ("engine.gone",)'},
 }
-EXCEPTIONS = {kernels_are_tested: {"mrcore/kernels/memory.pyx": "has no Python interface: the other kernels test it"}}
+EXCEPTIONS = {kernels_are_tested: dict.fromkeys(
+    ("mrcore/kernels/memory.pyx", "mrcore/kernels/function.pyx"), "has no Python interface: the other kernels test it"
+)}  # fmt: skip
 
 SOUND = {
     "mrcore/a.py": '"""What it is."""\nclass A:\n    def f():\n        x = 1\n',

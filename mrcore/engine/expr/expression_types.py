@@ -78,6 +78,8 @@ def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
 
 def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
     """Returns a call as :func:`typed` does, and its type, given the same of its arguments."""
+    if "." in expression.operation and (own := OPERATIONS[expression.operation].typed) is not None:
+        return own(expression, made)
     if is_wide(expression.operation, made):
         return typed_wide(expression, made, typed_call)
     if expression.operation == IS_IN:
@@ -257,6 +259,8 @@ def _folded(operation: str, arguments: tuple[Expression, ...]) -> Expression:
     nulls = [type(one) is Lit and one.value is None and not one.kind for one in arguments]
     if operation == "is_null":
         return Lit(True) if nulls[0] else Call(operation, arguments)
+    if "." in operation and OPERATIONS[operation].takes_nulls:
+        return Call(operation, arguments)
     is_null = all(nulls) if operation in ("and", "or") else all(nulls[1:]) if operation == "choose" else any(nulls)
     return Lit(None) if is_null else Call(operation, arguments)
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import datetime
 import functools
+import importlib
 import math
 import operator
 import re
@@ -228,6 +229,11 @@ class Operation(NamedTuple):
         compute: computes it in Python, of values that are not None.
         sign: how people write it.
         native: native code can compute it, too.
+        options: so many of the last arguments are literals, which native code gets once and not as columns.
+        takes_nulls: a null argument does not make the result null, so ``compute`` gets it.
+        may_fail: it raises OverflowError for some values; with a message, unless an int or a date leaves its range.
+        typed: replaces the rules of ``takes`` and ``gives``; see ``typed_call`` of
+            :mod:`mrcore.engine.expr.expression_types`, which also calls it with its own results.
     """
 
     takes: tuple[str, ...]
@@ -235,6 +241,21 @@ class Operation(NamedTuple):
     compute: Callable[..., Any]
     sign: str = ""
     native: bool = True
+    options: int = 0
+    takes_nulls: bool = False
+    may_fail: bool = False
+    typed: Callable[[Call, Sequence[tuple[Expression, str]]], tuple[Expression, str]] | None = None
+
+
+class _Operations(dict[str, Operation]):
+    """Loads the operations of a namespace when one is first used: ``str.head`` is ``head`` of ``str_operations``."""
+
+    def __missing__(self, name: str) -> Operation:
+        namespace, _, own = name.partition(".")
+        if not own:
+            raise KeyError(name)
+        found: Operation = importlib.import_module(f"mrcore.engine.expr.{namespace}_operations").OPERATIONS[own]
+        return self.setdefault(name, found)
 
 
 def _whole(value: Any) -> Any:
@@ -414,7 +435,7 @@ def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
 
 TIME_PARTS = ("year", "month", "day", "hour", "minute", "second")
 
-OPERATIONS = {
+OPERATIONS = _Operations({
     "add": Operation(("number", "number"), "number", _ranged(operator.add), "+"),
     "subtract": Operation(("number", "number"), "number", _ranged(operator.sub), "-"),
     "multiply": Operation(("number", "number"), "number", _ranged(operator.mul), "*"),
@@ -457,7 +478,7 @@ OPERATIONS = {
     "round": Operation(("number", "int"), "number", _round),
     **{name: Operation(*about, native=False) for name, about in json_values.OPERATIONS.items()},
     WIDEN: Operation(("any", "string"), "any", widen, native=False),
-}
+})  # fmt: skip
 
 PARSES = {"parse_int": "int", "parse_float": "float"}
 """Operations that read a number from text or from a value of JSON, and their types. A marker such as ``NA`` is null.
@@ -614,7 +635,7 @@ def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Ca
 
     def compute(row: Any) -> Any:
         values = [function(row) for function in functions]
-        if None in values:
+        if None in values and not known.takes_nulls:
             return None
         if may_mix and any(isinstance(value, datetime.date) for value in values):
             return _of_times(expression.operation, *values)
@@ -628,8 +649,8 @@ def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Ca
                 return made
             with localcontext(_EXACT):
                 return known.compute(*values)
-        except OverflowError:
-            raise OverflowError(out_of_range(expression)) from None
+        except OverflowError as error:
+            raise (error if known.may_fail and error.args else OverflowError(out_of_range(expression))) from None
 
     return compute
 

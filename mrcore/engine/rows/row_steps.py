@@ -8,6 +8,7 @@ several batches of one.
 from __future__ import annotations
 
 import collections
+import importlib
 from typing import Any, NamedTuple
 
 from mrcore.engine.expr.conversions import may_fail_on, report_failures
@@ -15,6 +16,7 @@ from mrcore.engine.expr.expression_types import type_of, type_of_leaf, typed, ty
 from mrcore.engine.expr.expressions import (
     INT_MAX,
     IS_IN,
+    OPERATIONS,
     PARSES,
     TIME_PARTS,
     Call,
@@ -36,6 +38,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.row_form import Column
     from mrcore.kernels.columns import Columns
+    from mrcore.kernels.function import Function
 
 CONSTANTS_KEPT = 64  # each takes a register for good; further ones are written anew for each batch
 DAYS_MAX = 719_162  # from 0001-01-01 to 1970-01-01: no date within as many days of 1970 is out of range
@@ -56,7 +59,7 @@ class RowProgram:
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
         made = CompiledSteps(columns, steps, numbered=numbered)
         self._faults, self.may_fail = [step.expression for step in made.steps], made.may_fail()
-        program, watched = [step[:-1] for step in made.steps], made.watched
+        program, watched = [(made.operation_of(step), *step[1:-1]) for step in made.steps], made.watched
         self.computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
 
     def run(self, columns: Columns) -> Columns:
@@ -68,6 +71,8 @@ class RowProgram:
         try:
             made = self.computer.run(columns)
         except OverflowError as error:
+            if isinstance(error.args[0], str):  # the message of a Function
+                raise
             call: Any = self._faults[error.args[0]]
             raise OverflowError(not_a_number(call, error.args[1]) if error.args[1:] else out_of_range(call)) from None
         if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
@@ -145,6 +150,17 @@ class CompiledSteps:
         """The numbers of the steps that report values which they make null."""
         return [at for at, one in enumerate(self.steps) if may_fail_on(one.operation.split()[0], self.types[one.a])]
 
+    def operation_of(self, step: _Step) -> str | Function:
+        """Returns the operation of a step as the kernel takes it; see :mod:`mrcore.kernels.function`."""
+        if "." not in step.operation:
+            return step.operation
+        call: Any = step.expression
+        namespace, _, name = call.operation.partition(".")
+        count = len(call.arguments) - OPERATIONS[call.operation].options
+        types = [self.types[one] for one in (*(step.a, step.b, step.c)[:count], step.out)]
+        bind = importlib.import_module(f"mrcore.kernels.{namespace}_functions").bind
+        return bind(name, types, [one.object for one in call.arguments[count:]])  # type: ignore[no-any-return]
+
     def may_fail(self, known: Mapping[int, int] | None = None) -> bool:
         """Whether a step raises for some values, given the largest absolute values of some columns, by index."""
         constants = {register: value for register, value in self.constants if type(value) is int}
@@ -152,6 +168,8 @@ class CompiledSteps:
         for step in self.steps:
             operation, kind = step.operation.split()[0], self.types[step.a]
             if operation in PARSES or (operation == "to_int" and kind in ("float", "string")):
+                return True
+            if "." in operation and OPERATIONS[operation].may_fail:
                 return True
             bound = _bound_of(operation, *[bounds.get(one, INT_MAX + 1) for one in (step.a, step.b, step.c)])
             is_checked = operation in _CHECKED and kind != "float"
@@ -183,15 +201,17 @@ class CompiledSteps:
         if call.operation == IS_IN:
             given[1], arguments[1] = given[0], self._new(given[0])
             self.sets.append((len(self.types) - 1, entries_of(call.arguments[1])))
+        count = len(given) - (OPERATIONS[call.operation].options if "." in call.operation else 0)
+        given, arguments, options = given[:count], arguments[:count], repr(arguments[count:])
         known = next((found for found in reversed(given) if found != "null"), kind)
         wanted = ["bool", kind, kind] if call.operation == "choose" else [known] * len(given)
         pairs = zip(arguments, wanted, strict=True)
         registers = tuple([one if isinstance(one, int) else self._constant(one, like) for one, like in pairs])
         name = f"{call.operation} {self.types[registers[-1]]}"
-        if (name, *registers) not in self._known:
-            self._known[name, *registers] = out = self._new(kind)
+        if (name, options, *registers) not in self._known:
+            self._known[name, options, *registers] = out = self._new(kind)
             self._add(name, out, registers, call)
-        return self._known[name, *registers]
+        return self._known[name, options, *registers]
 
     def _constant(self, literal: Lit, wanted: str) -> int:
         kind = type_of_leaf(literal, {}).replace("null", wanted).replace("null", "string")
