@@ -29,6 +29,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from mrcore.dataflow.namespaces.lists import ListMethods
+    from mrcore.dataflow.namespaces.strings import StringMethods
+    from mrcore.dataflow.namespaces.times import TimeMethods
+
     _Cases = tuple["_Cases", "Expr", "Expr"] | None  # the cases before the last one, its condition, and its value
 
 VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets them all
@@ -64,87 +68,87 @@ class Expr:
         raise UsageError(f"{show(self._calls)} has no truth value before the job runs: {remedy}")
 
     def __add__(self, other: Any) -> Expr:
-        return _call("add", self, other)
+        return call("add", self, other)
 
     def __radd__(self, other: Any) -> Expr:
-        return _call("add", other, self)
+        return call("add", other, self)
 
     def __sub__(self, other: Any) -> Expr:
-        return _call("subtract", self, other)
+        return call("subtract", self, other)
 
     def __rsub__(self, other: Any) -> Expr:
-        return _call("subtract", other, self)
+        return call("subtract", other, self)
 
     def __mul__(self, other: Any) -> Expr:
-        return _call("multiply", self, other)
+        return call("multiply", self, other)
 
     def __rmul__(self, other: Any) -> Expr:
-        return _call("multiply", other, self)
+        return call("multiply", other, self)
 
     def __truediv__(self, other: Any) -> Expr:
-        return _call("divide", self, other)
+        return call("divide", self, other)
 
     def __rtruediv__(self, other: Any) -> Expr:
-        return _call("divide", other, self)
+        return call("divide", other, self)
 
     def __floordiv__(self, other: Any) -> Expr:
-        return _call("floor", self, other)
+        return call("floor", self, other)
 
     def __rfloordiv__(self, other: Any) -> Expr:
-        return _call("floor", other, self)
+        return call("floor", other, self)
 
     def __mod__(self, other: Any) -> Expr:
-        return _call("remainder", self, other)
+        return call("remainder", self, other)
 
     def __rmod__(self, other: Any) -> Expr:
-        return _call("remainder", other, self)
+        return call("remainder", other, self)
 
     def __neg__(self) -> Expr:
-        return _call("multiply", self, -1)
+        return call("multiply", self, -1)
 
     def __abs__(self) -> Expr:
-        return _call("absolute", self)
+        return call("absolute", self)
 
     def __eq__(self, other: object) -> Expr:  # type: ignore[override]
-        return _call("equal", self, other)
+        return call("equal", self, other)
 
     def __ne__(self, other: object) -> Expr:  # type: ignore[override]
-        return ~_call("equal", self, other)
+        return ~call("equal", self, other)
 
     def __lt__(self, other: Any) -> Expr:
-        return _call("less", self, other)
+        return call("less", self, other)
 
     def __gt__(self, other: Any) -> Expr:
-        return _call("less", other, self)
+        return call("less", other, self)
 
     def __le__(self, other: Any) -> Expr:
-        return ~_call("less", other, self)
+        return ~call("less", other, self)
 
     def __ge__(self, other: Any) -> Expr:
-        return ~_call("less", self, other)
+        return ~call("less", self, other)
 
     def __and__(self, other: Any) -> Expr:
-        return _call("and", self, other)
+        return call("and", self, other)
 
     def __rand__(self, other: Any) -> Expr:
-        return _call("and", other, self)
+        return call("and", other, self)
 
     def __or__(self, other: Any) -> Expr:
-        return _call("or", self, other)
+        return call("or", self, other)
 
     def __ror__(self, other: Any) -> Expr:
-        return _call("or", other, self)
+        return call("or", other, self)
 
     def __invert__(self) -> Expr:
-        return _call("not", self)
+        return call("not", self)
 
     def abs(self) -> Expr:
         """The absolute value."""
-        return _call("absolute", self)
+        return call("absolute", self)
 
     def is_null(self) -> Expr:
         """Whether the value is null."""
-        return _call("is_null", self)
+        return call("is_null", self)
 
     def is_in(self, values: Iterable[Any]) -> Expr:
         """Whether the value is one of these. As in SQL, it is null instead of false if one of them is None.
@@ -165,27 +169,27 @@ class Expr:
 
     def between(self, least: Any, most: Any) -> Expr:
         """Whether the value is between ``least`` and ``most``, inclusive."""
-        return _call("and", self >= least, self <= most)
+        return call("and", self >= least, self <= most)
 
     def contains(self, text: Any) -> Expr:
         """Whether the string contains a substring."""
-        return _call("contains", self, text)
+        return call("contains", self, text)
 
     def starts_with(self, text: Any) -> Expr:
         """Whether the string starts with a prefix."""
-        return _call("starts_with", self, text)
+        return call("starts_with", self, text)
 
     def ends_with(self, text: Any) -> Expr:
         """Whether the string ends with a suffix."""
-        return _call("ends_with", self, text)
+        return call("ends_with", self, text)
 
     def like(self, pattern: Any) -> Expr:
         """SQL ``LIKE``: ``%`` matches any text, and ``_`` one character."""
-        return _call("like", self, pattern)
+        return call("like", self, pattern)
 
     def date(self, format: str | None = None) -> Expr:  # noqa: A002 - the name that Polars and pandas have
         """The date of a timestamp, or of a string such as ``2026-01-31``; ``format`` is as for :meth:`timestamp`."""
-        return _call("to_date", self) if format is None else _call("parse_date", self, checked_format(format))
+        return call("to_date", self) if format is None else call("parse_date", self, checked_format(format))
 
     def timestamp(self, format: str | None = None) -> Expr:  # noqa: A002
         """Parses a string such as ``2026-01-31T12:30:00Z`` as a UTC timestamp, or gives null. A date gives midnight.
@@ -194,65 +198,65 @@ class Expr:
             format: a ``strptime`` format, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of
                 day and month. None: common formats, with the order inferred from the column's first values.
         """
-        return _call("to_timestamp", self) if format is None else _call("parse_timestamp", self, checked_format(format))
+        return call("to_timestamp", self) if format is None else call("parse_timestamp", self, checked_format(format))
 
     def year(self) -> Expr:
         """The year of a date or timestamp."""
-        return _call("year", self)
+        return call("year", self)
 
     def month(self) -> Expr:
         """The month of a date or timestamp, from 1 to 12."""
-        return _call("month", self)
+        return call("month", self)
 
     def day(self) -> Expr:
         """The day of the month, starting at 1."""
-        return _call("day", self)
+        return call("day", self)
 
     def hour(self) -> Expr:
         """The hour of a timestamp; 0 for a date."""
-        return _call("hour", self)
+        return call("hour", self)
 
     def minute(self) -> Expr:
         """The minute of a timestamp; 0 for a date."""
-        return _call("minute", self)
+        return call("minute", self)
 
     def second(self) -> Expr:
         """The second of a timestamp, without its fraction; 0 for a date."""
-        return _call("second", self)
+        return call("second", self)
 
     def length(self) -> Expr:
         """The length of a string in characters, or of a binary value in bytes."""
-        return _call("length", self)
+        return call("length", self)
 
     def substr(self, start: Any, length: Any = INT_MAX) -> Expr:
         """The substring that starts at character ``start``, counted from 1 as in SQL."""
-        return _call("part", self, start, length)
+        return call("part", self, start, length)
 
     def split_part(self, delimiter: Any, number: Any) -> Expr:
         """One field of a delimited string, counted from 1, or from -1 at the end; empty if out of range."""
-        return _call("split_part", self, delimiter, number)
+        return call("split_part", self, delimiter, number)
 
     def strip(self) -> Expr:
         """The string without leading and trailing spaces, tabs and newlines."""
-        return _call("strip", self)
+        return call("strip", self)
 
     def lower(self) -> Expr:
         """The string in lower case."""
-        return _call("lower", self)
+        return call("lower", self)
 
     def upper(self) -> Expr:
         """The string in upper case, with the same number of characters."""
-        return _call("upper", self)
+        return call("upper", self)
 
     def replace(self, old: Any, new: Any) -> Expr:
         """The string with each ``old`` replaced by ``new``."""
-        return _call("replace", self, old, new)
+        return call("replace", self, old, new)
 
     def round(self, places: int = 0) -> Expr:
         """Rounds to ``places`` decimal places (to tens, hundreds and so on if negative); ties go to even."""
         if type(places) is not int or not -PLACES_MAX <= places <= PLACES_MAX:
             raise UsageError(f"round({places!r}): use an integer from -{PLACES_MAX} to {PLACES_MAX}")
-        return _call("round", self, places)
+        return call("round", self, places)
 
     def cast(self, kind: type | str) -> Expr:
         """Converts the value to ``int`` (dropping the fraction), ``float`` or ``str``, or a string to ``bytes``.
@@ -262,7 +266,7 @@ class Expr:
         if kind not in _CASTS:
             remedy = "use int, float, str or bytes; for times use date() or timestamp()"
             raise UsageError(f"cast({getattr(kind, '__name__', kind)}): {remedy}")
-        return _call(_CASTS[kind], self)
+        return call(_CASTS[kind], self)
 
     def extract(self, pattern: str, group: int | str | None = None) -> Expr:
         """The match of a regular expression, or null: by default its first group, or else the whole match.
@@ -278,7 +282,28 @@ class Expr:
         number = min(1, found.groups) if group is None else found.groupindex.get(group, group)  # type: ignore[arg-type]
         if type(number) is not int or not 0 <= number <= found.groups:
             raise UsageError(f"extract({pattern!r}, {group!r}): the pattern has no such group")
-        return _call("extract", self, pattern, number)
+        return call("extract", self, pattern, number)
+
+    @property
+    def dt(self) -> TimeMethods:
+        """The methods of dates and timestamps, such as ``col("ts").dt.truncate("1h")``."""
+        from mrcore.dataflow.namespaces.times import TimeMethods
+
+        return TimeMethods(self)
+
+    @property
+    def list(self) -> ListMethods:
+        """The methods of lists, such as ``col("tags").list.len()``."""
+        from mrcore.dataflow.namespaces.lists import ListMethods
+
+        return ListMethods(self)
+
+    @property
+    def str(self) -> StringMethods:
+        """The methods of strings, such as ``col("name").str.to_lowercase()``."""
+        from mrcore.dataflow.namespaces.strings import StringMethods
+
+        return StringMethods(self)
 
 
 _CASTS: dict[Any, str] = {
@@ -367,7 +392,7 @@ class Then:
         made, cases = expression_of(value), self._cases
         while cases:
             cases, condition, then = cases
-            made = _call("choose", condition, then, made)
+            made = call("choose", condition, then, made)
         return made
 
 
@@ -381,5 +406,6 @@ def expression_of(value: Any) -> Expr:
     return value if isinstance(value, Expr) else lit(value)
 
 
-def _call(operation: str, *arguments: Any) -> Expr:
+def call(operation: str, *arguments: Any) -> Expr:
+    """Returns the expression of an operation; see :data:`mrcore.engine.expr.expressions.OPERATIONS`."""
     return Expr(Call(operation, tuple([expression_of(one)._calls for one in arguments])))
