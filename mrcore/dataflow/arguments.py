@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import datetime
+import functools
 import os
 import sys
-from typing import Any
+from typing import Any, TypeVar
 
 from mrcore.errors import UsageError
 from mrcore.storage.remote_files import host_and_place
@@ -13,9 +14,34 @@ from mrcore.urls import refuse_url, unfolded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
 Path = str | bytes | os.PathLike[str]
+FunctionT = TypeVar("FunctionT", bound="Callable[..., Any]")
+
+
+def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
+    """Returns a decorator. With it, arguments that do not fit a function are a ``UsageError`` that says what does.
+
+    Args:
+        remedies: what to write instead of keywords that the function lacks.
+    """
+
+    def decorate(function: Any) -> Any:
+        @functools.wraps(function)
+        def checked(*arguments: Any, **keywords: Any) -> Any:
+            try:
+                return function(*arguments, **keywords)
+            except TypeError as error:
+                if error.__traceback__ is None or error.__traceback__.tb_next is not None:  # the function had begun
+                    raise
+                from mrcore.dataflow.guesses import wrong_call
+
+                raise wrong_call(function, keywords, remedies, error) from None
+
+        return checked
+
+    return decorate
 
 
 def whole_number(value: object, least: int, what: str) -> int:
