@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import os
 
 from mrcore.cli.options import add_common, add_verb
 from mrcore.cli.parser import Commands
 from mrcore.cli.row_options import add_folders, add_rows, rows_of
+from mrcore.errors import InputError, shown
 
 _EXAMPLES = """\
 mrcore convert -o sales.parquet sales.csv
@@ -27,6 +29,17 @@ def add_parser(verbs: Commands) -> None:
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the verb and returns the exit status."""
+    import shlex
+
     from mrcore.cli.graph_run import run_native
 
+    *inputs, last = arguments.paths
+    if inputs and arguments.output is None and _is_new_name(last):
+        command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + " ..." * (len(inputs) > 3)
+        raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
     return run_native(rows_of(arguments), arguments, closed)
+
+
+def _is_new_name(path: str) -> bool:
+    """Whether nothing has this path, and it is not standard input, a pattern, a URL or a file of another host."""
+    return path != "-" and not any(sign in path for sign in "*?[{:") and not os.path.lexists(path)

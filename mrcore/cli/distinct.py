@@ -1,4 +1,4 @@
-"""``mrcore distinct``: counts how many different words or lines there are."""
+"""``mrcore distinct``: counts or prints the different words or lines."""
 
 from __future__ import annotations
 
@@ -11,18 +11,20 @@ from mrcore.errors import UsageError
 _EXAMPLES = """\
 mrcore distinct book.txt
 mrcore distinct --of lines access.log
+mrcore distinct --values --of lines --field country sales.csv
 mrcore distinct --approx --tokenizer unicode --lower corpus/
 """
 
 
 def add_parser(verbs: Commands) -> None:
     """Adds the command."""
-    about = "Print the number of distinct words or lines. The count is exact unless --approx is given."
+    about = "Print the number of distinct words or lines, or with --values each of them once, sorted bytewise."
     parser = add_verb(verbs, "distinct [options] [PATH ...]", "count distinct words or lines", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
     what = parser.common
     what.add_argument("--of", choices=("tokens", "lines"), default="tokens", help="what to count (default: tokens)")
-    what.add_argument("--approx", action="store_true", help="use HyperLogLog: 16 KiB per task, standard error 0.81%%")
+    what.add_argument("--values", action="store_true", help="print the values, one per line, instead of their number")
+    what.add_argument("--approx", action="store_true", help="estimate the number with HyperLogLog (error 0.81%%)")
     add_keys(parser)
     add_common(parser, parts=False)
 
@@ -38,4 +40,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         if arguments.tokenizer != "whitespace":
             raise UsageError("--tokenizer does not apply to --of lines: remove it")
         keys = KeyExtraction("lines", arguments.lower)
-    return run_native(Size(Distinct(Tokens(text_of(arguments), keys), arguments.approx)), arguments, closed)
+    if arguments.values and arguments.approx:
+        raise UsageError("--approx only estimates the number of values: remove --approx or --values")
+    values = Distinct(Tokens(text_of(arguments), keys), arguments.approx)
+    return run_native(values if arguments.values else Size(values), arguments, closed)

@@ -27,7 +27,7 @@ _OF_JOBS = {  # options of batch jobs, and their defaults
     "top": None, "single": False, "overwrite": False, "resume": False, "json": False,
     "reducers": None, "split": None, "tmp_limit": None, "max_attempts": 4, "skip_bad": 0, "skipped": None,
     "speculation": "auto", "task_timeout": 0, "dry_run": False, "field": None,
-    "executor": "local", "detach": False, "coordinator": None, "token_file": None,
+    "coordinator": None, "executor": "local", "detach": False, "token_file": None,
     "replicas": None, "hedge": None, "verify_tasks": None, "to": None, "plain_types": False,
 }  # fmt: skip
 USELESS = {name: default for name, default in _OF_JOBS.items() if name not in OPTIONS}

@@ -48,7 +48,7 @@ def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) 
     settle_output(arguments)
     is_short = isinstance(elements, Size | Sort)
     if arguments.json and arguments.output is None and not is_short:
-        inside = ", or --top K to include the result in the report" if "top" in arguments else ""
+        inside = ", or --top K to include the result in the report" if "min_count" in arguments else ""
         raise UsageError(f"--json requires an output path: add -o PATH{inside}")
     check_streams(arguments, closed)
     if arguments.output is None or arguments.json or arguments.dry_run:
@@ -83,7 +83,9 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     form, by = arguments.to, tuple(getattr(arguments, "partition_by", ()))
     if by and sink.ordered:
         raise UsageError("--partition-by requires an output directory: use -o DIR without --single")
-    if columns_of(elements) is None:
+    if arguments.verb == "distinct":
+        elements, form = _of_values(elements, arguments, target)
+    elif columns_of(elements) is None:
         elements, form = _of_pairs(elements, arguments, target)
     columns = columns_of(elements)
     if columns is not None:
@@ -95,6 +97,17 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
         elements, form, columns or (), single=sink.ordered, reducers=arguments.reducers, by=by, text=text,
         plain_types=arguments.plain_types,
     )  # fmt: skip
+
+
+def _of_values(values: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
+    """Returns what is written of distinct values, and its format: lines, unless a format of rows is asked for."""
+    if not (form := arguments.to or target.format):
+        return values, "text"
+    from mrcore.formats.row_form import Column
+    from mrcore.plan.functions.row_makers import Named
+
+    name = arguments.field or ("line" if arguments.of == "lines" else "word")
+    return Apply(values, "map", Named((Column(name, "string"),))), form
 
 
 def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:

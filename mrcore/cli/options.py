@@ -7,7 +7,7 @@ import os
 
 from mrcore.cli.input_options import add_all_files, add_hive_partitioning, add_store
 from mrcore.cli.output_options import add_output_format
-from mrcore.cli.parser import Commands, Parser, add_command
+from mrcore.cli.parser import Commands, Parser, Unstated, add_command
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.registry import FORMATS
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 INPUT_HELP = """\
 PATH is a file, a directory (read recursively), a quoted glob pattern, the URL of any of these, or - for standard input.
-With --executor cluster, HOST:PATH is a file on a worker and cluster:NAME is a dataset. Text need not be valid UTF-8.
+On a cluster, HOST:PATH is a file on a worker and cluster:NAME is a dataset. Text need not be valid UTF-8.
 
 In a SIZE, K, M, G, KiB, MiB and GiB are powers of 1024; KB, MB and GB are powers of 1000.
 """
@@ -139,12 +139,12 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
     )
     far = parser.group("cluster")
     far.add_argument(
-        "--executor", choices=("local", "cluster", "dask", "ray"), default="local",
-        help="where to run the job (default: local)",
+        "--executor", choices=("local", "cluster", "dask", "ray"), default=Unstated("local"),
+        help="where to run the job (default: local, or cluster with --coordinator)",
     )
     far.add_argument(
         "--coordinator", metavar="HOST[:PORT]",
-        help="address of the cluster (default: $MRCORE_COORDINATOR), or of Dask or Ray",
+        help="run on this cluster (--executor cluster alone uses $MRCORE_COORDINATOR), or address of Dask or Ray",
     )
     far.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
     far.add_argument("--detach", action="store_true", help="submit one step and exit; --resume starts the next")
@@ -202,7 +202,7 @@ def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | N
         raise UsageError("--detach requires --executor cluster: a local job ends with this process")
     if arguments.executor == "local":
         if arguments.coordinator:
-            raise UsageError("--coordinator requires --executor cluster: add that, or remove --coordinator")
+            raise UsageError("--coordinator cannot be used with --executor local: remove one of them")
         if arguments.replicas is not None or arguments.hedge is not None:
             name = "--hedge" if arguments.replicas is None else "--replicas"
             raise UsageError(f"{name} requires --executor cluster: a local job has no replicas: remove it")

@@ -19,6 +19,12 @@ WIDTH = 79
 _HELP = ("-h", "--help")
 
 
+class Unstated(str):
+    """The default of an option, where it matters whether the user has written that same value."""
+
+    __slots__ = ()
+
+
 class Parser(argparse.ArgumentParser):
     """A command's parser. Its help shows usage, summary, examples, common options, titled groups and notes, in order.
 

@@ -8,7 +8,7 @@ import sys
 
 from mrcore.cli.output import write_out
 from mrcore.cli.overview import ABOUT, COMMANDS, overview
-from mrcore.cli.parser import Parser, below, parser_of, print_help
+from mrcore.cli.parser import Parser, Unstated, below, parser_of, print_help
 from mrcore.errors import did_you_mean
 from mrcore.version import __version__
 
@@ -54,7 +54,7 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
         if given and (named := below(parser).get(given[0])) is not None and named.parse_words is not None:
             arguments = named.parse_words(named, given[1:])
             arguments.verb, arguments.parser = given[0], parser
-            return arguments
+            return _with_executor(arguments)
         # argparse puts all paths before the first option into `paths`, and does not recognise those after it.
         arguments, more = parser.parse_known_args(given[:cut])
         chosen = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
@@ -73,6 +73,13 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
     arguments.parser = parser
     if "run" not in arguments:  # only `mrcore` or `mrcore jobs`
         arguments.run = lambda arguments, closed: print_help(chosen)
+    return _with_executor(arguments)
+
+
+def _with_executor(arguments: argparse.Namespace) -> argparse.Namespace:
+    """Lets ``--coordinator`` imply a cluster, unless ``--executor`` is given."""
+    if isinstance(getattr(arguments, "executor", None), Unstated):
+        arguments.executor = "local" if arguments.coordinator is None else "cluster"
     return arguments
 
 

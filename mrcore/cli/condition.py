@@ -1,0 +1,238 @@
+"""Parses the condition of ``--where``, a subset of SQL, into an expression. Nothing in it is run as Python.
+
+From the loosest binding to the tightest::
+
+    condition   conjunction {OR conjunction}
+    conjunction negation {AND negation}
+    negation    NOT negation | predicate
+    predicate   sum [COMPARISON sum | IS [NOT] NULL | [NOT] (IN (sum, ...) | LIKE sum | BETWEEN sum AND sum)]
+    sum         product {(+ | -) product}
+    product     value {(* | / | %) value}
+    value       - value | (condition) | FUNCTION(condition) | column | number | 'text' | TRUE | FALSE
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+
+from mrcore.dataflow.expressions import Expr, col, lit
+from mrcore.engine.expr.expressions import columns_in
+from mrcore.errors import UsageError, did_you_mean
+from mrcore.tuples import NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping
+    from typing import Any
+
+DEPTH_MAX = 50  # of nested parentheses and signs
+QUOTED_MAX = 30  # characters of the condition that an error quotes
+
+_TOKEN = re.compile(
+    r"""(?P<time>\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d[\d:.]*Z?)?(?![\w.]))
+    | (?P<number>(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?(?![\w.]))
+    | (?P<word>(?:[\w.]|[^\x00-\x7f\s])+)
+    | (?P<text>'(?:[^']|'')*+') | (?P<quoted>"(?:[^"]|"")*+") | (?P<name>`(?:[^`]|``)*+`)
+    | (?P<sign>[<>=!]=|<>|&&|\|\||\S)""",
+    re.VERBOSE,
+)
+_COMPARISONS = {
+    "=": operator.eq, "==": operator.eq, "!=": operator.ne, "<>": operator.ne, "<": operator.lt, "<=": operator.le,
+    ">": operator.gt, ">=": operator.ge,
+}  # fmt: skip
+_SUMS = {"+": operator.add, "-": operator.sub}
+_PRODUCTS = {"*": operator.mul, "/": operator.truediv, "%": operator.mod}
+FUNCTIONS = ("abs", "length", "lower", "upper", "date", "year", "month", "day", "hour", "minute")
+"""Methods of :class:`Expr` without arguments."""
+_KEYWORDS = ("and", "or", "not", "is", "in", "like", "ilike", "between", "null")
+_INSTEAD = {"&&": "and", "&": "and", "||": "or", "|": "or", "!": "not", "~": "not, or like", "[": "(", "]": ")"}
+
+
+class _Token(NamedTuple):
+    kind: str  # a group of _TOKEN, or "end"
+    text: str
+    at: int
+
+    @property
+    def content(self) -> str:
+        """The text without its quotes."""
+        quote = self.text[:1]
+        return self.text[1:-1].replace(2 * quote, quote) if self.kind in ("text", "quoted", "name") else self.text
+
+
+def parse_condition(text: str, columns: Collection[str], check: Callable[[Expr], object]) -> Expr:
+    """Returns the expression of a condition.
+
+    Args:
+        columns: the names that it may use.
+        check: raises UsageError if the types in a condition do not match. It gets each comparison.
+
+    Raises:
+        UsageError: the condition is invalid. The error says at which character.
+    """
+    return _Parser(text, columns, check).whole()
+
+
+class _Parser:
+    def __init__(self, text: str, columns: Collection[str], check: Callable[[Expr], object]) -> None:
+        self._text, self._columns, self._check = text, columns, check
+        found = [_Token(str(one.lastgroup), one[0], one.start()) for one in _TOKEN.finditer(text)]
+        self._left = [_Token("end", "", len(text)), *reversed(found)]
+        self._depth = 0
+
+    def whole(self) -> Expr:
+        first, made = self._next, self._condition()
+        if self._next.kind != "end":
+            raise self._expected("a comparison, 'and', 'or' or the end")
+        self._at(first, self._check, made)
+        return made
+
+    def _condition(self) -> Expr:
+        return self._chain(self._conjunction, {"or": operator.or_})
+
+    def _conjunction(self) -> Expr:
+        return self._chain(self._negation, {"and": operator.and_})
+
+    def _negation(self) -> Expr:
+        return ~self._nested(self._negation) if self._take("not") else self._predicate()
+
+    def _predicate(self) -> Expr:
+        first, left = self._next, self._sum()
+        if self._take("is"):
+            is_negated = self._take("not")
+            self._need("null")
+            made = left.is_null()
+        else:
+            is_negated = self._take("not")
+            if not is_negated and (sign := self._take(*_COMPARISONS)):
+                made = _COMPARISONS[sign](left, self._operand())
+            elif self._take("in"):
+                made = self._at(first, left.is_in, self._list())
+            elif self._take("like"):
+                made = left.like(self._operand())
+            elif self._take("ilike"):
+                made = left.lower().like(self._operand().lower())
+            elif self._take("between"):
+                least = self._operand()
+                self._need("and")
+                made = left.between(least, self._operand())
+            elif is_negated:
+                raise self._expected("'in', 'like' or 'between'")
+            else:
+                return left
+        if first.kind == "text" and first.content in self._columns and not columns_in(made.made):
+            raise self._error(first, "text in single quotes is a value: put a column name in double quotes")
+        self._at(first, self._check, made)
+        return ~made if is_negated else made
+
+    def _list(self) -> list[Any]:
+        """Returns plain values where it can, of which ``is_in`` makes a set."""
+        self._need("(")
+        values = [self._operand()]
+        while self._take(","):
+            values.append(self._operand())
+        self._need(")")
+        return [getattr(one.made, "value", one) for one in values]
+
+    def _operand(self) -> Expr:
+        """Parses the right side of a comparison. There, double quotes around no column's name are those of a text."""
+        if self._next.kind == "quoted" and self._next.content not in self._columns:
+            return lit(self._left.pop().content)
+        return self._sum()
+
+    def _sum(self) -> Expr:
+        return self._chain(self._product, _SUMS)
+
+    def _product(self) -> Expr:
+        return self._chain(self._value, _PRODUCTS)
+
+    def _value(self) -> Expr:
+        if self._take("-"):
+            return self._number("-") if self._next.kind == "number" else -self._nested(self._value)
+        if self._take("("):
+            made = self._nested(self._condition)
+            self._need(")")
+            return made
+        token, word = self._next, self._next.text.lower()
+        if token.kind == "number":
+            return self._number("")
+        if word == "null" and token.text not in self._columns:
+            raise self._error(token, "a comparison with null is never true: write 'is null' or 'is not null'")
+        if token.kind in ("sign", "end") or (word in _KEYWORDS and token.text not in self._columns):
+            raise self._expected("a column or a value")
+        self._left.pop()
+        if token.kind in ("text", "time"):
+            return lit(token.content)
+        if token.kind == "word" and self._next.text == "(":
+            if word not in FUNCTIONS:
+                raise self._error(token, f"unknown function: use one of {', '.join(FUNCTIONS)}")
+            called: Expr = getattr(self._value(), word)()
+            return called
+        if word in ("date", "timestamp") and self._next.kind == "text":  # a comparison converts the text
+            return self._value()
+        if token.content in self._columns:
+            return col(token.content)
+        if word in ("true", "false"):
+            return lit(word == "true")
+        raise self._no_column(token)
+
+    def _number(self, sign: str) -> Expr:
+        token = self._left.pop()
+        text = sign + token.text
+        made: Expr = self._at(token, lit, int(text) if token.text.isdecimal() and len(text) < 40 else float(text))
+        return made
+
+    def _chain(self, operand: Callable[[], Expr], operators: Mapping[str, Callable[[Expr, Expr], Expr]]) -> Expr:
+        made = operand()
+        while sign := self._take(*operators):
+            made = operators[sign](made, operand())
+        return made
+
+    def _nested(self, parse: Callable[[], Expr]) -> Expr:
+        self._depth += 1
+        if self._depth > DEPTH_MAX:
+            raise self._error(self._next, f"it is nested more than {DEPTH_MAX} deep: simplify it")
+        made = parse()
+        self._depth -= 1
+        return made
+
+    @property
+    def _next(self) -> _Token:
+        return self._left[-1]
+
+    def _take(self, *wanted: str) -> str:
+        """Consumes and returns the next token if it is one of these keywords or signs; otherwise returns ''."""
+        return self._left.pop().text.lower() if self._next.text.lower() in wanted else ""
+
+    def _need(self, wanted: str) -> None:
+        if not self._take(wanted):
+            raise self._expected(repr(wanted))
+
+    def _at(self, token: _Token, function: Callable[[Any], Any], argument: object) -> Any:
+        """Calls a function, and adds the place of a token to its error."""
+        try:
+            return function(argument)
+        except UsageError as error:
+            raise self._error(token, str(error)) from None
+
+    def _expected(self, what: str) -> UsageError:
+        token = self._next
+        if token.text in ("'", '"', "`"):
+            return self._error(token, "the quote is not closed: close it, and write a quote inside it twice")
+        instead = f": write '{_INSTEAD[token.text]}'" if token.text in _INSTEAD else ""
+        return self._error(token, f"expected {what}{instead}")
+
+    def _no_column(self, token: _Token) -> UsageError:
+        name = token.content
+        if longer := [one for one in self._columns if self._text.startswith(one, token.at) and len(one) > len(name)]:
+            return self._error(token, f'no column {name!r}: put the name in double quotes, as in "{longer[0]}"')
+        remedy = f"the columns are {', '.join(self._columns)}" if self._columns else "the input has no rows"
+        if token.kind == "word" and self._text[: token.at].strip():
+            remedy = f"put text in single quotes, as in '{name}'; {remedy}"
+        return self._error(token, f"no column {name!r}{did_you_mean(name, self._columns)}: {remedy}")
+
+    def _error(self, token: _Token, problem: str) -> UsageError:
+        rest = self._text[token.at :]
+        place = f"character {token.at + 1} ({rest[:QUOTED_MAX]}{'...' * (len(rest) > QUOTED_MAX)})"
+        return UsageError(f"invalid --where at {place if rest else 'its end'}: {problem}")
