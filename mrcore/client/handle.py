@@ -245,7 +245,7 @@ def progress_of(job: Job) -> Progress:
     share, done, tasks = (0.0, 0, 0) if phase is None else (phase.percent / 100, phase.done, phase.tasks)
     return Progress(
         job.phase, job.stage, job.stages, share, done, tasks, job.bytes_in, job.input_bytes, job.seconds, job.workers,
-        job.failed_attempts, job.pending_reason or job.status,
+        job.failed_attempts, job.pending_reason or job.status, operators=job.operators,
     )  # fmt: skip
 
 
@@ -269,7 +269,8 @@ def _event_of(line: dict[str, Any]) -> job_events.JobEvent | None:
     with contextlib.suppress(KeyError, ValueError, TypeError):
         match line["event"]:
             case "phase":
-                return job_events.StageBegan(line["name"], line["step"], line["stage"], line["tasks"])
+                named = 0, line.get("operators", ""), line.get("plan_stage")
+                return job_events.StageBegan(line["name"], line["step"], line["stage"], line["tasks"], *named)
             case "worker":
                 return job_events.WorkerBegan(line["worker"], line["pid"])
             case "worker_ended":

@@ -33,6 +33,8 @@ class StageBegan(msgspec.Struct, frozen=True):
     stage: int  # number of this half in the step
     tasks: int
     done: int = 0  # how many of them were committed before, as by a run that this one resumes
+    operators: str = ""  # what they do, such as ``read_csv, filter, group_by``; empty: not known
+    plan_stage: int | None = None  # the number that explain() gives their stage
 
 
 class WorkerBegan(msgspec.Struct, frozen=True):

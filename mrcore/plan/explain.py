@@ -2,6 +2,8 @@
 
 The text of :func:`show_chain` is a stored format: a stream saves it in ``program.json`` and compares it on resume. It
 includes every event-time argument that affects the result, and must not change.
+
+Every job with workers records its stages, so what a native stage does not need is imported where it is used.
 """
 
 from __future__ import annotations
@@ -15,17 +17,11 @@ import msgspec
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Lit, columns_in, show
 from mrcore.engine.row_spec import HIDDEN, PIECE_KEY, Grouping, Lookup
-from mrcore.engine.udf.program import BatchFunction
 from mrcore.formats.line_order import LineOrder
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
-from mrcore.plan import functions, nodes
-from mrcore.plan.functions import row_functions
-from mrcore.plan.functions.row_makers import RowMaker
-from mrcore.plan.functions.sampled import ByContent, ByPlace
+from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.physical.native_rows import LEFT_ROWS
-from mrcore.plan.physical.operators import show_join
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import (
     Call,
@@ -123,6 +119,9 @@ def _show_io(verb: str, name: str, arguments: str) -> str:
 
 def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     """Returns the call that built a node, with at most ``most`` characters of each expression."""
+    from mrcore.plan.functions import row_functions
+    from mrcore.plan.functions.row_makers import RowMaker
+
     if isinstance(node, nodes.Scan) and node.form is not None and node.column is not None:
         return f"{_show_io('read', file_format(node.form).name, _show_paths(node.paths))}.field({node.column.name!r})"
     if isinstance(node, nodes.Scan):
@@ -294,6 +293,8 @@ def _show_line_order(order: LineOrder) -> str:
 
 def show_code(code: Any) -> str:
     """Returns the name of a function, or the repr of an aggregate."""
+    from mrcore.engine.udf.program import BatchFunction
+
     if isinstance(code, functools.partial | BatchFunction):
         return show_code(code.func if isinstance(code, functools.partial) else code.function)
     name = getattr(code, "__qualname__", None)
@@ -302,10 +303,22 @@ def show_code(code: Any) -> str:
     return "lambda" if name.endswith("<lambda>") else str(name).rpartition("<locals>.")[2]
 
 
+def _show_name(code: Any) -> str:
+    """Like :func:`show_code`, but of a user's object it shows the class, because a repr may have a password."""
+    from mrcore.engine.udf.program import BatchFunction
+
+    while isinstance(code, functools.partial | BatchFunction):
+        code = code.func if isinstance(code, functools.partial) else code.function
+    if hasattr(code, "__qualname__") or not type(code).__module__.startswith("mrcore."):
+        return show_code(code if hasattr(code, "__qualname__") else type(code))
+    return repr(code)
+
+
 def show_stages(graph: StageGraph) -> str:
     """Returns the physical plan: the tier of each stage, its map side and, after an exchange, its reduce side."""
     lines = []
-    for index, (stage, told) in enumerate(zip(graph.stages, told_stages(graph), strict=True)):
+    for index, stage in enumerate(graph.stages):
+        told = told_stage(stage)
         lines += [f"stage {index}    {told['tier']}", *[f"  map      {text}" for text in told["maps"]]]
         if told["reduce"] is not None:
             lines.append(f"  reduce   {told['reduce']}")
@@ -321,18 +334,15 @@ def show_stages(graph: StageGraph) -> str:
     return "\n".join(lines)
 
 
-def told_stages(graph: StageGraph) -> list[dict[str, Any]]:
-    """Returns the texts of :func:`show_stages` for each stage, and the numbers of the stages that it reads."""
-    return [
-        {
-            "tier": _show_tier(stage),
-            "maps": [_show_source(source, stage.fold) for source in stage.sources],
-            "reduce": None if stage.exchange is None or isinstance(stage.emit, Runs) else _show_merge(stage),
-            "emit": _show_emit(stage),
-            "reads": sorted(stage.reads),
-        }
-        for stage in graph.stages
-    ]
+def told_stage(stage: Stage, sources_max: int | None = None) -> dict[str, Any]:
+    """Returns the texts of :func:`show_stages` for a stage, and the numbers of the stages that it reads."""
+    return {
+        "tier": _show_tier(stage),
+        "maps": [_show_source(source, stage.fold) for source in stage.sources[:sources_max]],
+        "reduce": None if stage.exchange is None or isinstance(stage.emit, Runs) else _show_merge(stage),
+        "emit": _show_emit(stage),
+        "reads": sorted(stage.reads),
+    }
 
 
 def _opaque_type(graph: StageGraph, index: int) -> str:
@@ -350,9 +360,11 @@ def _opaque_type(graph: StageGraph, index: int) -> str:
 def _show_tier(stage: Stage) -> str:
     if isinstance(stage.sources[0].read, Stored) and stage.sources[0].read.columns:
         return "no tasks: the rows are already available"
-    if stage.why_python == LEFT_ROWS:
-        return f"native, and python: {LEFT_ROWS}"
-    return "native" if stage.is_native else f"python: {stage.why_python}"
+    if stage.is_native:
+        return "native"
+    from mrcore.plan.physical.native_rows import LEFT_ROWS
+
+    return f"native, and python: {LEFT_ROWS}" if stage.why_python == LEFT_ROWS else f"python: {stage.why_python}"
 
 
 def _show_source(source: Source, fold: Fold | None) -> str:
@@ -367,8 +379,10 @@ def _show_source(source: Source, fold: Fold | None) -> str:
     if where := conditions_on(source):
         words.append(f"predicate pushdown: {' and '.join(map(show, where))}")
     steps = (*getattr(read, "steps", ()), *[call.join for call in source.chain.calls])
-    joins = [step for step in steps if isinstance(step, Lookup)]
-    words += [f"broadcast hash {show_join(join)} with stage {source.sides[join.side].stage}" for join in joins]
+    if joins := [step for step in steps if isinstance(step, Lookup)]:
+        from mrcore.plan.physical.operators import show_join
+
+        words += [f"broadcast hash {show_join(join)} with stage {source.sides[join.side].stage}" for join in joins]
     words += _show_calls(source.chain)
     if fold is not None and fold.early:
         words.append(f"{_show_fold(fold).partition(' >=')[0]} in each task")
@@ -393,6 +407,10 @@ def _show_calls(chain: Chain) -> list[str]:
 
 def _show_call(call: Call) -> str:
     """Returns a step as text, or nothing for a step that only prepares elements for a shuffle."""
+    from mrcore.plan import functions
+    from mrcore.plan.functions.row_makers import RowMaker
+    from mrcore.plan.functions.sampled import ByContent, ByPlace
+
     code = call.code
     if isinstance(code, ByPlace | ByContent):
         return f"sample {code.sample.fraction}"
@@ -402,14 +420,14 @@ def _show_call(call: Call) -> str:
         return _show_tokens(code.keys)
     if isinstance(code, RowMaker):
         return repr(code)
-    return "" if functions.is_ours(code) else f"{_KINDS.get(call.kind, call.kind)}({show_code(code)})"
+    return "" if functions.is_ours(code) else f"{_KINDS.get(call.kind, call.kind)}({_show_name(code)})"
 
 
 def _show_merge(stage: Stage) -> str:
     exchange, fold = stage.exchange, stage.fold
     assert exchange is not None and fold is not None
     many = "" if exchange.partitions is None else f" in {exchange.partitions}"
-    by = {"hash": "key hash", "range": "key range"}.get(exchange.by, f"{show_code(exchange.partitioner)}()")
+    by = f"key {exchange.by}" if exchange.by in ("hash", "range") else f"{_show_name(exchange.partitioner)}()"
     folded = [] if stage.after.operator is not None else [_show_fold(fold)]
     return " ▸ ".join([f"by {by}{many}", *folded, *_show_calls(stage.after)])
 
@@ -433,8 +451,8 @@ def _show_fold(fold: Fold) -> str:
     if fold.each:
         return "pairs"
     if fold.combine is not None or fold.reduce is not None:
-        return f"{show_code(fold.combine)}, {show_code(fold.reduce)}" if fold.combine else show_code(fold.reduce)
-    return "all values" if fold.aggregate is None else show_code(fold.aggregate)
+        return f"{_show_name(fold.combine)}, {_show_name(fold.reduce)}" if fold.combine else _show_name(fold.reduce)
+    return "all values" if fold.aggregate is None else _show_name(fold.aggregate)
 
 
 def _show_emit(stage: Stage) -> str:

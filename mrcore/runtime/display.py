@@ -125,7 +125,8 @@ class Display:
 
 def progress_text(now: Progress) -> str:
     """Returns one line that says how far a job is."""
-    return ", ".join(_parts(now)) + (f"; {shown(now.status)[:STATUS_MAX]}" if now.status else "")
+    last = shown(now.status)[:STATUS_MAX] or shown(now.operators)
+    return ", ".join(_parts(now)) + (f"; {last}" if last else "")
 
 
 def _parts(now: Progress) -> Iterator[str]:

@@ -34,6 +34,7 @@ from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
 from mrcore.runtime.sinks.skipped_file import SkippedFile
 from mrcore.runtime.skipped import read_skipped, skipped_of
 from mrcore.runtime.stages.stage_steps import StageSteps
+from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -134,8 +135,8 @@ def _run_ends(
         return _known(graph, options, sizing, finished, sinks, control, clock)
     control.say(Planned(sizing.input_bytes, sum(map(_halves, graph.stages))))
     control.check()
-    about = _about(graph, sizing, control)
-    with JobScope(about, options, group, sizing.inputs, snapshots, identity, control) as execution:
+    about = _about(graph, sizing)
+    with JobScope(about, options, group, sizing.inputs, snapshots, identity, control, graph) as execution:
         steps = StageSteps(graph, options, sizing, sinks, execution, clock)
         driver = _Driver(steps)
         try:
@@ -198,17 +199,13 @@ def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
     )
 
 
-def _about(graph: StageGraph, sizing: Sizing, control: JobControl) -> dict[str, object]:
+def _about(graph: StageGraph, sizing: Sizing) -> dict[str, object]:
     """Returns what the history says of a job."""
-    about = describe(graph) | {
+    paths = list(dict.fromkeys([path for files in graph.inputs for path in files.paths[:PATHS_TOLD]]))[:PATHS_TOLD]
+    return describe(graph) | {
         "inputs": len(sizing.inputs), "input_bytes": sizing.input_bytes, "memory": sizing.memory,
-        "paths": [path for files in graph.inputs for path in files.paths][:PATHS_TOLD],
+        "paths": [os.fsencode(without_secrets(os.fsdecode(path))) for path in paths],
     }  # fmt: skip
-    if control.record is not None:  # the dashboard draws it; other jobs save the time to load this
-        from mrcore.plan.explain import told_stages
-
-        about["plan"] = told_stages(graph)
-    return about
 
 
 def _known(

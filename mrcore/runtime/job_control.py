@@ -6,7 +6,11 @@ import contextlib
 import sys
 import threading
 
-from mrcore.executors.job_events import Watcher
+import msgspec
+
+from mrcore.executors.job_events import StageBegan, Watcher
+from mrcore.ids import parse_step
+from mrcore.plan.physical.describe import operators_of
 from mrcore.runtime.progress.meter import ProgressMeter
 from mrcore.runtime.trace.context import current_parent
 from mrcore.urls import stop_checks
@@ -17,6 +21,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from mrcore.executors.job_events import JobEvent
+    from mrcore.plan.physical.stages import StageGraph
     from mrcore.storage.history_served import ServedRecord
 
 
@@ -35,6 +40,7 @@ class JobControl(Watcher):
         job_id: the job's name in the history; empty while it has none.
         command: the words of the command that runs the job, for the history; empty: those are ``sys.argv``.
         record: in the history, if the job has one before it is planned: the service has accepted it.
+        steps: by the number of a step, its graph and the index of its stage there.
         without_threads: returns a context in which the threads of readers have ended, so that the job can fork.
     """
 
@@ -47,6 +53,7 @@ class JobControl(Watcher):
         self.command: Sequence[str] = ()
         self.record: ServedRecord | None = None
         self.without_threads: Callable[[], AbstractContextManager[object]] = contextlib.nullcontext
+        self.steps: dict[int, tuple[StageGraph, int]] = {}
         self._stop: BaseException | None = None
 
     def add(self, reader: Callable[[JobEvent], None]) -> None:
@@ -55,7 +62,10 @@ class JobControl(Watcher):
             self._readers.append(reader)
 
     def say(self, event: JobEvent) -> None:
-        """Passes an event to all readers."""
+        """Passes an event to all readers. Executors know no plan, so stages get their operators here."""
+        if isinstance(event, StageBegan) and (step := parse_step(event.step)) and step[0] in self.steps:
+            graph, index = self.steps[step[0]]
+            event = msgspec.structs.replace(event, operators=operators_of(graph, index, event.name), plan_stage=index)
         with self.lock:
             for reader in self._readers:
                 reader(event)

@@ -64,6 +64,7 @@ class JobScope:
         identity: makes the identity of the job; called only if the job can be resumed, because its output is a
             directory.
         control: passes on the job's events.
+        graph: the job's stages, for its history.
 
     Attributes:
         work: the work directory.
@@ -75,10 +76,11 @@ class JobScope:
 
     def __init__(
         self, about: Mapping[str, object], options: Options, sinks: SinkGroup, inputs: Sequence[Input],
-        snapshots: Snapshots, identity: Callable[[], Identity], control: JobControl,
+        snapshots: Snapshots, identity: Callable[[], Identity], control: JobControl, graph: StageGraph,
     ) -> None:  # fmt: skip
         self._about, self._options, self._sinks, self._inputs = about, options, sinks, inputs
         self._snapshots, self._make_identity, self.control = snapshots, identity, control
+        self._graph = graph
         self._identity: Identity | None = None
         self.tmp = b""
         self.has_whole_parts = options.tmp_limit is not None
@@ -362,7 +364,7 @@ class JobScope:
             from mrcore.runtime.progress.history_writer import HistoryWriter
 
             self._history = HistoryWriter(self._record, self.control.meter)
-            self._history.begin(self._about, self.control.parent)
+            self._history.begin(self._about, self.control.parent, is_local=self._options.cluster is None)
             self.control.add(self._history.read)
         return None if self._history is None else self._history.trace
 
@@ -429,6 +431,8 @@ class JobScope:
             self._record.end("succeeded", counters=dict(counters))
 
     def _told(self, workers: int) -> dict[str, object]:
+        from mrcore.runtime.progress.recorded_plan import recorded_plan
+
         main, place = self._sinks.main, self._options.cluster
         where: dict[str, object] = {"workers": workers}  # those of a cluster are not the job's
         if place is not None:
@@ -441,6 +445,7 @@ class JobScope:
             **where,
             "output": None if main is None or main.path is None else os.fsdecode(main.path),
             "mrcore": __version__,
+            "plan": recorded_plan(self._graph),
         }
 
     def _end_record(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:

@@ -13,7 +13,7 @@ import numpy as np
 
 from mrcore.service.attempt_table import COMMITTED, FAILED, LOST, OUTCOMES, SPECULATIVE, STANDS, AttemptTable, StageRows
 from mrcore.service.event_tail import Line
-from mrcore.service.task_messages import Attempt, AttemptFilter, Bar, Stage, Timeline, Window
+from mrcore.service.task_messages import Attempt, AttemptFilter, Bar, Sample, Stage, Timeline, Window
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,6 +26,7 @@ PIECE_ROWS = SAMPLE_ROWS = 1 << 16
 BARS_MAX, MARKS_MAX, LANES_MAX, PARTITIONS_MAX = 2000, 500, 64, 256
 SLOW, LARGE = 1.5, 1.5  # multiples of the median
 SLOW_LEAST_S = 0.05  # more than the median: less is noise
+USAGE_MAX, SAMPLE_LEAST_S = 500, 0.05  # the system counts processor time in steps of 10 ms
 _ROW_MAX = 0xFFFF_FFFF
 
 
@@ -105,6 +106,7 @@ def attempts_of(table: AttemptTable, rows: list[int]) -> list[Attempt]:
             OUTCOMES[table.outcome[row]], round(table.start[row], 6), round(table.seconds[row], 6),
             bool(table.flags[row] & SPECULATIVE), line.error or None, line.bytes_in, line.bytes_out, line.records_in,
             line.records_out, line.memory, line.spills, _why_slow(table, row, line, usual[stage.number]),
+            stage.operators,
         ))  # fmt: skip
     return found
 
@@ -165,8 +167,23 @@ def stage_of(table: AttemptTable, stage: StageRows) -> Stage:
     return Stage(
         stage.id, stage.phase, stage.tasks, stage.done, dict(zip(OUTCOMES, stage.outcomes, strict=True)), stage.start_s,
         stage.end_s, round(usual.seconds, 6), int(usual.bytes_in), partitions,
-        round(max(partitions) / usual.bytes_in, 2) if usual.bytes_in else 0.0,
+        round(max(partitions) / usual.bytes_in, 2) if usual.bytes_in else 0.0, stage.operators, stage.plan_stage,
     )  # fmt: skip
+
+
+def samples_of(table: AttemptTable) -> list[Sample]:
+    """Returns the use of processors and memory. Samples that are too short or too many are joined."""
+    if len(table.usage) < 2:
+        return []
+    (from_s, before, _), end_s = table.usage[0], table.usage[-1][0]
+    least, most, samples = max(SAMPLE_LEAST_S, end_s / (USAGE_MAX - 1)), 0, []
+    for index, (to_s, cpu_s, memory) in enumerate(table.usage[1:], 2):
+        most = max(most, memory)
+        if to_s > from_s and (index == len(table.usage) or min(to_s - from_s, end_s - to_s) >= least):
+            cores = max(0.0, cpu_s - before) / (to_s - from_s)
+            samples.append(Sample(round(from_s, 3), round(to_s, 3), round(cores, 2), most))
+            from_s, before, most = to_s, cpu_s, 0
+    return samples
 
 
 # ---- the time line ----------------------------------------------------------------------------------
@@ -224,4 +241,5 @@ def _bar(table: AttemptTable, row: int, lanes: int) -> Bar:
     return Bar(
         f"{stage.id}.{table.task[row]}", stage.phase, table.worker[row] % lanes, round(table.start[row], 6),
         round(table.seconds[row], 6), OUTCOMES[table.outcome[row]], bool(table.flags[row] & SPECULATIVE),
+        stage.operators,
     )  # fmt: skip

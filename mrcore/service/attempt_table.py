@@ -24,6 +24,7 @@ SPECULATIVE, STANDS = 1, 2
 """Flags of a row. The attempt that *stands* for its task is the committed one, or else the last."""
 NAMES_MAX = 0xFFFF  # stages, and workers
 TASKS_MAX, OFFSET_MAX, ERRORS_MAX = 1 << 24, 0xFFFF_FFFF, 100
+OPERATORS_MAX, SAMPLES_MAX = 200, 5000
 _CODES: dict[str, int] = {name: code for code, name in enumerate(OUTCOMES) if code != RUNNING}
 
 
@@ -37,6 +38,7 @@ class StageRows:
 
     def __init__(self, number: int, identity: str, line: Line) -> None:
         self.number, self.id, self.phase, self.tasks = number, identity, line.name, line.tasks
+        self.operators, self.plan_stage = line.operators[:OPERATORS_MAX], line.plan_stage
         self.start_s = self.end_s = line.t / 1e9
         self.standing, self.outcomes, self.done = array("I"), [0] * len(OUTCOMES), 0
 
@@ -48,6 +50,7 @@ class AttemptTable:
         start, seconds, bytes_in, task, stage, worker, outcome, flags, offset: the columns.
         last_s: the time of the last event.
         note_rows, note_offsets: for each note, its attempt and its event.
+        usage: for each sample, its time, the processor time until then, and the memory.
     """
 
     def __init__(self, record: StoredJob) -> None:
@@ -56,6 +59,7 @@ class AttemptTable:
         self.task, self.offset, self.stage, self.worker = array("I"), array("I"), array("H"), array("H")
         self.outcome, self.flags = array("B"), array("B")
         self.note_rows, self.note_offsets = array("I"), array("I")
+        self.usage: list[tuple[float, float, int]] = []
         self.stages: list[StageRows] = []
         self.stage_by_id: dict[str, StageRows] = {}
         self.workers: list[Worker] = []
@@ -175,6 +179,8 @@ class AttemptTable:
         elif line.event in ("worker", "worker_ended"):
             worker = self.workers[self._worker(line.worker)]
             worker.pid, worker.ended = line.pid or worker.pid, None if line.event == "worker" else line.how
+        elif line.event == "usage" and len(self.usage) < SAMPLES_MAX:
+            self.usage.append((self.last_s, line.cpu_s, line.memory))
         elif line.event == "note":
             row = self.open[line.attempt] if line.attempt in self.open else dict(self._recent).get(line.attempt)
             if row is not None:

@@ -91,7 +91,7 @@ class CommandLines:
                 raise UsageError("a submission cannot configure stores: remove it, and ask for 'mrcore serve --store'")
             if name not in known:
                 raise UsageError(f"no option {given!r}{did_you_mean(name, known) or ': see /api/v1/verbs'}")
-            flag, kind, _ = known[name]
+            flag, kind = known[name].flag, known[name].kind
             if (kind == "switch") != isinstance(value, bool) or (isinstance(value, list) and kind != "list"):
                 wanted = "true or false" if kind == "switch" else "a string or a number"
                 raise UsageError(f"option {given}: {value!r}: write {wanted}")

@@ -45,6 +45,9 @@ class Line(msgspec.Struct, gc=False):
     how: str = ""
     kind: str = ""
     text: str = ""
+    operators: str = ""
+    plan_stage: Count | None = None
+    cpu_s: Annotated[float, msgspec.Meta(ge=0, le=1e12)] = 0.0
 
 
 _LINE = msgspec.json.Decoder(Line)

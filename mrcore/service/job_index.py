@@ -36,7 +36,8 @@ class JobFilter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def put_job(db: sqlite3.Connection, job: Job) -> None:
     """Writes the row of a job."""
     words = " ".join([job.id, job.name, job.verb, job.owner, job.output or "", *job.inputs]).casefold()[:WORDS_MAX]
-    row = job.id, job.state, job.owner, job.verb, words, job.ended, msgspec.json.encode(job)
+    kept = {name: value for name, value in msgspec.structs.asdict(job).items() if name != "operators"}  # only live
+    row = job.id, job.state, job.owner, job.verb, words, job.ended, msgspec.json.encode(kept)
     db.execute("INSERT OR REPLACE INTO jobs VALUES (?, ?, ?, ?, ?, ?, ?)", row)
 
 

@@ -11,7 +11,7 @@ from mrcore.service.job_order import JobOrder
 from mrcore.service.messages import Job, JobDetail, PhaseCount, PlanStage, SlowRecord
 from mrcore.service.times import time_of_record
 from mrcore.storage.history_reader import RUNNING, StoredJob
-from mrcore.urls import is_url
+from mrcore.urls import is_url, without_secrets
 
 T = TypeVar("T")
 
@@ -46,6 +46,7 @@ def job_of(record: StoredJob) -> Job:
     started = time_of_record(about.get("started"))
     job = _local_job(record, started) if order is None else queued_job(order)
     job.id, job.state, job.seconds = record.id, state, round(record.elapsed_s(state), 3)
+    job.inputs = job.inputs or _paths(about)  # a job in Python may name its inputs itself
     job.started = None if status.get("waited") else started
     job.ended = None if state == RUNNING else time_of_record(status.get("ended")) or started or job.submitted
     job.error = _field(status, "error", str, "")[:TEXT_MAX] or None
@@ -57,6 +58,7 @@ def job_of(record: StoredJob) -> Job:
         job.error = "its process died: see its log, and resume it"
     if state == RUNNING:
         job.workers, job.status = _field(status, "workers", int, 0), _field(status, "said", str, "")[:TEXT_MAX]
+        job.operators = _field(status, "operators", str, "")[:TEXT_MAX]
         if job.stage == 1 and 0 < job.bytes_in < job.input_bytes:
             job.eta_s = round((job.input_bytes - job.bytes_in) * job.seconds / job.bytes_in, 1)
         job.pending_reason = _field(status, "waits", str, "")[:TEXT_MAX] or None
@@ -94,9 +96,13 @@ def _local_job(record: StoredJob, started: str | None) -> Job:
     verb = _field(about, "verb", str, "")[:TEXT_MAX]
     return Job(
         id=record.id, state="running", name=_field(about, "name", str, "")[:TEXT_MAX] or verb or "?", verb=verb,
-        inputs=_field(about, "paths", list[str], [])[:INPUTS_TOLD], output=_field(about, "output", str, None),
-        submitted=started or "1970-01-01T00:00:00.000Z",
+        output=_field(about, "output", str, None), submitted=started or "1970-01-01T00:00:00.000Z",
     )  # fmt: skip
+
+
+def _paths(about: dict[str, Any]) -> list[str]:
+    """Returns the first inputs. Records before version 4 have URLs with their signatures."""
+    return [without_secrets(path) for path in _field(about, "paths", list[str], [])[:INPUTS_TOLD]]
 
 
 def _phases(status: dict[str, Any], job: Job) -> list[PhaseCount]:

@@ -88,6 +88,7 @@ class Job(Struct, kw_only=True):
         owner: the name of the token that has submitted it; empty: it was started on the service's machine.
         inputs: the first five.
         phase: the running phase, which is number ``stage`` of ``stages``.
+        operators: what the tasks of that phase do, while the job runs.
         eta_s: until the input is read, at the speed so far.
         pending_reason: why it waits.
         status: the last status that a user function set.
@@ -120,16 +121,25 @@ class Job(Struct, kw_only=True):
     status: str = ""
     error: str | None = None
     resumes: str | None = None
+    operators: str = ""
 
 
 class PlanStage(Struct, frozen=True):
-    """A stage of the plan, as ``--dry-run`` prints it, and the numbers of the stages that it reads."""
+    """A stage of the plan, as ``--dry-run`` prints it, but with long texts cut and quoted values left out.
+
+    Attributes:
+        reads: the numbers of the stages that it reads.
+        operators: such as ``read_csv, filter, group_by``.
+        paths: the first five that it reads.
+    """
 
     tier: str
     maps: list[str]
     reduce: str | None
     emit: str
     reads: list[int]
+    operators: str = ""
+    paths: list[str] = []
 
 
 class SlowRecord(Struct, frozen=True):
@@ -145,6 +155,7 @@ class JobDetail(Job, kw_only=True):
     """The full description of a job.
 
     Attributes:
+        plan: the first 100 stages.
         error_type: the class of the error in Python, such as ``UserCodeError``.
         traceback: of the user's function that failed.
         counters: once it has succeeded.

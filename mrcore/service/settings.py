@@ -20,11 +20,18 @@ class Option(NamedTuple):
     Attributes:
         flag: as the command takes it; empty: it stands before the inputs, without a name.
         kind: a ``list`` may be repeated; a ``path`` must be under an allowed root.
+        choices: all of its values; empty: any.
+        is_usual: a form always has a field for it.
+        is_required: a submission must have it, or else the option ``unless``.
     """
 
     flag: str
     kind: Literal["switch", "value", "list", "path"]
     help: str = ""
+    choices: tuple[str, ...] = ()
+    is_usual: bool = False
+    is_required: bool = False
+    unless: str = ""
 
 
 def is_text(name: str, value: str, path: str) -> bool:

@@ -42,6 +42,7 @@ class Attempt(Struct):
     Attributes:
         memory: its peak memory in bytes.
         why_slow: what makes it slower than most of its stage; empty: it is not.
+        operators: those of its stage.
     """
 
     attempt: str
@@ -60,6 +61,7 @@ class Attempt(Struct):
     memory: int
     spills: int
     why_slow: list[str]
+    operators: str
 
 
 class AttemptPage(Struct):
@@ -89,6 +91,8 @@ class Stage(Struct):
         median_s: of committed attempts; of a sample, if there are more than 65,536.
         partitions: the bytes that each task read; with more than 256 tasks, the maximum of each of 256 buckets.
         skew: the most bytes that a task read, as a multiple of the median; 0: that is not known.
+        operators: what its tasks do, such as ``read_csv, filter, group_by``; empty for a job of mrcore 0.9.0.
+        plan_stage: its index in the job's ``plan``.
     """
 
     id: str
@@ -102,6 +106,8 @@ class Stage(Struct):
     median_bytes: int
     partitions: list[int]
     skew: float
+    operators: str
+    plan_stage: int | None
 
 
 class Stages(Struct):
@@ -150,6 +156,32 @@ class Errors(Struct):
     read: float
 
 
+class Sample(Struct):
+    """The time from ``from_s`` to ``to_s``: how many cores were busy on average, and the peak of the memory."""
+
+    from_s: float
+    to_s: float
+    cores: float
+    memory: int
+
+
+class Usage(Struct):
+    """The processor time and the memory of a job's driver and workers. A job on a cluster has no samples.
+
+    Attributes:
+        samples: at most 500, without gaps.
+        cpu_s: user and system time.
+        memory_peak: resident bytes, without mapped files.
+        memory_limit: the job's budget for its tasks; 0: not known.
+    """
+
+    samples: list[Sample]
+    cpu_s: float
+    memory_peak: int
+    memory_limit: int
+    read: float
+
+
 class Window(Struct, frozen=True, forbid_unknown_fields=True):
     """A part of the time line; by default, all of it. ``columns`` is how finely a crowded one is counted."""
 
@@ -168,6 +200,7 @@ class Bar(Struct):
     seconds: float
     state: Outcome
     speculative: bool
+    operators: str
 
 
 class Timeline(Struct):

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Self
 
-FORMAT, VERSION = "mrcore-job", 3
+FORMAT, VERSION = "mrcore-job", 4
 BUFFER_BYTES = 64 << 10
 DETACHED = "detached"
 OUTCOMES = ("succeeded", "failed", "cancelled", "interrupted", DETACHED)

@@ -74,6 +74,7 @@ class Phase:
     start_ns: int
     end_ns: int = -1
     attempts: list[Attempt] = field(default_factory=list)
+    operators: str = ""
 
 
 @dataclass(slots=True)
@@ -140,8 +141,8 @@ class Replay(TimelineReader):
     def on_stage(self, stage: Stage) -> None:
         """Adds a phase."""
         place = stage.step, stage.repeat, stage.number
-        self._by_stage[place] = Phase(stage.name, *place, stage.tasks, self._timeline.last_ns)
-        self.phases.append(self._by_stage[place])
+        self.phases.append(Phase(stage.name, *place, stage.tasks, self._timeline.last_ns, operators=stage.operators))
+        self._by_stage[place] = self.phases[-1]
 
     def on_worker(self, worker: str) -> None:
         """Adds a worker."""

@@ -31,14 +31,16 @@ class Stage:
     Attributes:
         key: its name, with which those of its attempts begin: ``p0.1``.
         name: for people, such as ``map``; empty if no event has told it.
+        operators: what its tasks do, such as ``read_csv, filter``; empty in records before version 4.
         repeat: how often its step was run before.
     """
 
-    __slots__ = ("end_ns", "key", "name", "number", "repeat", "start_ns", "step", "tasks")
+    __slots__ = ("end_ns", "key", "name", "number", "operators", "repeat", "start_ns", "step", "tasks")
 
     def __init__(self, step: int, repeat: int, number: int, t_ns: int) -> None:
         self.step, self.repeat, self.number = step, repeat, number
         self.key, self.name, self.tasks = f"{step_name(step, repeat)}.{number}", "", 0
+        self.operators = ""
         self.start_ns = self.end_ns = t_ns
 
     def label(self, task: int) -> str:
@@ -171,6 +173,7 @@ class Timeline:
     def _phase(self, fields: Mapping[str, Any]) -> None:
         if (stage := self._stage(text_in(fields.get("step", "0")), count_in(fields.get("stage")))) is not None:
             stage.name, stage.tasks = stage.name or text_in(fields.get("name")), count_in(fields.get("tasks"))
+            stage.operators = text_in(fields.get("operators"))
             self._reader.on_stage(stage)
 
     def _worker(self, fields: Mapping[str, Any]) -> None:

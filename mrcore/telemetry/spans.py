@@ -122,6 +122,8 @@ class SpanTree:
                 "mrcore.phase": stage.name, "mrcore.step": stage.step, "mrcore.step.repeat": stage.repeat,
                 "mrcore.tasks": stage.tasks, "mrcore.tasks_left_out": left_out.get(stage.key, 0),
             }  # fmt: skip
+            if stage.operators:
+                attributes["mrcore.operators"] = stage.operators
             spans.append(Span("mrcore.stage", self._id(stage.key), own, stage.start_ns, stage.end_ns, attributes))
         attributes = {"mrcore.job.outcome": outcome, "mrcore.tasks_left_out": sum(left_out.values())}
         attributes |= self.origin.about

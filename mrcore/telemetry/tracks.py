@@ -157,7 +157,8 @@ class Tracks(TimelineReader):
         for one in stages:
             track = self._track(None, _fit(ends, one.start_ns, one.end_ns))
             arguments: Arguments = {"step": one.step, "repeat": one.repeat, "stage": one.number, "tasks": one.tasks}
-            self.marks.append(Slice(track, one.name or one.key, "phase", one.start_ns, one.end_ns, arguments))
+            name = f"{one.name}: {one.operators}" if one.operators else one.name or one.key
+            self.marks.append(Slice(track, name, "phase", one.start_ns, one.end_ns, arguments))
 
 
 def _fit(ends: list[int], start_ns: int, end_ns: int) -> int:

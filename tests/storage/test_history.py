@@ -49,7 +49,7 @@ class TestARecord:
         (about,) = read(record, "job.json")
         assert about.pop("started")[:4] == time.strftime("%Y", time.localtime(before))
         assert about == {
-            "format": "mrcore-job", "version": 3, "id": record.id, "pid": os.getpid(), "verb": "run",
+            "format": "mrcore-job", "version": 4, "id": record.id, "pid": os.getpid(), "verb": "run",
             "argv": ["mrcore", "run"], "output": "/out\\xff", "name": "a\\udcffb", "big": 1 << 90,
         }  # fmt: skip
         assert ID.fullmatch(record.id)

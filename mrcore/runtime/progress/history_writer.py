@@ -24,6 +24,7 @@ from mrcore.executors.job_events import (
 from mrcore.executors.local.worker_slot import RecordKeeper
 from mrcore.net.process_clock import process_clock
 from mrcore.plan.options import ClusterPlace
+from mrcore.runtime.progress.usage import Usage
 from mrcore.runtime.trace.context import is_sampled, named_resource, names_collector
 from mrcore.storage.history_files import new_id
 
@@ -69,16 +70,18 @@ class HistoryWriter(RecordKeeper):
     def __init__(self, record: JobRecord | None, meter: ProgressMeter) -> None:
         self._record, self._meter = record or _NoRecord(), meter
         self._export: TraceExport | None = None
+        self._usage: Usage | None = None
         self._is_over = False
         self._printed = 0  # characters of what functions printed on a cluster
         self._coming: dict[tuple[str, int], StageBegan] = {}  # stages without an attempt so far
 
-    def begin(self, about: Mapping[str, object], parent: Parent | None) -> None:
+    def begin(self, about: Mapping[str, object], parent: Parent | None, *, is_local: bool = False) -> None:
         """Writes the first event, which says what all spans of the job share, and begins their export if wanted.
 
         Args:
             about: facts about the job.
             parent: the span above the job's.
+            is_local: all tasks run on this machine, so that their use of processors and memory can be measured.
         """
         job = self._record.id
         trace = xxh3_128_hexdigest(job.encode()) if parent is None else parent[0]
@@ -93,9 +96,19 @@ class HistoryWriter(RecordKeeper):
             from mrcore.runtime.trace.export import start_export
 
             self._export = start_export(job, fields)
+        if is_local and not isinstance(self._record, _NoRecord):
+            self._usage = Usage()
+            self._measure()
+
+    def _measure(self, *, is_last: bool = False) -> None:
+        if self._usage is not None and (sample := self._usage.sample(self._record.now_ns(), is_last=is_last)):
+            self._say("usage", **sample)
+            self._record.progress(cpu_s=self._usage.cpu_s, memory_peak=self._usage.memory_peak)
 
     def end(self, error: BaseException | None) -> None:
         """Writes how the job has ended; later events are left out. No other thread may be in :meth:`read`."""
+        self._measure(is_last=True)
+        self._usage = None
         if isinstance(error, Exception):
             outcome = "cancelled" if isinstance(error, JobCancelledError) else "failed"
             self._say("ended", outcome=outcome, error=str(error), error_type=type(error).__name__)
@@ -113,14 +126,20 @@ class HistoryWriter(RecordKeeper):
                 self._coming[event.step, event.stage] = event
             case AttemptBegan(attempt, worker, speculative, stamp):
                 if stage := self._coming.pop((attempt.job, attempt.stage), None):
-                    self._say("phase", name=stage.name, step=stage.step, stage=stage.stage, tasks=stage.tasks)
+                    named = {"operators": stage.operators, "plan_stage": stage.plan_stage} if stage.operators else {}
+                    self._say("phase", name=stage.name, step=stage.step, stage=stage.stage, tasks=stage.tasks, **named)
                 self._say("start", stamp, attempt=str(attempt), worker=worker, speculative=speculative)
             case AttemptEnded():
                 self._say("end", event.stamp, **_fields_of(event))
+                self._measure()
             case WorkerBegan(worker, pid, host):
                 self._say("worker", worker=worker, pid=pid, **({"host": host} if host else {}))
+                if self._usage is not None:
+                    self._usage.add(worker, pid)
             case WorkerEnded(worker, how):
                 self._say("worker_ended", worker=worker, how=how)
+                if self._usage is not None:
+                    self._usage.remove(worker)
             case Noted("safe" | "waits" as kind, text):
                 self._record.progress(**{kind: text})
             case Noted(kind, text, attempt, stamp):
@@ -147,8 +166,9 @@ class HistoryWriter(RecordKeeper):
             workers=now.workers, failed=now.failed, speculative=meter.speculative, bytes_in=now.bytes_in,
             tasks={name: list(counts) for name, counts in meter.tasks.items()}, stage=[now.number, now.stages],
             share=round(now.share, 4), slow=[[at.worker, at.path, at.offset, round(at.seconds, 1)] for at in now.slow],
-            phase=now.stage, said=now.status,
+            phase=now.stage, said=now.status, operators=now.operators,
         )  # fmt: skip
+        self._measure()
         self._record.tick()
 
     def log_file(self, worker: str) -> bytes:

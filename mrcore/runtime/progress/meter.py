@@ -40,6 +40,7 @@ class Progress(msgspec.Struct, frozen=True):
         failed: number of attempts that failed or were lost.
         status: the last status that a function reported.
         slow: records at which functions have been for long, the longest first.
+        operators: what the tasks of that stage do, such as ``read_csv, filter, group_by``.
     """
 
     stage: str = ""
@@ -55,6 +56,7 @@ class Progress(msgspec.Struct, frozen=True):
     failed: int = 0
     status: str = ""
     slow: tuple[RecordAtWork, ...] = ()
+    operators: str = ""
 
     @property
     def seconds_left(self) -> float | None:
@@ -65,10 +67,10 @@ class Progress(msgspec.Struct, frozen=True):
 
 
 class _Stage:
-    __slots__ = ("done", "name", "share", "tasks")
+    __slots__ = ("done", "name", "operators", "share", "tasks")
 
-    def __init__(self, name: str, tasks: int, done: int) -> None:
-        self.name, self.tasks, self.done, self.share = name, tasks, done, 0.0
+    def __init__(self, name: str, operators: str) -> None:
+        self.name, self.operators, self.tasks, self.done, self.share = name, operators, 0, 0, 0.0
 
 
 class ProgressMeter:
@@ -119,7 +121,7 @@ class ProgressMeter:
 
     def _begin_stage(self, event: StageBegan) -> None:
         """A stage may begin again, for example after a wrong guess of its tasks. It then keeps its place."""
-        stage = self._stages.setdefault((event.step, event.stage), _Stage(event.name, 0, 0))
+        stage = self._stages.setdefault((event.step, event.stage), _Stage(event.name, event.operators))
         self._count(stage, event.done - stage.done, event.tasks - stage.tasks)
         stage.tasks, stage.done, stage.share = event.tasks, event.done, 0.0
         self._current = self._current if self._current and event.stage else stage
@@ -153,5 +155,5 @@ class ProgressMeter:
         stage.share = max(stage.share, share)
         return msgspec.structs.replace(
             known, stage=stage.name, number=number, stages=max(self._planned, len(self._stages)), share=stage.share,
-            done=stage.done, tasks=stage.tasks,
+            done=stage.done, tasks=stage.tasks, operators=stage.operators,
         )  # fmt: skip

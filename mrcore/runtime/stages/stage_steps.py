@@ -118,6 +118,7 @@ class StageSteps:
         delivery = self.deliveries.get(stage)
         stays = step.stays or step.is_interim or delivery is None or delivery.leave(self.executor.fetch)
         number = self.numbers.take(stage, is_resumed=is_resumed)
+        self.execution.control.steps[number] = self.graph, stage
         is_read = not self._is_consumed(stage) if step.is_interim else stage in self.read
         step = step._replace(reads=tuple(reads), is_read=is_read, stays=stays, number=number)
         if delivery is not None and delivery.upload:

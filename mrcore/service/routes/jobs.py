@@ -28,11 +28,21 @@ class Cancelling(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class VerbOption(msgspec.Struct):
-    """An option. Its ``kind`` is ``switch``, ``value``, ``list`` or ``path``."""
+    """An option. Its ``kind`` is ``switch``, ``value``, ``list`` or ``path``.
+
+    Attributes:
+        choices: all of its values; empty: any.
+        is_usual: a form should always have a field for it.
+        is_required: a submission must have it, or else the option that ``unless`` names.
+    """
 
     name: str
     kind: str
     help: str
+    choices: tuple[str, ...]
+    is_usual: bool
+    is_required: bool
+    unless: str
 
 
 class Verbs(msgspec.Struct):
@@ -111,7 +121,7 @@ async def list_verbs(call: Call) -> Verbs:
     """Lists the verbs and options that a submission may have, and the folders that it may name."""
     settings = call.service.settings
     verbs, streams = [
-        {verb: [VerbOption(name, one.kind, one.help) for name, one in options.items()] for verb, options in its.items()}
+        {verb: [VerbOption(name, *one[1:]) for name, one in options.items()] for verb, options in its.items()}
         for its in (settings.grammar.verbs, settings.grammar.streams)
     ]
     has_jobs_dir, has_cluster = bool(settings.jobs_dir), bool(settings.cluster)

@@ -1,4 +1,4 @@
-"""The inside of a job: stages, tasks, attempts, workers, counters, errors, events and the time line."""
+"""The inside of a job: stages, tasks, attempts, workers, counters, errors, events, usage and the time line."""
 
 from __future__ import annotations
 
@@ -18,11 +18,13 @@ from mrcore.service.task_messages import (
     Stages,
     TaskPage,
     Timeline,
+    Usage,
     Window,
     Workers,
 )
 from mrcore.storage.history_reader import StoredJob
 from mrcore.storage.history_served import DRIVER
+from mrcore.storage.history_timeline import count_in
 
 STAGES_MAX, WORKERS_MAX = 200, 1000
 
@@ -87,6 +89,15 @@ async def show_timeline(call: Call, query: Window) -> Timeline:
     return timeline_of(await table_of(call), query)
 
 
+async def show_usage(call: Call) -> Usage:
+    """Shows how much processor time and memory a job has used over time."""
+    from mrcore.service.attempt_queries import samples_of
+
+    table, limit = await table_of(call), count_in(record_of(call).about.get("memory"))
+    cpu_s, peak = [max([one[at] for one in table.usage], default=0) for at in (1, 2)]
+    return Usage(samples_of(table), cpu_s, int(peak), limit, table.read)
+
+
 async def list_job_workers(call: Call) -> Workers:
     """Lists the first 1,000 workers of a job."""
     record, table = record_of(call), await table_of(call)
@@ -121,5 +132,6 @@ OPERATIONS = tuple(
     for name, run in (
         ("stages", list_stages), ("tasks", list_tasks), ("attempts", list_attempts), ("timeline", show_timeline),
         ("workers", list_job_workers), ("counters", show_counters), ("errors", list_errors), ("events", list_events),
+        ("usage", show_usage),
     )
 )  # fmt: skip

@@ -1,0 +1,48 @@
+"""The plan of a job as its record keeps it. All viewers of the service can read it, so quoted text is left out."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from mrcore.plan.explain import told_stage
+from mrcore.plan.physical.describe import operators_of
+from mrcore.plan.physical.stages import Files
+from mrcore.urls import without_secrets
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.plan.physical.stages import StageGraph
+
+STAGES_MAX, SOURCES_MAX, PATHS_MAX, TEXT_MAX = 100, 8, 5, 400
+_HARMLESS = r"\b(?:tokenizer=|separator=|sort\(|column )'[^']*'"
+_QUOTED = r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'?|"(?:[^"\\]|\\.)*"?)"""
+
+
+def recorded_plan(graph: StageGraph) -> list[dict[str, object]]:
+    """Returns the field ``plan`` of ``job.json``: the first stages, with long texts cut."""
+    return [_stage(graph, index) for index in range(min(len(graph.stages), STAGES_MAX))]
+
+
+def _stage(graph: StageGraph, index: int) -> dict[str, object]:
+    stage = graph.stages[index]
+    told = told_stage(stage, SOURCES_MAX)
+    paths = [path for one in stage.sources if isinstance(one.read, Files) for path in one.read.paths[:PATHS_MAX]]
+    more = len(stage.sources) - SOURCES_MAX
+    return {
+        "tier": _masked(told["tier"]), "maps": [*map(_masked, told["maps"]), *[f"{more:,} more"] * (more > 0)],
+        "reduce": told["reduce"] and _masked(told["reduce"]), "emit": _masked(told["emit"]),
+        "reads": sorted(set(told["reads"])), "operators": operators_of(graph, index),
+        "paths": [_cut(os.fsdecode(path)) for path in list(dict.fromkeys(paths))[:PATHS_MAX]],
+    }  # fmt: skip
+
+
+def _masked(text: str) -> str:
+    if "'" in text or '"' in text:
+        text = re.sub(f"({_HARMLESS})|{_QUOTED}", lambda found: found[1] or "'...'", text)
+    return _cut(text)
+
+
+def _cut(text: str) -> str:
+    text = without_secrets(text)
+    return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX // 2]} ... {text[-TEXT_MAX // 3 :]}"
