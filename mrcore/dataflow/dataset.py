@@ -637,6 +637,20 @@ class Dataset(Generic[T_co]):
         """Adds or replaces columns. Arguments and errors are those of :meth:`select`."""
         return self._select(_projections(computed), keeps=True)
 
+    def with_row_index(self, name: str = "index", offset: int = 0) -> Dataset[dict[str, Any]]:
+        """Adds a first column that numbers the rows in the order of :meth:`collect`, beginning with ``offset``.
+
+        >>> mr.read_csv("sales.csv").sort_by("amount", descending=True).with_row_index("rank", offset=1).take(3)
+
+        The numbers do not depend on the workers or the splits. The rows pass through an intermediate file.
+
+        Raises:
+            UsageError: the column exists, the columns are not known, or the dataset is a stream.
+        """
+        from mrcore.plan.row_index import with_row_index
+
+        return self._transform(with_row_index, name, offset)
+
     def sort_by(self, *columns: str, descending: bool | Sequence[bool] = False) -> Dataset[T_co]:
         """Sorts rows by columns, for :meth:`collect`, :meth:`take` and output to one file (``single``).
 

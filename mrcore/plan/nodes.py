@@ -271,6 +271,14 @@ class Limit(Step, frozen=True, eq=False):
     columns: tuple[Column, ...] = ()  # of many rows that column files can hold; set by choose_tiers()
 
 
+class RowIndex(Step, frozen=True, eq=False):
+    """The rows with a first column that counts them from ``offset``; see :mod:`mrcore.plan.row_index`."""
+
+    name: str
+    offset: int = 0
+    columns: tuple[Column, ...] = ()  # the input schema, if rows have no other columns; set by state_columns()
+
+
 class Sample(Step, frozen=True, eq=False):
     """A Bernoulli sample of the elements. :mod:`mrcore.plan.rewrite.samples` replaces this node."""
 

@@ -26,7 +26,7 @@ _SAME = (  # nodes that leave elements as they are
 )  # fmt: skip
 _KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
-_OF_ROWS = nodes.Select | nodes.GroupBy | nodes.Join | nodes.Union | _TIMED | nodes.LateForSessions  # rows from rows
+_OF_ROWS = nodes.RowIndex | nodes.Select | nodes.GroupBy | nodes.Join | nodes.Union | _TIMED | nodes.LateForSessions
 NATIVE_ENCODINGS = ("utf-8", "ascii")  # sorting and writing the bytes of such text gives the same as decoding it
 
 
@@ -111,6 +111,9 @@ def schema_of(node: Node) -> Schema | None:
         return Schema(columns_after(fields, node.steps)) if node.steps else Schema(node.columns, node.inner)
     if isinstance(node, nodes.Union | nodes.Join):
         return _schema_of_several(node)
+    if isinstance(node, nodes.RowIndex):
+        below = schema_of(node.input)
+        return None if below is None else Schema((Column(node.name, "int"), *below.columns), below.inner)
     if isinstance(node, nodes.GroupBy):
         columns = fields_of(node.input) or node.columns
         return Schema(Grouping(columns, node.by, node.aggregates, node.shown).results) if columns else None
