@@ -299,7 +299,7 @@ cdef class Computer:
 
         Raises:
             OverflowError: an int left its range. The argument is the number of the step. If it is a text that
-                is no number, that is a second argument. A ``Function`` raises its own errors.
+                is no number, that is a second argument, and so is the message of a ``Function``.
         """
         cdef size_t index
         if columns.count != self.read:
@@ -346,7 +346,8 @@ cdef class Computer:
                     self.watch(stop - 1, &column[steps[stop - 1].a], &column[steps[stop - 1].out])
                 start = stop
         if status == _c.MR_CORRUPT and steps[failed].operation == _c.MR_CALL:
-            raise (<Function>steps[failed].function.state).error
+            error = (<Function>steps[failed].function.state).error
+            raise OverflowError(failed, *error.args[:1]) if isinstance(error, OverflowError) else error
         if status == _c.MR_CORRUPT:
             text = column[steps[failed].a].strings[self.computer.rows]
             found = (<const char *>text.at)[:text.size].decode(errors="replace")

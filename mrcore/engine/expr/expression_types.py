@@ -259,8 +259,9 @@ def _folded(operation: str, arguments: tuple[Expression, ...]) -> Expression:
     nulls = [type(one) is Lit and one.value is None and not one.kind for one in arguments]
     if operation == "is_null":
         return Lit(True) if nulls[0] else Call(operation, arguments)
-    if "." in operation and OPERATIONS[operation].takes_nulls:
-        return Call(operation, arguments)
+    if "." in operation:
+        known = OPERATIONS[operation]
+        nulls = [] if known.takes_nulls else nulls[: len(nulls) - known.options]
     is_null = all(nulls) if operation in ("and", "or") else all(nulls[1:]) if operation == "choose" else any(nulls)
     return Lit(None) if is_null else Call(operation, arguments)
 

@@ -229,9 +229,11 @@ class Operation(NamedTuple):
         compute: computes it in Python, of values that are not None.
         sign: how people write it.
         native: native code can compute it, too.
-        options: so many of the last arguments are literals, which native code gets once and not as columns.
+        options: so many of the last arguments are literals, which native code gets once and not as columns. They
+            keep their types, and None among them does not make the result null.
         takes_nulls: a null argument does not make the result null, so ``compute`` gets it.
-        may_fail: it raises OverflowError for some values; with a message, unless an int or a date leaves its range.
+        may_fail: it raises OverflowError for some values; with a message, unless an int leaves its range. The user
+            sees the expression in front of the message.
         typed: replaces the rules of ``takes`` and ``gives``; see ``typed_call`` of
             :mod:`mrcore.engine.expr.expression_types`, which also calls it with its own results.
     """
@@ -537,8 +539,10 @@ def _pieces(expression: Expression) -> Iterator[str]:
             left[-1] = "(" if sign else f"{one.operation}("
 
 
-def out_of_range(expression: Expression) -> str:
-    """Returns what an error says of an expression whose result no column can hold."""
+def out_of_range(expression: Expression, reason: str = "") -> str:
+    """Returns what an error says of an expression whose result no column can hold, or that fails for a reason."""
+    if reason:
+        return f"{show(expression)}: {reason}"
     if isinstance(expression, Call) and expression.operation == "days_after":
         return f"a date overflowed the years 1 to 9999: {show(expression)}"
     return f"an int overflowed int64: {show(expression)}: use floats: apply cast(float) to an operand"
@@ -632,6 +636,8 @@ def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Ca
     are_alike = "number" in known.takes or "same" in known.takes
     may_mix = expression.operation in ("add", "subtract", "less", "equal")
     failures = kind_of_failures(expression) if expression.operation in CONVERSIONS else None
+    count, takes_floats = len(functions) - known.options, "float" in known.takes
+    functions, options = functions[:count], [function(None) for function in functions[count:]]
 
     def compute(row: Any) -> Any:
         values = [function(row) for function in functions]
@@ -639,18 +645,23 @@ def _function(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Ca
             return None
         if may_mix and any(isinstance(value, datetime.date) for value in values):
             return _of_times(expression.operation, *values)
-        if known.gives == "float" or (are_alike and float in map(type, values)):
+        if takes_floats or (are_alike and float in map(type, values)):
             values = [float(value) if type(value) in (int, Decimal) else value for value in values]
         try:
             if Decimal not in map(type, values):
-                made = known.compute(*values)
+                made = known.compute(*values, *options)
                 if made is None and failures is not None:  # in a LET, the row is the first of a list
                     report_failures(failures, 1, values[0], row[0] if type(row) is list else row)
                 return made
             with localcontext(_EXACT):
-                return known.compute(*values)
+                return known.compute(*values, *options)
         except OverflowError as error:
-            raise (error if known.may_fail and error.args else OverflowError(out_of_range(expression))) from None
+            raise OverflowError(out_of_range(expression, *error.args[: known.may_fail])) from None
+        except (TypeError, AttributeError):  # in rows whose types nobody knows
+            if "." not in expression.operation:
+                raise
+            kinds = " and ".join([type(value).__name__ for value in values])
+            raise TypeError(f"{show(expression)}: not defined for {kinds}: convert the value with cast()") from None
 
     return compute
 

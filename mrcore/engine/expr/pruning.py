@@ -75,18 +75,21 @@ def may_fail(expression: Expression) -> bool:
         constants = tuple([one for one in arguments if isinstance(one, Lit)])
         if len(constants) == len(arguments):
             return _constant(Call(call.operation, constants)) or True
-        return call.operation in _MAY_FAIL or True in arguments
+        fails = OPERATIONS[call.operation].may_fail if "." in call.operation else call.operation in _MAY_FAIL
+        return fails or True in arguments
 
     return fold(expression, lambda leaf: isinstance(leaf, Lit) and leaf, of_call) is True
 
 
 def _constant(call: Call) -> Lit | None:
-    """Returns the value of a call of literals; None if it cannot be computed."""
+    """Returns the value of a call of literals; None if it cannot be computed, or no literal has its type."""
+    if "." in call.operation and OPERATIONS[call.operation].gives == "json":
+        return None
     try:
         value = function_of(call, lambda row, name: None)(None)
     except ArithmeticError:
         return None
-    return literal_of(value)
+    return None if isinstance(value, list | dict) else literal_of(value)
 
 
 def renamed(expression: Expression, names: Mapping[str, str]) -> Expression:

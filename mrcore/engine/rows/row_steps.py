@@ -31,6 +31,7 @@ from mrcore.engine.expr.expressions import (
 )
 from mrcore.engine.row_spec import RowStep, Select, Where
 from mrcore.kernels.compute import Computer
+from mrcore.kernels.value import TYPES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -71,10 +72,9 @@ class RowProgram:
         try:
             made = self.computer.run(columns)
         except OverflowError as error:
-            if isinstance(error.args[0], str):  # the message of a Function
-                raise
             call: Any = self._faults[error.args[0]]
-            raise OverflowError(not_a_number(call, error.args[1]) if error.args[1:] else out_of_range(call)) from None
+            describe = not_a_number if call.operation in PARSES else out_of_range
+            raise OverflowError(describe(call, *error.args[1:])) from None
         if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
             found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self.computer.failures)}
             for kind, (_, count, first) in found.items():
@@ -205,6 +205,8 @@ class CompiledSteps:
         given, arguments, options = given[:count], arguments[:count], repr(arguments[count:])
         known = next((found for found in reversed(given) if found != "null"), kind)
         wanted = ["bool", kind, kind] if call.operation == "choose" else [known] * len(given)
+        if "." in call.operation:
+            wanted = [one if one in TYPES else known for one in OPERATIONS[call.operation].takes[:count]]
         pairs = zip(arguments, wanted, strict=True)
         registers = tuple([one if isinstance(one, int) else self._constant(one, like) for one, like in pairs])
         name = f"{call.operation} {self.types[registers[-1]]}"
