@@ -62,7 +62,7 @@ def _phase(phase: Phase) -> dict[str, Any]:
         "attempts": len(attempts), "retries": len(planned) - len(set(planned)),
         **{outcome: outcomes[outcome] for outcome in _LOSSES},
         "speculative": len(attempts) - len(planned), "start_s": phase.start_ns / 1e9,
-        "seconds": (phase.end_ns - phase.start_ns) / 1e9,
+        "seconds": (phase.end_ns - phase.start_ns) / 1e9, "operators": phase.operators,
     }  # fmt: skip
 
 
@@ -99,6 +99,8 @@ def show_lines(about: dict[str, Any]) -> list[str]:
             for p in about["phases"]
         ]
         lines += ["", *table(("phase", "step", *_COLUMNS, "seconds"), rows)]
+    if named := [(shown(p["name"]), _step(p), shown(p["operators"])) for p in about["phases"] if p["operators"]]:
+        lines += ["", *table(("phase", "step", "operators"), named)]
     if about["workers"]:
         rows = [
             (shown(w["worker"]), str(w["pid"] or "-"), str(w["attempts"]), f"{w['busy_s']:.3f}", shown(w["how"]) or "-")
@@ -124,7 +126,8 @@ def _status(about: dict[str, Any]) -> dict[str, Any]:
     """Returns the last status that the job wrote. For a running job, this includes the records that take long."""
     is_running = about["state"] == "running"
     # `workers` is the number of workers, which says nothing after the end of the job.
-    elsewhere = ("stage", "share", "slow", "phase", *_BELOW) + (() if is_running else ("workers", "said", "waits"))
+    elsewhere: tuple[str, ...] = ("stage", "share", "slow", "phase", "operators", *_BELOW)
+    elsewhere += () if is_running else ("workers", "said", "waits")
     status = {name: value for name, value in about["status"].items() if name not in elsewhere and value != ""}
     slow = about["status"].get("slow")
     if is_running and isinstance(slow, list):

@@ -24,6 +24,13 @@ NOT_SUBMITTED = (
 """Options about the terminal, and those that the service sets or has other operations for."""
 FIELDS = ("output", "reducers", "combiner", "workers", "memory", "paths", "job", "env", "file")
 """What a submission has as fields."""
+USUAL = {
+    "wordcount": ("lower",), "top": ("lower",), "ngrams": ("n",), "distinct": ("of",), "aggregate": ("by",),
+    "convert": ("to",), "join": ("how",),
+}  # fmt: skip
+"""Options for which the dashboard's form always has a field, beside the required ones."""
+REQUIRED = {("aggregate", "agg"): "", ("join", "on"): "left-on"}
+"""Options that a verb asks for after parsing, each with the one that can take its place."""
 _PATHS = ("PATH", "DIR", "FILE")
 
 
@@ -47,14 +54,14 @@ def grammar() -> Grammar:
     parser = Parser(prog="mrcore")
     add_verbs(under := parser.add_subparsers(dest="verb"))
     verbs = {
-        verb: {name: _option(one) for name, one in named_actions(its) if name not in (*NOT_SUBMITTED, *FIELDS)}
+        verb: {n: _option(verb, n, one) for n, one in named_actions(its) if n not in (*NOT_SUBMITTED, *FIELDS)}
         for verb, its in below(parser).items()
     }
     add_run(actions := under.add_parser("stream").add_commands())
     left_out = {*NOT_SUBMITTED, *FIELDS, *[name.replace("_", "-") for name in USELESS], "tmp"}
     left_out -= {"every", *FOLLOW_ONLY}
     streams = {
-        verb: {name: _option(one) for name, one in named_actions(its) if name not in left_out}
+        verb: {name: _option(verb, name, one) for name, one in named_actions(its) if name not in left_out}
         for verb, its in (("run", actions.choices["run"]), ("wordcount", under.choices["wordcount"]))
     }
 
@@ -64,13 +71,15 @@ def grammar() -> Grammar:
     return Grammar(verbs, check, streams)
 
 
-def _option(action: argparse.Action) -> Option:
+def _option(verb: str, name: str, action: argparse.Action) -> Option:
     from mrcore.service.settings import Option
 
     flag, text = "".join(action.option_strings[-1:]), action.help or ""
     text += f" (one of {', '.join(map(str, action.choices))})" if action.choices else ""
-    if action.nargs == 0:
-        return Option(flag, "switch", text)
-    if action.metavar in _PATHS:
-        return Option(flag, "path", text)
-    return Option(flag, "list" if isinstance(action, argparse._AppendAction) else "value", text)
+    is_required = action.required or (verb, name) in REQUIRED
+    option = Option(
+        flag, "list" if isinstance(action, argparse._AppendAction) else "value", text,
+        tuple(map(str, action.choices or ())), is_required or name in USUAL.get(verb, ()), is_required,
+        REQUIRED.get((verb, name), ""),
+    )  # fmt: skip
+    return option._replace(kind="switch" if action.nargs == 0 else "path" if action.metavar in _PATHS else option.kind)
