@@ -23,13 +23,32 @@ REGEX = "regex:"  # before the pattern of a tokenizer
 
 
 class KeyExtraction(msgspec.Struct, frozen=True):
-    """Which keys a text has."""
+    """Which keys a text has.
+
+    Fields that are ``UNSET`` are left out of every stored form and digest, so that those of earlier releases hold.
+
+    Attributes:
+        stop_words: tokens that are dropped, before n-grams are formed. ``lower`` folds them like the text.
+        matches_str: the regular expression is matched against the decoded text, so its classes are those of Unicode.
+    """
 
     tokenizer: str = "whitespace"  # whitespace, ascii, unicode, lines, or regex:PATTERN
     lower: bool = False
     n_min: int = 1  # tokens of an n-gram
     n_max: int = 1
     cross_lines: bool = False
+    stop_words: tuple[bytes, ...] | msgspec.UnsetType = msgspec.UNSET
+    matches_str: bool | msgspec.UnsetType = msgspec.UNSET
+
+    def __repr__(self) -> str:
+        fields = zip(self.__struct_fields__, msgspec.structs.astuple(self), strict=True)
+        return f"KeyExtraction({', '.join(f'{name}={one!r}' for name, one in fields if one is not msgspec.UNSET)})"
+
+    def __reduce__(self) -> tuple[type[KeyExtraction], tuple[object, ...]]:
+        values = msgspec.structs.astuple(self)
+        while values[-1] is msgspec.UNSET:
+            values = values[:-1]
+        return KeyExtraction, values
 
     @property
     def ngrams(self) -> bool:

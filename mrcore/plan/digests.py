@@ -60,5 +60,5 @@ def _part(value: Any) -> bytes:
     if isinstance(value, tuple):
         return xxh3_128_digest(kind.__name__.encode() + digest_of(value))
     if isinstance(value, msgspec.Struct):
-        return digest_of([kind.__name__, *(getattr(value, name) for name in value.__struct_fields__)])
+        return digest_of([kind.__name__, *(one for one in msgspec.structs.astuple(value) if one is not msgspec.UNSET)])
     return xxh3_128_digest(b"object %d" % id(value.of if kind is Identity else value))

@@ -1,15 +1,51 @@
-"""Refuses keys of text that do not exist, such as those of an unknown tokenizer, before anything is read."""
+"""Makes the keys of text from a user's arguments, and refuses those that do not exist before anything is read."""
 
 from __future__ import annotations
 
-from mrcore.engine.spec import REGEX
+import codecs
+
+import msgspec
+
+from mrcore.engine.spec import REGEX, KeyExtraction
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.spec import KeyExtraction
+    from collections.abc import Iterable
 
 TOKENIZERS = ("whitespace", "ascii", "unicode")  # that a user may name, besides regex:PATTERN
+
+
+def word_keys(
+    tokenizer: str, lower: object, stop_words: Iterable[str | bytes] | str | None = None, *, is_bytes: bool
+) -> KeyExtraction:  # fmt: skip
+    """Returns the keys of ``words()``.
+
+    Args:
+        is_bytes: the text is known to have no encoding.
+
+    Raises:
+        UsageError: the tokenizer or the stop words are invalid.
+    """
+    check_words(tokenizer)
+    keys = KeyExtraction(tokenizer, bool(lower))
+    if stop_words is not None:
+        from mrcore.plan.stop_words import checked_words
+
+        keys = msgspec.structs.replace(keys, stop_words=checked_words(stop_words) or msgspec.UNSET)
+    if tokenizer.startswith(REGEX) and not is_bytes:
+        from mrcore.engine.text.regex import differs_on_str
+
+        keys = msgspec.structs.replace(keys, matches_str=differs_on_str(tokenizer.removeprefix(REGEX)) or msgspec.UNSET)
+    return keys
+
+
+def needs_recoding(keys: KeyExtraction, encoding: str | None) -> bool:
+    """Whether files must be decoded line by line before their keys are found, because these presume UTF-8."""
+    name = "utf-8" if encoding is None else codecs.lookup(encoding).name
+    if name == "utf-8-sig":  # its byte order mark would hide a stop word
+        return bool(keys.stop_words or keys.matches_str) and not keys.cross_lines
+    return name not in ("utf-8", "ascii") and bool(keys.stop_words or keys.matches_str or keys.tokenizer == "unicode")
 
 
 def check_keys(keys: KeyExtraction) -> None:
@@ -25,7 +61,7 @@ def check_keys(keys: KeyExtraction) -> None:
     if keys.tokenizer.startswith(REGEX):
         from mrcore.engine.text.regex import compile_tokens
 
-        compile_tokens(keys.tokenizer.removeprefix(REGEX))
+        compile_tokens(keys.tokenizer.removeprefix(REGEX), bool(keys.matches_str))
     elif keys.tokenizer != "lines":
         check_words(keys.tokenizer)
     if type(keys.n_min) is type(keys.n_max) is int and keys.n_min == keys.n_max == 1:

@@ -15,7 +15,7 @@ def as_rows(plan: Node) -> Node:
     """Returns the elements as rows of their implied columns; the plan itself if they are rows, or imply none."""
     if schema_of(plan) is not None or (columns := implied_columns(plan)) is None:
         return plan
-    from mrcore.plan.functions.text_functions import PostingRows, TextRow
+    from mrcore.plan.functions.implied_rows import PostingRows, TextRow
 
     if columns[1:2] == (FILE,):
         return nodes.Apply(plan, "flat_map", PostingRows(columns))

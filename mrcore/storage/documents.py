@@ -7,6 +7,8 @@ that reduce tasks read.
 
 from __future__ import annotations
 
+import re
+
 from xxhash import xxh3_64
 
 from mrcore.errors import CorruptionError, shown
@@ -16,6 +18,8 @@ from mrcore.storage.ownership import own_opener
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+_NAMES = {b"t": b"\t", b"n": b"\n", b"r": b"\r"}
 
 
 def write_documents(path: bytes, names: Iterable[bytes]) -> None:
@@ -42,3 +46,10 @@ def read_documents(path: bytes) -> list[bytes]:
     if xxh3_64(data[:-8]).digest() != data[-8:]:
         raise CorruptionError(f"corrupt list of files: {shown(path)}: it fails its checksum")
     return data[:-8].split(b"\n")[:-1]
+
+
+def unescape(path: bytes) -> bytes:
+    """Returns a name, or a field of a line, without its escapes."""
+    if b"\\" not in path:
+        return path
+    return re.sub(rb"(?s)\\(.)", lambda match: _NAMES.get(match[1], match[1]), path)

@@ -7,6 +7,9 @@ other keys as lines first, and the table counts the lines::
     n-grams of those     text ▸ tokens, one per line, and an empty line for each end of line ▸ n-grams ▸ table
     n-grams of others    text ▸ n-grams, one per line ▸ table
 
+With stop words, one more expander precedes the n-grams or the table. It also finds ASCII words and those between white
+space, so that these have the other tokenizers' form.
+
 An expander writes into a buffer of some 100 KiB that never leaves the cache, so it costs one or two nanoseconds per
 key. Keys contain no LF, because no tokenizer lets one through.
 """
@@ -15,6 +18,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from mrcore.engine.least_memory import EXPANDED_BYTES
 from mrcore.engine.spec import REGEX, KeyExtraction
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.kernels.table import CountTable
@@ -24,7 +28,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing_extensions import Buffer
 
+    from mrcore.engine.text.regex import RegexExpander
+    from mrcore.kernels.stop_words import StopExpander
+
 LINES_BYTES = 128 << 10  # size of each expander's output buffer
+STOP_WORD_BYTES = 256  # memory for a stop word besides its text: its slots, and its objects in the spec
 
 
 class KeySink(Protocol):
@@ -65,7 +73,13 @@ class Expander(Protocol):
 
 def is_plain(keys: KeyExtraction) -> bool:
     """Whether a table finds the keys by itself, without expanders."""
-    return not keys.ngrams and keys.tokenizer in ("whitespace", "ascii", "lines")
+    return not keys.ngrams and not keys.stop_words and keys.tokenizer in ("whitespace", "ascii", "lines")
+
+
+def expander_bytes(keys: KeyExtraction) -> int:
+    """Returns the memory that the expanders of these keys hold."""
+    stop_words = sum(STOP_WORD_BYTES + 3 * len(word) for word in keys.stop_words or ())
+    return 0 if is_plain(keys) else EXPANDED_BYTES + stop_words
 
 
 def is_copied(keys: KeyExtraction) -> bool:
@@ -170,17 +184,46 @@ class KeyFeed:
         return out
 
 
+def marks_lines(keys: KeyExtraction) -> bool:
+    """Whether expanders write an empty line where a line of the text ends."""
+    return keys.ngrams and not keys.cross_lines
+
+
+def regex_expander(keys: KeyExtraction) -> RegexExpander:
+    """Returns the expander of a tokenizer that is a regular expression."""
+    from mrcore.engine.text.regex import RegexExpander
+
+    return RegexExpander(keys.tokenizer.removeprefix(REGEX), keys.lower, marks_lines(keys), bool(keys.matches_str))
+
+
+def stop_expander(keys: KeyExtraction) -> StopExpander:
+    """Returns the expander that drops the stop words, which it folds as the tokenizer folds the text."""
+    from mrcore.kernels.stop_words import StopExpander
+    from mrcore.kernels.unicode import fold
+
+    def folded(word: bytes) -> bytes:
+        if word.isascii() or not (keys.tokenizer == "unicode" or keys.matches_str):
+            return word.lower()
+        text = word.decode(errors="surrogateescape")
+        text = text.lower() if keys.matches_str else "".join([chr(fold(ord(letter))) for letter in text])
+        return text.encode(errors="surrogateescape")
+
+    words = [folded(word) if keys.lower else word for word in keys.stop_words or ()]
+    if keys.tokenizer == "unicode" or is_copied(keys):
+        return StopExpander("lines", words)
+    return StopExpander(keys.tokenizer, words, keys.lower, marks_lines(keys))
+
+
 def _stages(keys: KeyExtraction) -> list[Expander]:
     if is_plain(keys):
         return []
-    marked = keys.ngrams and not keys.cross_lines
     stages: list[Expander] = []
     if keys.tokenizer == "unicode":
-        stages.append(UnicodeExpander(keys.lower, marked))
+        stages.append(UnicodeExpander(keys.lower, marks_lines(keys)))
     elif is_copied(keys):
-        from mrcore.engine.text.regex import RegexExpander
-
-        stages.append(RegexExpander(keys.tokenizer.removeprefix(REGEX), keys.lower, marked))
+        stages.append(regex_expander(keys))
+    if keys.stop_words:
+        stages.append(stop_expander(keys))
     if keys.ngrams:
         from mrcore.kernels.ngrams import NgramExpander
 

@@ -9,11 +9,10 @@ import contextlib
 
 import msgspec
 
-from mrcore.engine.least_memory import EXPANDED_BYTES
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, plain
 from mrcore.engine.spec import IndexKeys, ShuffleWrite, SketchWrite, TaskResult, TextSource
 from mrcore.engine.text.combiner import Combiner, Scheme
-from mrcore.engine.text.keys import KeyFeed, is_copied, is_plain, table_keys
+from mrcore.engine.text.keys import KeyFeed, expander_bytes, is_copied, table_keys
 from mrcore.engine.text.text_feed import feed_span
 from mrcore.formats.compressed import CompressedError
 from mrcore.storage.partfile import PartWriter
@@ -34,7 +33,7 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         return _run_sketch(spec, source, target, env)
     assert isinstance(target, ShuffleWrite)
     partitions = target.partitions if target.splitters is None else len(target.splitters) + 1
-    memory = spec.memory - held_by_unpacking(source, spec.memory) - (0 if is_plain(source.keys) else EXPANDED_BYTES)
+    memory = spec.memory - held_by_unpacking(source, spec.memory) - expander_bytes(source.keys)
     scheme = Scheme(
         *table_keys(source.keys), partitions, target.splitters, memory, target.sample_splitters_online, target.buckets
     )

@@ -36,6 +36,10 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         kind = "unsorted lines" if isinstance(operator, SortLines) else "unsorted sum"
     with open_merge(spec, env, memory, kind) as merging, contextlib.ExitStack() as stack:
         merge, chunks = _plan_chunks(spec, env, merging, stack)
+        if isinstance(target, PartWrite) and target.columns is not None:
+            from mrcore.engine.text.key_rows import run_rows
+
+            return run_rows(spec, env, chunks, merging, merge)
         if isinstance(target, NumberOnly):
             for _ in chunks:  # the merge only counts its records
                 pass
@@ -70,7 +74,10 @@ def _plan_chunks(
         from mrcore.storage.documents import read_documents
 
         postings = merging.final("records", None)
-        text = PostingsText(read_documents(env.file(operator.documents)), operator.counts, merging.limits.out_bytes)
+        documents = read_documents(env.file(operator.documents))
+        if isinstance(target, PartWrite) and target.columns is not None:
+            documents = [b"%d" % number for number in range(len(documents))]
+        text = PostingsText(documents, operator.counts, merging.limits.out_bytes)
         return postings, text.lines(postings)
     emit, top = (target.form, target.top) if isinstance(target, PartWrite) else ("nothing", None)
     least, out_bytes = operator.least if isinstance(operator, CountKeys) else 0, TOP_BUFFER if top else None

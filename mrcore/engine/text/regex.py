@@ -1,4 +1,4 @@
-"""Finds tokens with a user's regular expression: Python's ``re`` on bytes, line by line.
+"""Finds tokens with a user's regular expression: Python's ``re`` on bytes or on decoded text, line by line.
 
 A token is what ``re.findall`` finds in a line without its LF: the match or, if the expression has one group, what the
 group matched. Empty tokens are left out. With several groups ``findall`` returns tuples, which are not tokens, so such
@@ -10,6 +10,7 @@ is matched. This runs Python code for each line: about 20-50 MB/s.
 from __future__ import annotations
 
 import re
+from typing import Any
 
 from mrcore.errors import UsageError
 
@@ -20,8 +21,20 @@ if TYPE_CHECKING:
 LINES_BYTES = 32 << 10  # bytes of text that are matched before the room in the output is checked again
 
 
-def compile_tokens(pattern: str) -> re.Pattern[bytes]:
-    """Returns the compiled expression, for bytes.
+def differs_on_str(pattern: str) -> bool:
+    """Whether a pattern is matched against decoded text where there is an encoding.
+
+    It is not if it has the flag ``a`` or ``L``, or names a byte from 0x80 on by an escape: such patterns are written
+    for bytes. Nor if it can only match the ASCII characters that it names, which is faster on bytes.
+    """
+    pattern = pattern.replace("\\\\", "/")
+    if re.search(r"\A(?:\(\?\w+\))*\(\?\w*[aL]\w*\)|\\x[89a-fA-F]|\\[23][0-7][0-7]", pattern):
+        return False
+    return not pattern.isascii() or bool(re.search(r"\\[wWdDsSbBuUN]|(?<!\\)\.|\[\^|\(\?[a-z]*[iu]", pattern))
+
+
+def compile_tokens(pattern: str, matches_str: bool = False) -> re.Pattern[Any]:
+    """Returns the compiled expression, for bytes or for str.
 
     Raises:
         UsageError: it does not parse, or has several groups.
@@ -31,8 +44,8 @@ def compile_tokens(pattern: str) -> re.Pattern[bytes]:
     try:
         with warnings.catch_warnings():  # about syntax that a later Python may read in another way
             warnings.simplefilter("ignore")
-            found = re.compile(pattern.encode("utf-8", "surrogateescape"))
-    except (re.error, RecursionError, OverflowError) as error:
+            found: re.Pattern[Any] = re.compile(pattern if matches_str else pattern.encode("utf-8", "surrogateescape"))
+    except (re.error, RecursionError, OverflowError, ValueError) as error:
         raise UsageError(f"not a regular expression: {pattern!r}: {error}: see Python's re module") from error
     if found.groups > 1:
         raise UsageError(
@@ -47,13 +60,14 @@ class RegexExpander:
 
     Args:
         pattern: matches a token.
-        lower: fold ``A-Z`` to ``a-z`` first.
+        lower: fold ``A-Z`` to ``a-z`` first; with ``matches_str``, as ``str.lower`` does.
         mark_lines: write each LF of the text too.
+        matches_str: decode the text as UTF-8. Other bytes are no letters, and stay as they are in a token.
     """
 
-    def __init__(self, pattern: str, lower: bool, mark_lines: bool) -> None:
-        self._find = compile_tokens(pattern).findall
-        self._lower, self._mark = lower, b"\n" if mark_lines else b""
+    def __init__(self, pattern: str, lower: bool, mark_lines: bool, matches_str: bool = False) -> None:
+        self._find = compile_tokens(pattern, matches_str).findall
+        self._lower, self._marks, self._matches_str = lower, mark_lines, matches_str
         self.want = 0
         self._lines = b""  # tokens that were found but not yet written, because they did not fit
         self._after = 0  # offset at which the text behind them begins
@@ -68,7 +82,7 @@ class RegexExpander:
                 text = self._take_lines(view, at, stop, final)
                 if not text:
                     return at, written
-                self._lines, self._after = self._expand(text), at + len(text)
+                self._lines, self._after = self.lines_of(text), at + len(text)
             if not self._lines:
                 at = self._after
                 continue
@@ -91,8 +105,16 @@ class RegexExpander:
             size *= 2
         return b""
 
-    def _expand(self, text: bytes) -> bytes:
-        if self._lower:
-            text = text.lower()
-        lines = text.split(b"\n")
-        return self._mark.join([b"".join([token + b"\n" for token in self._find(line) if token]) for line in lines])
+    def lines_of(self, data: bytes) -> bytes:
+        """Returns the tokens of whole lines, each followed by an LF."""
+        text: Any = data.decode(errors="surrogateescape") if self._matches_str else data
+        end: Any = "\n" if self._matches_str else b"\n"
+        found: list[Any] = []
+        for line in (text.lower() if self._lower else text).split(end):
+            found += filter(None, self._find(line))
+            if self._marks:
+                found.append(end[:0])
+        if not self._marks:
+            found.append(end[:0])
+        made = end.join(found)
+        return made.encode(errors="surrogateescape") if isinstance(made, str) else bytes(made)

@@ -8,23 +8,20 @@ from __future__ import annotations
 
 import heapq
 import os
-import re
 from collections import Counter
 from typing import Any
+
+import msgspec
 
 from mrcore.engine.aggregates import Several
 from mrcore.engine.spec import KeyExtraction
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from typing_extensions import Buffer
+    from collections.abc import Iterable
 
     from mrcore.engine.context import Context
     from mrcore.formats.line_order import LineOrder
-
-_ASCII_WORDS = re.compile(rb"[A-Za-z0-9_]+").findall
 
 
 def same(element: Any) -> Any:
@@ -86,8 +83,11 @@ class TokensOf:
     """
 
     def __init__(self, keys: KeyExtraction) -> None:
+        from mrcore.engine.text.splitter import splitter
+
         self.keys = keys
-        self._split = _splitter(keys)
+        self._split = splitter(keys)
+        self._split_bytes = None if keys.matches_str else self._split  # a pattern for str may be none for bytes
 
     def __reduce__(self) -> tuple[type[TokensOf], tuple[KeyExtraction]]:
         return TokensOf, (self.keys,)
@@ -96,48 +96,10 @@ class TokensOf:
         if isinstance(element, str):
             return [token.decode() for token in self._split(element.encode())]
         if isinstance(element, bytes):
-            return self._split(element)
+            if self._split_bytes is None:
+                self._split_bytes = TokensOf(msgspec.structs.replace(self.keys, matches_str=msgspec.UNSET))._split
+            return self._split_bytes(element)
         raise TypeError(f"words, n-grams and lines need text, got {type(element).__name__}: convert it to str")
-
-
-def _splitter(keys: KeyExtraction) -> Callable[[bytes], list[bytes]]:
-    from mrcore.engine.text.keys import is_plain
-
-    if not is_plain(keys):
-        return _Expanded(keys).split
-    plain: dict[str, Callable[[bytes], list[bytes]]] = {
-        "whitespace": bytes.split, "ascii": _ASCII_WORDS, "lines": _lines,
-    }  # fmt: skip
-    split = plain[keys.tokenizer]
-    return (lambda text: split(text.lower())) if keys.lower else split
-
-
-def _lines(text: bytes) -> list[bytes]:
-    found = text.split(b"\n")
-    return found if found[-1] or len(found) == 1 else found[:-1]
-
-
-class _Expanded:
-    """Collects the keys that the expanders of :mod:`mrcore.engine.text.keys` write, one per line."""
-
-    window, memory, key_share = 1 << 20, 1 << 40, 1
-
-    def __init__(self, keys: KeyExtraction) -> None:
-        from mrcore.engine.text.keys import KeyFeed
-
-        self._lines: list[bytes] = []
-        self._feed = KeyFeed(keys, self)
-
-    def split(self, text: bytes) -> list[bytes]:
-        """Returns the keys of a text."""
-        self._lines = []
-        self._feed.feed(text, 0, len(text), True)
-        return b"".join(self._lines).split(b"\n")[:-1]
-
-    def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Takes whole lines."""
-        self._lines.append(bytes(memoryview(data)[start:stop]))
-        return stop
 
 
 class KeyOfLine:

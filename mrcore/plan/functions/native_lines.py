@@ -19,6 +19,7 @@ from mrcore.errors import BadRecordError
 from mrcore.kernels.value import DECIMALS, dicts_of, read_value
 from mrcore.plan.nodes import Postings
 from mrcore.plan.physical.stages import Different, Number
+from mrcore.storage.documents import unescape
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
 OTHER_ENCODING = "give another encoding, or omit it to read bytes"
 NULL = rb"\N"
 LINES_AT_ONCE = 8192
-_NAMES = {b"t": b"\t", b"n": b"\n", b"r": b"\r"}
 _FILE = rb"(?s)(?:[^\\,]|\\.)+"
 
 
@@ -104,18 +104,18 @@ def _read_other(kind: str, field: bytes) -> Any:
     of = kind.removeprefix("list of ")
     if of in DECIMALS:
         return json.loads(field, parse_int=Decimal, parse_float=Decimal)
-    found = json.loads(_unescape(field))
+    found = json.loads(unescape(field))
     if of == "binary":
         return [base64.b64decode(text) for text in found]
     return [read_value(of, text.encode()) for text in found] if of in ("date", "timestamp") else found
 
 
 def _binary(field: bytes) -> bytes | None:
-    return None if field == NULL else _unescape(field)
+    return None if field == NULL else unescape(field)
 
 
 def _string(field: bytes) -> str | None:
-    return field.decode() if b"\\" not in field else None if field == NULL else _unescape(field).decode()
+    return field.decode() if b"\\" not in field else None if field == NULL else unescape(field).decode()
 
 
 _VALUES: dict[str, Callable[[bytes], Any]] = {
@@ -135,7 +135,7 @@ def read_files(line: bytes) -> tuple[bytes, list[bytes]]:
     """Returns a key and its files, whose names :func:`mrcore.kernels.postings.escape_path` wrote."""
     key, _, files = line.rpartition(b"\t")
     plain = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
-    return key, [_unescape(path) for path in plain]
+    return key, [unescape(path) for path in plain]
 
 
 def read_counted_files(line: bytes) -> tuple[bytes, list[tuple[bytes, int]]]:
@@ -143,7 +143,7 @@ def read_counted_files(line: bytes) -> tuple[bytes, list[tuple[bytes, int]]]:
     key, _, files = line.rpartition(b"\t")
     plain = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
     pairs = (one.rpartition(b":") for one in plain)
-    return key, [(_unescape(path), int(count)) for path, _, count in pairs]
+    return key, [(unescape(path), int(count)) for path, _, count in pairs]
 
 
 def decoded(read: Callable[[bytes], Any], encoding: str, line: bytes) -> Any:
@@ -159,9 +159,3 @@ def decoded(read: Callable[[bytes], Any], encoding: str, line: bytes) -> Any:
     except UnicodeDecodeError as error:
         raise BadRecordError(f"not {encoding}: {key!r}: {OTHER_ENCODING}") from error
     return (text, found[1]) if isinstance(found, tuple) else text
-
-
-def _unescape(path: bytes) -> bytes:
-    if b"\\" not in path:
-        return path
-    return re.sub(rb"(?s)\\(.)", lambda match: _NAMES.get(match[1], match[1]), path)

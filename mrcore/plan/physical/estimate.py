@@ -117,7 +117,7 @@ def _has_group_buckets(stage: Stage) -> bool:
 def _show_keys(keys: KeyExtraction) -> str:
     if keys.tokenizer == "lines":
         return "lines" + (" (lower)" if keys.lower else "")
-    about = f"({keys.tokenizer}{', lower' if keys.lower else ''})"
+    about = f"({keys.tokenizer}{', lower' if keys.lower else ''}{', without stop words' if keys.stop_words else ''})"
     if not keys.ngrams and not keys.cross_lines:
         return f"words {about}"
     sizes = f"{keys.n_min}" if keys.n_min == keys.n_max else f"{keys.n_min}-{keys.n_max}"

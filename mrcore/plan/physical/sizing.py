@@ -15,7 +15,6 @@ import sys
 
 from mrcore import config, resources
 from mrcore.engine.least_memory import (
-    EXPANDED_BYTES,
     MERGE_LEAST,
     UPLOAD_BYTES,
     combiner_least,
@@ -393,9 +392,9 @@ def _native_least(stage: Stage, splits: Splits, partitions: int) -> int:
     by_range = stage.exchange is not None and stage.exchange.by == "range"
     if stage.grouping is not None:
         return max(grouper_least(1 if by_range else partitions), MERGE_LEAST)
-    from mrcore.engine.text.keys import is_plain
+    from mrcore.engine.text.keys import expander_bytes
 
-    least = combiner_least(1 if by_range else partitions) + (0 if is_plain(stage.text.keys) else EXPANDED_BYTES)
+    least = combiner_least(1 if by_range else partitions) + expander_bytes(stage.text.keys)
     if is_index(stage):
         # Every reduce task holds the names of all files.
         least += NAME_COPIES * sum(len(source.path) + NAME_BYTES for source in splits.inputs)

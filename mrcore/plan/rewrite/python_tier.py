@@ -10,6 +10,7 @@ from mrcore.engine.rows.group_layout import has_series
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.plan import functions
 from mrcore.plan.functions import row_functions
+from mrcore.plan.key_checks import needs_recoding
 from mrcore.plan.nodes import (
     Apply,
     Counting,
@@ -72,10 +73,10 @@ def row_step(node: Where | Select) -> Node:
 
 
 def _tokens(node: Tokens) -> Node:
-    if not isinstance(node.input, Scan):
+    if isinstance(node.input, Scan) and node.document:
+        return Apply(_tokens(Tokens(node.input, node.keys)), "map_record", functions.with_file)
+    if not isinstance(node.input, Scan) or needs_recoding(node.keys, node.input.encoding):
         return Apply(node.input, "flat_map", functions.TokensOf(node.keys))
-    if node.document:
-        return Apply(Tokens(node.input, node.keys), "map_record", functions.with_file)
     return node
 
 

@@ -51,7 +51,7 @@ def run_distribution(
     is_joined = has_parts and count > layout.parts
     spec = replace(whole, source=RunSource(is_unsorted=True))
     if is_joined and isinstance(whole.target, PartWrite):
-        spec = replace(spec, target=PartWrite(whole.target.form), sync=False)
+        spec = replace(spec, target=whole.target.piece, sync=False)
     is_placed = order is not None and not order.unique and delivery is not None and delivery.is_ordered
 
     def reduce_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:

@@ -5,11 +5,12 @@ from __future__ import annotations
 from mrcore.engine.shuffle.sampling import plan_splitters
 from mrcore.engine.spec import RowSource, ShuffleWrite, SketchWrite
 from mrcore.executors.base import Merge, Step
+from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.sizing import size_reduce
 from mrcore.plan.physical.stages import Exchange, Lines, Runs, Top
 from mrcore.runtime.stages.delivery import best_lines
 from mrcore.runtime.stages.distribution import is_distributed, run_distribution
-from mrcore.runtime.stages.left_parts import LeftPart, remove_file
+from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file
 from mrcore.runtime.stages.native_tasks import NativeTasks
 
 TYPE_CHECKING = False
@@ -37,6 +38,7 @@ class NativeStages:
         splits = steps.sizing.splits[maps, 0]
         files = delivery is not None and isinstance(stage.emit, Lines) and not stage.ordered
         tasks = NativeTasks(stage, splits, steps.grant, steps.execution.work, files=files)
+        tasks.measures_text = stage.left_columns is not None and decides_parts(self._graph, index)
         if stage.is_sketched:
             self._sketch(index, tasks)
             return 1
@@ -61,6 +63,8 @@ class NativeStages:
         if isinstance(stage.emit, Top):
             most = stage.emit.limit if stage.limit is None else min(stage.emit.limit, stage.limit)
             steps.left.put(index, [self._best(index, parts, most)])
+        elif stage.left_columns is not None:
+            steps.left.put(index, [left_part(part) for part in parts])
         else:
             steps.leave_text(index, parts)
         return len(parts)
@@ -151,9 +155,17 @@ class NativeStages:
         self._steps.executor.fetch([part.output for part in parts])
         path = work.file(f"best-{index}")
         remove_file(path, disk)  # left by the run that this one resumes
-        with PartWriter(path, sync=False, disk=disk) as written:
-            written.write(b"".join(best_lines(parts, limit)))
+        text, lines = b"".join(best_lines(parts, limit)), self._graph.stages[index].lines
         self._steps.executor.remove([part.output for part in parts])
+        if lines is not None and lines.format == "rows":
+            from mrcore.engine.rows.column_part import ColumnPart
+            from mrcore.engine.text.key_rows import write_rows
+
+            with ColumnPart(path, lines.columns, sync=False, disk=disk, measures_text=True) as rows:
+                write_rows(rows, [text], lines.columns)
+            return LeftPart(path, rows.size, rows.text_bytes, raw_bytes=rows.raw_bytes, rows=rows.rows)
+        with PartWriter(path, sync=False, disk=disk) as written:
+            written.write(text)
         return LeftPart(path, written.size, written.size)
 
 

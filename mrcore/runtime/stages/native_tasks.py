@@ -52,11 +52,14 @@ class NativeTasks:
     Args:
         splits: the splits of its text.
         files: whether its reduce tasks write the job's part files.
+
+    Attributes:
+        measures_text: as of :class:`mrcore.engine.spec.PartWrite`, if the stage leaves rows.
     """
 
     def __init__(self, stage: Stage, splits: Splits, grant: Grant, work: WorkDir, *, files: bool) -> None:
         self._stage, self._splits, self._grant, self._work, self._files = stage, splits, grant, work, files
-        self.keys = stage.text.keys
+        self.keys, self.measures_text = stage.text.keys, False
 
     def grant_memory(self, memory: int) -> None:
         """Sets the bytes that a task may hold, for specs that are made from now on."""
@@ -92,6 +95,8 @@ class NativeTasks:
         top = stage.emit.limit if isinstance(stage.emit, Top) else None
         form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
         part = PartWrite(form, self._files, top, text=stage.part_options)
+        if stage.left_columns is not None:
+            part = PartWrite(columns=stage.left_columns, measures_text=self.measures_text)
         target = NumberOnly() if isinstance(stage.emit, Number) else part
         names = tuple(os.path.basename(run.path) for run in runs)
         source = RunSource(names=names, whole=runs[0].partitions if is_whole and runs else 0)

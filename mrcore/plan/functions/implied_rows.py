@@ -4,19 +4,32 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.kernels.groups import Values
 from mrcore.plan.functions.row_makers import Named
 
 
 class TextRow(Named):
-    """Returns the row of a line, a word or a pair."""
-
-    remedy = "it is not UTF-8: give read_text() its encoding, or encoding='utf-8' and errors='replace'"
+    """Returns the row of a line, a word or a pair. Bytes become str, unless their column is binary."""
 
     def __reduce__(self) -> tuple[type[Named], tuple[Any, ...]]:
         return type(self), (self.columns,)
 
     def __repr__(self) -> str:
         return f"rows of {', '.join(column.name for column in self.columns)}"
+
+    def __call__(self, element: Any) -> Any:
+        parts = (element,) if len(self.columns) == 1 else element
+        row = {}
+        for column, value in zip(self.columns, parts, strict=True):
+            if type(value) is bytes and column.type != "binary":
+                try:
+                    value = value.decode()
+                except UnicodeDecodeError:
+                    from mrcore.engine.text.key_rows import not_utf8
+
+                    raise not_utf8(column.name, value) from None
+            row[column.name] = list(value) if type(value) is Values else value
+        return row
 
 
 class PostingRows(TextRow):

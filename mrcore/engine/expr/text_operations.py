@@ -1,0 +1,48 @@
+"""The operation ``text.tokens``, which lists the words or n-grams of a string. ``words()`` of rows is made of it."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+
+from msgspec import UNSET
+
+from mrcore.engine.expr.expressions import Call, Expression, Lit, Operation
+from mrcore.engine.spec import KeyExtraction
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+TOKENS = "text.tokens"
+
+
+def tokens_call(text: Expression, keys: KeyExtraction) -> Call:
+    """Returns the expression that lists the keys of a string."""
+    options = keys.tokenizer, keys.lower, keys.n_min, keys.n_max, keys.cross_lines, bool(keys.matches_str)
+    stop_words = b"\n".join(keys.stop_words or ()).decode("latin-1")
+    return Call(TOKENS, (text, *map(Lit, options), Lit(stop_words)))
+
+
+def keys_of(*options: Any) -> KeyExtraction:
+    """Returns the keys for the values of the options of a call."""
+    tokenizer, lower, n_min, n_max, cross_lines, matches_str, stop_words = options
+    words = tuple(stop_words.encode("latin-1").split(b"\n")) if stop_words else UNSET
+    return KeyExtraction(tokenizer, lower, n_min, n_max, cross_lines, words, matches_str or UNSET)
+
+
+@functools.lru_cache(maxsize=8)
+def _splitter(*options: Any) -> Callable[[bytes], list[bytes]]:
+    from mrcore.engine.text.splitter import splitter
+
+    return splitter(keys_of(*options))
+
+
+def _tokens(text: object, *options: Any) -> list[str]:
+    if not isinstance(text, str):
+        raise TypeError(f"words and n-grams need text, got {type(text).__name__}: convert it to str")
+    return [token.decode() for token in _splitter(*options)(text.encode())]
+
+
+_OPTIONS = ("string", "bool", "int", "int", "bool", "bool", "string")
+OPERATIONS = {"tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS))}
