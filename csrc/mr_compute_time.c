@@ -1,23 +1,15 @@
 /* The operations of mr_compute.h on dates and timestamps. */
+#include "mr_calendar.h"
 #include "mr_compute.h"
 #include "mr_nulls.h"
-#include "mr_time.h"
 #include "mr_value.h"
 
-#define CYCLES 800 /* of 400 years, added so that the day of any timestamp is positive */
-
-/* Replaces days by their year, month or day of the month. Unlike mr_date_of(), it needs only 32 bits and no branch, so
- * the compiler vectorizes it. Years begin on 1 March here, which puts the leap day last. */
+/* Replaces days by their year, month or day of the month. */
 static void date_parts(mr_operation operation, uint64_t *days, size_t rows)
 {
     for (size_t i = 0; i < rows; i++) {
-        uint32_t quarters = 4 * ((uint32_t)days[i] + MR_DATE_EPOCH + CYCLES * 146097) + 3;
-        uint32_t century = quarters / 146097, of_century = quarters % 146097 | 3;
-        uint32_t of_year = of_century % 1461 / 4, month = (5 * of_year + 2) / 153;
-        int32_t year = (int32_t)(100 * century + of_century / 1461 + (month >= 10)) - CYCLES * 400;
-        uint32_t day = of_year - (153 * month + 2) / 5 + 1;
-        month = month >= 10 ? month - 9 : month + 3;
-        days[i] = (uint64_t)(operation == MR_YEAR ? year : (int32_t)(operation == MR_MONTH ? month : day));
+        mr_civil date = mr_civil_of((uint32_t)days[i]);
+        days[i] = (uint64_t)(operation == MR_YEAR ? date.year : (int32_t)(operation == MR_MONTH ? date.month : date.day));
     }
 }
 

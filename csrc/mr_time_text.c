@@ -455,6 +455,38 @@ INLINE int take_seconds_since_1970(cursor *in, parts *time)
     return count;
 }
 
+/* Takes a fraction of so many digits, or of any number of them. */
+INLINE int take_places(cursor *in, int places, parts *time)
+{
+    const uint8_t *first = in->at;
+    time->clock += take_fraction(in) / 1000;
+    return places ? in->at - first == places : in->at != first;
+}
+
+/* Takes the directives that only the formats of str.to_datetime() have; mrcore/formats/polars_formats.py makes them. */
+INLINE int take_own_directive(cursor *in, char letter, parts *time)
+{
+    int ignored;
+    switch (letter) {
+    case '_': take_blanks(in); return 1;
+    case '.': return !take(in, '.') || take_places(in, 0, time);
+    case 'J':
+    case 'K':
+    case 'L': return !take(in, '.') || take_places(in, 3 * (letter - 'I'), time);
+    case '3':
+    case '6':
+    case '9': return take_places(in, letter - '0', time);
+    case 'o': return take_digits(in, 2, &time->year) && (time->year += time->year < 70 ? 2000 : 1900);
+    case 'O': return take(in, 'Z') || take_offset(in, &ignored);
+    case '1': return time->year = 1;
+    case 'N':
+        while (in->at != in->end && !is_blank(*in->at))
+            in->at++;
+        return 1;
+    default: return 0;
+    }
+}
+
 INLINE int take_directive(cursor *in, char letter, parts *time, fields *more)
 {
     switch (letter) {
@@ -464,7 +496,7 @@ INLINE int take_directive(cursor *in, char letter, parts *time, fields *more)
     case 'H': return take_number(in, 23, &more->hour);
     case 'M': return take_number(in, 59, &more->minute);
     case 'S': return take_number(in, 61, &more->second) && more->second <= 60;
-    case 'f': return is_digit(peek(in, 0)) && (time->clock += take_fraction(in) / 1000, 1);
+    case 'f': return take_places(in, 0, time);
     case 'z': return take(in, 'Z') || take_offset(in, &time->zone);
     case 'Z': return take_utc(in);
     case 'b':
@@ -483,7 +515,7 @@ INLINE int take_directive(cursor *in, char letter, parts *time, fields *more)
     case 'W': more->week_start = letter == 'U' ? 7 : 1; return take_number(in, 53, &more->week);
     case 's': return take_seconds_since_1970(in, time);
     case '%': return take(in, '%');
-    default: return 0;
+    default: return take_own_directive(in, letter, time);
     }
 }
 

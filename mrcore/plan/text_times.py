@@ -36,6 +36,9 @@ SAMPLE_BYTES, FILES_MAX = 1 << 20, 64  # of each file, as for the types of colum
 SEARCH_BYTES = 64 << 20  # of all files together, while the order of day and month is open
 VALUES_ENOUGH = 1000  # say whether a column has times
 _OF_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
+_TO_TIME = (
+    "dt.to_datetime", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.from_epoch"
+)  # fmt: skip
 
 
 def with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
@@ -132,6 +135,8 @@ def fit_times(rows: Node, expression: Expression) -> Expression:
             if form := detected_format(rows, first.name):
                 made = time_of_text(first, "date" if call.operation == "to_date" else "timestamp", form)
                 made = Call(call.operation, (made,)) if call.operation in TIME_PARTS else made
+        elif call.operation.startswith("dt.") and isinstance(first, Col) and is_text(first):
+            made = _with_order(rows, call.operation, first, arguments[1:])
         elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
             made = _compared(rows, call.operation, arguments, [is_text(one) for one in arguments])
         if made is not None:
@@ -140,6 +145,18 @@ def fit_times(rows: Node, expression: Expression) -> Expression:
 
     made = fold(expression, lambda leaf: leaf, of_call)
     return compact(made) if changed else expression
+
+
+def _with_order(rows: Node, operation: str, text: Col, options: Sequence[Expression]) -> Call | None:
+    """Returns an operation of ``dt`` that reads a text column in its order of day and month; None if it needs none."""
+    parses = operation in ("dt.to_datetime", "dt.to_date")
+    if operation in ("dt.from_epoch", "dt.total") or (parses and options[0] != Lit("")):
+        return None
+    if not (form := detected_format(rows, text.name)):
+        return None
+    if parses:
+        return Call(operation, (text, Lit(form), *options[1:]))
+    return Call(operation, (time_of_text(text, "timestamp", form), *options))
 
 
 def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts: Sequence[bool]) -> Call | None:
@@ -151,7 +168,7 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
         return None
     beside = _column_of(rows, other.name) if isinstance(other, Col) else None
     is_time = (beside.type if beside else other.kind if isinstance(other, Lit) else "") in TIMES
-    is_time |= isinstance(other, Call) and other.operation.partition("_")[2] in TIMES
+    is_time |= isinstance(other, Call) and (other.operation.partition("_")[2] in TIMES or other.operation in _TO_TIME)
     if operation == "equal" and not is_time and (text is None or not _sorts_as_text(text)):
         return None  # equal texts are equal times
     if not (is_time or text is not None or all(are_texts)) or (times := as_time(rows, column.name)) is None:

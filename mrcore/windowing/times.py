@@ -10,6 +10,7 @@ import re
 from typing import Any, Protocol
 
 from mrcore.errors import UsageError
+from mrcore.tuples import NamedTuple
 
 TIME_MIN, TIME_MAX = -(1 << 63), (1 << 63) - 1
 """Before any event, and behind all. Events have times between them."""
@@ -23,7 +24,22 @@ UNITS = {"us": 1, "ms": 1_000, "s": 1_000_000, "m": 60_000_000, "h": 3_600_000_0
 """Microseconds of each unit in which durations are written."""
 
 DAY = UNITS["d"]
-_DURATION = re.compile(r"([0-9]+)(us|ms|s|m|h|d)")
+WEEK, MONDAY = 7 * DAY, 4 * DAY  # the first one of 1970
+_MONTHS = {"mo": 1, "q": 3, "y": 12}
+_NANOSECONDS = {"ns": 1, "w": 1000 * WEEK, **{unit: 1000 * size for unit, size in UNITS.items()}}
+_DURATION = re.compile(r"([0-9]{1,40})(ns|us|ms|mo|[smhdwqy])")
+
+
+class Period(NamedTuple):
+    """A duration of months and microseconds, which have the same sign.
+
+    Attributes:
+        are_weeks: it was written as weeks alone, so periods of its length begin on Mondays.
+    """
+
+    months: int
+    microseconds: int
+    are_weeks: bool = False
 
 
 class Timedelta(Protocol):
@@ -49,25 +65,56 @@ def parse_duration(duration: str | Timedelta, name: str, *, least: int = 0) -> i
     Raises:
         UsageError: it is no duration, or out of range.
     """
-    found = _microseconds(duration)
-    if found is None:
+    period = _period(duration)
+    if period is None:
         raise UsageError(f'{name}={duration!r} is not a duration: write it with its unit, such as "250ms" or "1h30m"')
+    if period.months:
+        raise UsageError(f'{name}={duration!r}: months have no fixed length: write days, such as "30d"')
+    found = period.microseconds
     if not least <= found <= DURATION_MAX:
         limit = "more than 0" if least == 1 else "0 or more"
         raise UsageError(f"{name}={duration!r}: it must be {limit}, and less than 36,000 years")
     return found
 
 
-def _microseconds(duration: Any) -> int | None:
+def parse_period(period: str | Timedelta, name: str) -> Period:
+    """Returns a duration that may also have months, quarters or years, and a sign: ``"1mo"``, ``"-1y6mo"``.
+
+    Raises:
+        UsageError: it is none, or out of range.
+    """
+    found = _period(period)
+    if found is None:
+        units = "y, q, mo, w, d, h, m, s, ms or us"
+        raise UsageError(f'{name}={period!r} is not a duration: write it with its unit ({units}), such as "1h30m"')
+    if abs(found.months) * 31 * DAY + abs(found.microseconds) > DURATION_MAX:
+        raise UsageError(f"{name}={period!r}: it must be less than 35,000 years")
+    return found
+
+
+def _period(duration: Any) -> Period | None:
     if isinstance(duration, str):
         text = duration.replace(" ", "")
-        parts = _DURATION.findall(text)
-        if not parts or "".join([count + unit for count, unit in parts]) != text:
+        parts, sign = _DURATION.findall(text), -1 if text.startswith("-") else 1
+        if not parts or "".join([count + unit for count, unit in parts]) != text[text[0] in "+-" :]:
             return None
-        return sum([int(count) * UNITS[unit] for count, unit in parts])
+        months = sum([int(count) * _MONTHS.get(unit, 0) for count, unit in parts])
+        nanoseconds = sum([int(count) * _NANOSECONDS.get(unit, 0) for count, unit in parts])
+        are_weeks = all(unit == "w" for _, unit in parts)
+        return None if nanoseconds % 1000 else Period(sign * months, sign * nanoseconds // 1000, are_weeks)
     if all(hasattr(duration, name) for name in ("days", "seconds", "microseconds")):
-        return int((duration.days * 86_400 + duration.seconds) * 1_000_000 + duration.microseconds)
+        return Period(0, int((duration.days * 86_400 + duration.seconds) * 1_000_000 + duration.microseconds))
     return None
+
+
+def show_period(period: Period) -> str:
+    """Returns a period as :func:`parse_period` takes it."""
+    if period.are_weeks:
+        return f"{period.microseconds // WEEK}w"
+    years, months = divmod(abs(period.months), 12)
+    text = f"{years}y" * bool(years) + f"{months}mo" * bool(months)
+    text += show_duration(abs(period.microseconds)) * bool(period.microseconds or not text)
+    return "-" * (min(period.months, period.microseconds) < 0) + text
 
 
 def show_duration(duration: int) -> str:

@@ -1,17 +1,329 @@
-"""The methods of ``.dt``, and those of ``.str`` that parse times."""
+"""The methods of ``.dt``, and those of ``.str`` that parse times.
+
+Timestamps are in UTC and have no zone. ``convert_time_zone`` and ``replace_time_zone`` therefore give the operation
+``dt.in_zone``, which no column can hold: the next method of ``.dt`` takes the moment and the zone out of it.
+"""
 
 from __future__ import annotations
 
+import datetime
+from typing import Any
+
+from mrcore.dataflow.expressions import Expr, call, col
 from mrcore.dataflow.namespaces import Namespace
+from mrcore.engine.expr.expressions import Call, Lit
+from mrcore.engine.expr.time_zones import check_zone
+from mrcore.errors import UsageError
+from mrcore.formats.polars_formats import has_offset, has_zone, reading_format, writing_pattern
+from mrcore.windowing.times import DAY, parse_period, show_period
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+_UNITS = ("ns", "us", "ms")
+_EPOCH_UNITS = (*_UNITS, "s", "d")
+_CLOCKS_FIRST = "write .dt.replace_time_zone(None) first, which gives what clocks show there"
 
 
 class TimeMethods(Namespace):
-    """``col("ts").dt``: the methods of dates and timestamps."""
+    """``col("ts").dt``: the methods of dates and timestamps. They also take text that has times in a common spelling."""
 
     __slots__ = ()
+
+    def year(self) -> Expr:
+        """The year."""
+        return self._of_clock("year")
+
+    def iso_year(self) -> Expr:
+        """The year to which the week belongs in ISO 8601."""
+        return self._of_clock("dt.iso_year")
+
+    def is_leap_year(self) -> Expr:
+        """Whether the year has 366 days."""
+        return self._of_clock("dt.is_leap_year")
+
+    def quarter(self) -> Expr:
+        """The quarter of the year, from 1 to 4."""
+        return self._of_clock("dt.quarter")
+
+    def month(self) -> Expr:
+        """The month, from 1 to 12."""
+        return self._of_clock("month")
+
+    def days_in_month(self) -> Expr:
+        """The number of days of the month."""
+        return self._of_clock("dt.days_in_month")
+
+    def week(self) -> Expr:
+        """The week of ISO 8601, from 1 to 53."""
+        return self._of_clock("dt.week")
+
+    def weekday(self) -> Expr:
+        """The day of the week, from 1 for Monday to 7 for Sunday."""
+        return self._of_clock("dt.weekday")
+
+    def day(self) -> Expr:
+        """The day of the month, from 1."""
+        return self._of_clock("day")
+
+    def ordinal_day(self) -> Expr:
+        """The day of the year, from 1."""
+        return self._of_clock("dt.ordinal_day")
+
+    def hour(self) -> Expr:
+        """The hour; 0 for a date."""
+        return self._of_clock("hour")
+
+    def minute(self) -> Expr:
+        """The minute; 0 for a date."""
+        return self._of_clock("minute")
+
+    def second(self, *, fractional: bool = False) -> Expr:
+        """The second; with ``fractional``, as a float with its fraction."""
+        return self._of_clock("second") + self.microsecond() / 1e6 if fractional else self._of_clock("second")
+
+    def millisecond(self) -> Expr:
+        """The milliseconds since the last whole second."""
+        return self._of_clock("dt.millisecond")
+
+    def microsecond(self) -> Expr:
+        """The microseconds since the last whole second."""
+        return self._of_clock("dt.microsecond")
+
+    def nanosecond(self) -> Expr:
+        """The nanoseconds since the last whole second, which are whole microseconds."""
+        return self._of_clock("dt.nanosecond")
+
+    def date(self) -> Expr:
+        """The date, without the time of day."""
+        return self._of_clock("to_date")
+
+    def truncate(self, every: str | datetime.timedelta) -> Expr:
+        """The start of the period that has the time. Periods count from 1970, and weeks begin on Monday.
+
+        Args:
+            every: such as ``"15m"``, ``"1h"``, ``"1d"``, ``"1w"``, ``"1mo"``, ``"1q"`` or ``"1y"``.
+        """
+        return self._moved("truncate", _length(every))
+
+    def round(self, every: str | datetime.timedelta) -> Expr:
+        """Like :meth:`truncate`, but a time in the second half of its period gives the start of the next one."""
+        return self._moved("round", _length(every))
+
+    def offset_by(self, by: str | datetime.timedelta) -> Expr:
+        """The time a duration later, such as ``"90m"`` or ``"-1mo"``. A day that the month lacks becomes its last."""
+        return self._moved("offset_by", show_period(parse_period(_fixed(by, "by"), "by")))
+
+    def month_start(self) -> Expr:
+        """The first day of the month, at the same time of day."""
+        return self._moved("month_start")
+
+    def month_end(self) -> Expr:
+        """The last day of the month, at the same time of day."""
+        return self._moved("month_end")
+
+    def to_string(self, format: str | None = None) -> Expr:  # noqa: A002
+        """The time as text, in a format such as ``"%d %b %Y %H:%M"``; by default ``2026-01-31 12:30:00.000000``."""
+        form = "iso" if format is None else _fixed(format, "format")
+        writing_pattern(form)
+        if (zone := self._split()[1]) and (has_zone(form) or format in (None, "iso", "iso:strict")):
+            raise UsageError(f"to_string({format!r}) cannot write the offset of {zone}: use a format without a zone")
+        return self._of_clock("dt.to_string", form)
+
+    def strftime(self, format: str) -> Expr:  # noqa: A002
+        """The same as :meth:`to_string`."""
+        return self.to_string(format)
+
+    def epoch(self, time_unit: str = "us") -> Expr:
+        """The whole units since 1970-01-01T00:00 UTC: ``ns``, ``us``, ``ms``, ``s`` or ``d``."""
+        return call("dt.epoch", self._split()[0], _one_of(time_unit, "time_unit", _EPOCH_UNITS))
+
+    def timestamp(self, time_unit: str = "us") -> Expr:
+        """The same as :meth:`epoch`."""
+        return self.epoch(time_unit)
+
+    def total_days(self, *, fractional: bool = False) -> Expr:
+        """The whole days in a difference of two timestamps (a float of seconds) or of two dates (an int of days).
+
+        Args:
+            fractional: gives a float with the fraction.
+        """
+        return self._call("dt.total", "d", bool(fractional))
+
+    def total_hours(self, *, fractional: bool = False) -> Expr:
+        """The whole hours in a difference; see :meth:`total_days`."""
+        return self._call("dt.total", "h", bool(fractional))
+
+    def total_minutes(self, *, fractional: bool = False) -> Expr:
+        """The whole minutes in a difference; see :meth:`total_days`."""
+        return self._call("dt.total", "m", bool(fractional))
+
+    def total_seconds(self, *, fractional: bool = False) -> Expr:
+        """The whole seconds in a difference; see :meth:`total_days`."""
+        return self._call("dt.total", "s", bool(fractional))
+
+    def total_milliseconds(self, *, fractional: bool = False) -> Expr:
+        """The whole milliseconds in a difference; see :meth:`total_days`."""
+        return self._call("dt.total", "ms", bool(fractional))
+
+    def total_microseconds(self, *, fractional: bool = False) -> Expr:
+        """The microseconds in a difference; see :meth:`total_days`."""
+        return self._call("dt.total", "us", bool(fractional))
+
+    def convert_time_zone(self, time_zone: str) -> Expr:
+        """The same moment in a zone such as ``"Europe/Berlin"``.
+
+        No column holds a zone other than UTC, so another method of ``.dt`` must follow: ``hour()``, ``date()``,
+        ``to_string(format)``, or ``replace_time_zone(None)`` for what clocks show there.
+        """
+        check_zone(time_zone)
+        moment = self._split()[0]
+        return call("to_timestamp", moment) if time_zone == "UTC" else call("dt.in_zone", moment, time_zone)
+
+    def replace_time_zone(self, time_zone: str | None, *, ambiguous: str = "raise", non_existent: str = "raise") -> Expr:
+        """The moment at which clocks in a zone show this time; ``convert_time_zone("UTC")`` then makes a column of it.
+
+        Args:
+            time_zone: None keeps the time that clocks show, without a zone.
+            ambiguous: for a time that clocks show twice: ``raise``, ``earliest``, ``latest`` or ``null``.
+            non_existent: for a time that they skip: ``raise`` or ``null``.
+        """
+        twice = _one_of(ambiguous, "ambiguous", ("raise", "earliest", "latest", "null"))
+        never = _one_of(non_existent, "non_existent", ("raise", "null"))
+        if time_zone in (None, "UTC"):
+            return self._of_clock("to_timestamp")
+        check_zone(time_zone)
+        return call("dt.in_zone", self._of_clock("dt.to_utc", time_zone, twice, never), time_zone)
+
+    def _split(self) -> tuple[Expr, str]:
+        """Returns the times in UTC, and the name of their zone; empty if they have none."""
+        return _without_zone(self._values)
+
+    def _of_clock(self, operation: str, *options: Any) -> Expr:
+        moment, zone = self._split()
+        return call(operation, call("dt.to_local", moment, zone) if zone else moment, *options)
+
+    def _moved(self, name: str, *options: Any) -> Expr:
+        if zone := self._split()[1]:
+            raise UsageError(f"dt.{name}() of times in the zone {zone}: {_CLOCKS_FIRST}")
+        return self._call(f"dt.{name}", *options)
 
 
 class ParsingMethods(Namespace):
     """Parses dates and timestamps."""
 
     __slots__ = ()
+
+    def to_datetime(
+        self, format: str | None = None, *, time_unit: str | None = None, time_zone: str | None = None,  # noqa: A002
+        strict: bool = True, exact: bool = True, cache: bool = True, ambiguous: str = "raise",
+    ) -> Expr:  # fmt: skip
+        """Parses timestamps. One with an offset becomes UTC. Values that are already dates or timestamps are kept.
+
+        Args:
+            format: such as ``"%d/%b/%Y:%H:%M:%S %z"`` or ``"%F %T%.f"``; or ``"DMY"`` or ``"MDY"`` for the order of
+                day and month. None: common spellings, with the order inferred from the column's first values.
+            time_unit: ``ms`` drops further digits. Timestamps have microseconds at most.
+            time_zone: of the clocks that the texts show; see :meth:`TimeMethods.replace_time_zone`.
+            strict: other text fails the job; else it becomes null.
+            exact: must be true.
+            cache: has no effect.
+            ambiguous: as for :meth:`TimeMethods.replace_time_zone`.
+        """
+        made = self._parsed("dt.to_datetime", "timestamp", format, strict, exact)
+        if time_unit is not None and _one_of(time_unit, "time_unit", _UNITS) == "ms":
+            made = made.dt.truncate("1ms")
+        if time_zone in (None, "UTC"):
+            return made
+        if format is None or "%" not in format:
+            raise UsageError(f"time_zone={time_zone!r} needs a format, such as '%Y-%m-%d %H:%M:%S'")
+        if has_offset(format):
+            return made.dt.convert_time_zone(time_zone)
+        return made.dt.replace_time_zone(time_zone, ambiguous=ambiguous)
+
+    def to_date(
+        self, format: str | None = None, *, strict: bool = True, exact: bool = True, cache: bool = True  # noqa: A002
+    ) -> Expr:
+        """Parses dates; the arguments are those of :meth:`to_datetime`."""
+        return self._parsed("dt.to_date", "date", format, strict, exact)
+
+    def strptime(
+        self, dtype: Any, format: str | None = None, *, strict: bool = True, exact: bool = True,  # noqa: A002
+        cache: bool = True, ambiguous: str = "raise",
+    ) -> Expr:  # fmt: skip
+        """Does :meth:`to_date` or :meth:`to_datetime`.
+
+        Args:
+            dtype: ``"date"`` or ``"timestamp"``, or such a type of :mod:`datetime` or of Polars.
+        """
+        name = (dtype if isinstance(dtype, str) else getattr(dtype, "__name__", type(dtype).__name__)).lower()
+        if name == "date":
+            return self.to_date(format, strict=strict, exact=exact)
+        if name not in ("datetime", "timestamp"):
+            raise UsageError(f"str.strptime({dtype!r}): write str.to_datetime(format) or str.to_date(format)")
+        unit, zone = getattr(dtype, "time_unit", None), getattr(dtype, "time_zone", None)
+        return self.to_datetime(format, time_unit=unit, time_zone=zone, strict=strict, exact=exact, ambiguous=ambiguous)
+
+    def _parsed(self, operation: str, kind: str, form: str | None, strict: bool, exact: bool) -> Expr:
+        if not exact:
+            raise UsageError("exact=False is not supported: cut the time out first, as in str.extract(r'(\\d+-\\d+-\\d+)')")
+        if form is not None:
+            reading_format(_fixed(form, "format"), kind)
+        return self._call(operation, form or "", bool(strict))
+
+
+def from_epoch(column: str | Expr, time_unit: str = "s") -> Expr:
+    """Returns the timestamps of numbers that count ``s``, ``ms``, ``us`` or ``ns`` since 1970; of ``d``, the dates."""
+    values = col(column) if isinstance(column, str) else column
+    return call("dt.from_epoch", values, _one_of(time_unit, "time_unit", _EPOCH_UNITS))
+
+
+def with_timedelta(operation: str, arguments: Sequence[Any]) -> Expr:
+    """Returns an operation of which an argument is a ``datetime.timedelta``.
+
+    Raises:
+        UsageError: it is not a sum with a time, or a comparison or quotient with a difference of times.
+    """
+    a, b = (*arguments, None)[:2]
+    if operation == "add" and isinstance(b, Expr):
+        a, b = b, a
+    if operation in ("add", "subtract") and isinstance(a, Expr):
+        return a.dt.offset_by(b if operation == "add" else -b)
+    if operation in ("less", "equal", "divide", "floor"):
+        return call(operation, *[
+            one.dt.total_microseconds() if isinstance(one, Expr) else parse_period(one, "timedelta").microseconds
+            for one in (a, b)
+        ])  # fmt: skip
+    raise UsageError(
+        "a timedelta can be added to a time, or compared with a difference of times: elsewhere, use its total_seconds()"
+    )
+
+
+def _without_zone(values: Expr) -> tuple[Expr, str]:
+    made = values._calls
+    if isinstance(made, Call) and made.operation == "dt.in_zone" and isinstance(zone := made.arguments[1], Lit):
+        return Expr(made.arguments[0]), str(zone.value)
+    return values, ""
+
+
+def _fixed(value: Any, name: str) -> Any:
+    if isinstance(value, Expr):
+        raise UsageError(f"{name}= must be the same for all rows: pass a str, and choose among several with mr.when()")
+    return value
+
+
+def _length(every: str | datetime.timedelta) -> str:
+    period = parse_period(_fixed(every, "every"), "every")
+    if min(period[:2]) < 0 or not any(period[:2]):
+        raise UsageError(f"every={every!r}: it must be more than 0")
+    if all(period[:2]) or (isinstance(every, str) and "w" in every and not period.are_weeks):
+        remedy = f"write {period.months}mo" if period.months else f"write {period.microseconds // DAY}d"
+        raise UsageError(f"every={every!r}: months and weeks do not mix with other units: {remedy}")
+    return show_period(period)
+
+
+def _one_of(value: str, name: str, choices: Sequence[str]) -> str:
+    if not isinstance(value, str) or value not in choices:
+        raise UsageError(f"{name}={value!r}: use one of {', '.join(map(repr, choices))}")
+    return value

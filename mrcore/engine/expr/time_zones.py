@@ -5,7 +5,9 @@ from __future__ import annotations
 import datetime
 import functools
 import zoneinfo
+from typing import Any
 
+from mrcore.errors import UsageError
 from mrcore.windowing.calendar_days import CalendarDays
 from mrcore.windowing.times import DAY, EVENT_MAX, EVENT_MIN
 
@@ -15,6 +17,14 @@ if TYPE_CHECKING:
 
 _EPOCH = datetime.datetime(1970, 1, 1)
 _MICROSECOND = datetime.timedelta(microseconds=1)
+
+
+def check_zone(name: Any) -> None:
+    """Raises a UsageError unless a zone has this name."""
+    try:
+        zoneinfo.ZoneInfo(name)
+    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError, TypeError) as error:
+        raise UsageError(f"unknown time zone {name!r}: use an installed IANA zone, such as 'Europe/Berlin'") from error
 
 
 @functools.lru_cache(64)
