@@ -68,6 +68,10 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     is_sampled: bool = False
 
 
+ROW_NUMBER = Column("\0row number", "int")
+"""The last column of a scan of column files may be this one. No file has it: the reader counts the rows."""
+
+
 class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="csv"):
     """How CSV files hold rows.
 
