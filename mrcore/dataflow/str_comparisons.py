@@ -7,9 +7,27 @@ import inspect
 import types
 from typing import Any
 
+from mrcore.plan import nodes
+from mrcore.plan.properties import element_type, maker_of
+
 _WORD, _PAIR, _UNKNOWN = object(), object(), object()  # what the stack of the predicate holds besides known values
 _KEEP_BYTES = ("lower", "upper", "strip", "lstrip", "rstrip")
 _COLLECTIONS = (set, frozenset, list, tuple, dict)
+
+
+def warning_of(plan: nodes.Node, function: object) -> str | None:
+    """Returns the warning for a filter of words, lines or their counts that compares bytes with str, if it does."""
+    maker, is_pair = maker_of(plan), element_type(plan) == "pairs"
+    while isinstance(maker, nodes.Sort):
+        maker = maker_of(maker.input)
+    if isinstance(maker, nodes.Group) and isinstance(maker.aggregate, nodes.Counting):
+        plan = maker.input
+    if element_type(plan) != "bytes" or (found := str_compared(function, is_pair=is_pair)) is None:
+        return None
+    return (
+        f"filter() compares bytes with the str {found[:40]!r}, and these are never equal: pass encoding='utf-8' to "
+        "read_text(), or drop words with words(stop_words=[...])"
+    )
 
 
 def str_compared(function: object, *, is_pair: bool) -> str | None:

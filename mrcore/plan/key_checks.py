@@ -40,6 +40,14 @@ def word_keys(
     return keys
 
 
+def check_across_lines(keys: KeyExtraction, encoding: str | None) -> None:
+    """Refuses n-grams across lines of files that are decoded line by line."""
+    if keys.cross_lines and needs_recoding(keys, encoding):
+        raise UsageError(
+            f"cross_lines=True needs UTF-8 for stop words and Unicode tokenizers, got {encoding}: convert the files"
+        )
+
+
 def needs_recoding(keys: KeyExtraction, encoding: str | None) -> bool:
     """Whether files must be decoded line by line before their keys are found, because these presume UTF-8."""
     name = "utf-8" if encoding is None else codecs.lookup(encoding).name

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import codecs
+
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.properties import element_type, fields_of, maker_of, part_types, schema_of
+from mrcore.plan.properties import element_type, fields_of, is_native, maker_of, part_types, schema_of
 
-COUNT = Column("count", "int")
-FILE = Column("file", "string")
+WORD, FILE, COUNT = Column("word", "string"), Column("file", "string"), Column("count", "int")
 
 
 def as_rows(plan: Node) -> Node:
@@ -49,7 +50,7 @@ def _column_of(plan: Node) -> Column | None:
         maker = maker_of(maker.input)
     if isinstance(maker, nodes.Scan | nodes.Tokens):
         is_line = isinstance(maker, nodes.Scan) or maker.keys.tokenizer == "lines"
-        return Column("line" if is_line else "word", "string")
+        return Column("line", "string") if is_line else WORD
     if isinstance(maker, nodes.Union):
         first, *others = map(_column_of, maker.branches)
         return first if all(one == first for one in others) else None
@@ -60,3 +61,15 @@ def _column_of(plan: Node) -> Column | None:
             types = {column.name: column.type for column in fields_of(maker.input) or ()}
             return Column(maker.code.name, types.get(maker.code.name, "json"))
     return None
+
+
+def is_left_natively(node: Node) -> bool:
+    """Whether a node makes rows of the keys of a native stage, which that stage can then write itself."""
+    if not isinstance(node, nodes.Apply) or not getattr(node.code, "is_implied", False):
+        return False
+    keys = node.input
+    if not isinstance(keys, nodes.Group | nodes.Sort | nodes.Distinct) or not is_native(keys):
+        return False
+    while not isinstance(keys, nodes.Scan):
+        keys = keys.inputs[0]
+    return keys.encoding is None or codecs.lookup(keys.encoding).name == "utf-8"

@@ -115,7 +115,7 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
         if any(revisions):
             parts.append(f"revisions {revisions}")
         parts += _strategies(graph, index)
-        if stage.grouping is not None and stage.left_columns is not None and decides_parts(graph, index):
+        if stage.is_native and stage.left_columns is not None and decides_parts(graph, index):
             parts.append("measures its rows")
         for source in stage.sources:
             read = source.read

@@ -11,6 +11,8 @@ from mrcore.plan.functions.row_makers import Named
 class TextRow(Named):
     """Returns the row of a line, a word or a pair. Bytes become str, unless their column is binary."""
 
+    is_implied = True
+
     def __reduce__(self) -> tuple[type[Named], tuple[Any, ...]]:
         return type(self), (self.columns,)
 
