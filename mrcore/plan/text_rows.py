@@ -63,10 +63,8 @@ def _column_of(plan: Node) -> Column | None:
     return None
 
 
-def is_left_natively(node: Node) -> bool:
-    """Whether a node makes rows of the keys of a native stage, which that stage can then write itself."""
-    if not isinstance(node, nodes.Apply) or not getattr(node.code, "is_implied", False):
-        return False
+def is_left_natively(node: nodes.Apply) -> bool:
+    """Whether the rows that :func:`as_rows` makes are of the keys of a native stage, which can write them itself."""
     keys = node.input
     if not isinstance(keys, nodes.Group | nodes.Sort | nodes.Distinct) or not is_native(keys):
         return False
