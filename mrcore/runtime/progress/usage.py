@@ -32,6 +32,7 @@ class Usage:
     def add(self, worker: str, pid: int) -> None:
         """Counts a worker from now on. It may have worked for earlier jobs."""
         self._workers[worker] = pid, _ticks_of(pid)
+        self._look_ns = 0  # a short job may end before the next look is due
 
     def remove(self, worker: str) -> None:
         """Counts a worker no longer."""

@@ -70,7 +70,7 @@ def test_a_job_is_submitted_watched_cancelled_resumed_and_its_output_and_trace_f
     service.release("story")
     press(page, "Resume")
     has_state(page, "succeeded")
-    see(page, "100 %")
+    see(page, "read_text, map, reduce_by_key", "table")
 
     press(page, "Output", "link")
     page.get_by_role("group", name="part-00000").wait_for()

@@ -9,19 +9,31 @@ import {
 import { hrefOf, useTitle } from "../shared/route.js";
 import { capital, count, duration, size } from "../shared/words.js";
 import { Counters, Errors } from "./findings.js";
-import { Logs } from "./logs.js";
+import { Logs, useHasLogs } from "./logs.js";
 import { Output } from "./output.js";
 import { Plan } from "./plan.js";
 import { Stages } from "./stages.js";
 import { isFault, isLive, latest, pathOf, toneOf } from "./states.js";
 import { SlowTasks, Tasks } from "./tasks.js";
 import { Timeline } from "./timeline.js";
+import { Usage } from "./usage.js";
 
 const RESUMABLE = ["failed", "cancelled", "interrupted", "crashed"];
-const TABS = new Map([
-  ["overview", Overview], ["tasks", Tasks], ["errors", Errors], ["logs", Logs], ["plan", Plan], ["counters", Counters],
-  ["output", Output],
-]);
+const SPEED_LEAST_BYTES = 1 << 20; // of less, the speed is that of the start
+const TABS = {
+  overview: Overview, plan: Plan, tasks: Tasks, errors: Errors, logs: Logs, counters: Counters, output: Output,
+};
+
+/** Returns the tabs that have something to show. */
+function tabsOf(job, hasLogs) {
+  const has = {
+    overview: job.phases.length || job.state === "running", plan: job.plan.length || job.command.length,
+    tasks: job.phases.length,
+    errors: job.failed_attempts || job.traceback, logs: hasLogs, counters: Object.keys(job.counters).length,
+    output: job.phases.length || job.state === "succeeded",
+  };
+  return Object.keys(TABS).filter((name) => has[name]);
+}
 
 export function JobPage({ id, query, me }) {
   const [heard, setHeard] = useState();
@@ -32,21 +44,24 @@ export function JobPage({ id, query, me }) {
   useNews("job", (one) => one.id === id && setHeard(one));
   useNews("deleted", (one) => one.id === id && setIsDeleted(true));
   useEffect(() => setEveryMs(job && isLive(job) ? 2000 : 0), [job?.state]);
+  const hasLogs = useHasLogs(job);
   useTitle(job ? `${job.name} (${job.state})` : id);
   if (isDeleted || answer.error?.status === 404) {
     return html`<h1>Job ${id}</h1><div class="card" role="status">
       <${Empty} title=${isDeleted ? "This job was deleted." : "There is no such job, or it was deleted."}>
         Files in its output folder stay where they are. <a href="#/jobs">Go to the jobs</a><//></div>`;
   }
-  const tab = TABS.has(query.tab) ? query.tab : "overview";
+  const tabs = job ? tabsOf(job, query.tab === "logs" || hasLogs) : [];
+  const tab = tabs.includes(query.tab) ? query.tab : tabs[0] ?? "overview";
+  const labelOf = (name) => (name === "plan" && !job.plan.length ? "Command" : capital(name));
   return html`<${Answered} answer=${answer}>${() => html`
     <${Heading} job=${job} me=${me} deleted=${() => setIsDeleted(true)} />
     <${Summary} job=${job} />
-    <nav class="tabs" aria-label="Parts of the job">${[...TABS.keys()].map((name) => html`
+    <nav class="tabs" aria-label="Parts of the job">${tabs.map((name) => html`
       <a href=${hrefOf("jobs", id, { tab: name === "overview" ? "" : name })}
-        aria-current=${name === tab ? "page" : undefined}>${capital(name)}${name === "errors" && job.failed_attempts > 0
+        aria-current=${name === tab ? "page" : undefined}>${labelOf(name)}${name === "errors" && job.failed_attempts > 0
           && html` <${Badge} state=${count(job.failed_attempts)} tone="bad" />`}</a>`)}</nav>
-    <${TABS.get(tab)} job=${job} query=${query} />`}<//>`;
+    <${TABS[tab]} job=${job} query=${query} />`}<//>`;
 }
 
 function Heading({ job, me, deleted }) {
@@ -57,7 +72,8 @@ function Heading({ job, me, deleted }) {
   const resume = async () => location.assign(hrefOf("jobs", (await send("POST", pathOf(job, "resume"), { key })).id));
   const [may, canStop] = [mayChange(me, job.owner), isLive(job) || job.state === "detached"];
   return html`
-    <div class="row"><h1>${job.name}</h1><span role="status"><${Badge} state=${job.state} /></span>
+    <div class="row"><h1>${job.name.split(/(?<=\.)/).map((piece) => html`${piece}<wbr />`)}</h1>
+      <span role="status"><${Badge} state=${job.state} /></span>
       <span class="soft mono">${job.id}</span>
       <div class="row end">
         ${may && job.submission && job.state === "running" && html`<button onClick=${() => stop("?keep=true")}
@@ -78,12 +94,14 @@ function Heading({ job, me, deleted }) {
 
 function Summary({ job }) {
   const runs = job.state === "running";
+  const read = Math.min(job.bytes_in, job.input_bytes || Infinity); // later stages count what they read again
   const facts = {
     Time: job.started && duration(job.seconds),
     "Input left": job.eta_s != null && `about ${duration(job.eta_s)}`,
-    Stage: runs && job.stages > 1 && `${job.stage} of ${job.stages}`,
-    Read: job.input_bytes > 0 && `${size(Math.min(job.bytes_in, job.input_bytes))} of ${size(job.input_bytes)}`,
-    Speed: job.bytes_in > 0 && job.seconds > 0 && `${size(job.bytes_in / job.seconds)}/s`,
+    Now: runs && job.phase && `${job.operators || job.phase} (phase ${job.stage} of ${job.stages})`,
+    Read: job.input_bytes > 0
+      && `${job.bytes_in < job.input_bytes ? `${size(job.bytes_in)} of ` : ""}${size(job.input_bytes)}`,
+    Speed: read >= SPEED_LEAST_BYTES && job.seconds > 0 && `${size(read / job.seconds)}/s`,
     Workers: (runs && job.workers) || null,
     Owner: job.owner || "local",
     Priority: job.priority || null,
@@ -99,7 +117,8 @@ function Summary({ job }) {
       ${job.traceback && html` <a href=${hrefOf("jobs", job.id, { tab: "errors" })}>see its traceback</a>`}<//>`}
     ${job.damage.map((line) => html`<${Notice} tone="warn">Its record is incomplete: ${line}<//>`)}
     <div class="card padded stack"><${Facts} facts=${facts} />
-      ${job.phases.length > 0 && html`<div class="phases">${job.phases.map(({ name, done, tasks, percent }) => html`
+      ${job.phases.length > 0 && job.state !== "succeeded" && html`<div class="phases">
+        ${job.phases.map(({ name, done, tasks, percent }) => html`
         <span>${name}</span><${Meter} share=${percent / 100} label=${name} tone=${toneOf(name)} />
         <span class="number" data-done=${name}>${count(done)} of ${count(tasks)}</span>
         <span class="number soft">${Math.min(Math.floor(percent), done < tasks ? 99 : 100)} %</span>`)}</div>`}
@@ -110,9 +129,6 @@ function Summary({ job }) {
 }
 
 function Overview({ job }) {
-  if (!job.started) {
-    return html`<div class="card">
-      <${Empty} title=${isLive(job) ? "The job has not started." : "The job never started."} /></div>`;
-  }
-  return html`<${Timeline} job=${job} /><${Stages} job=${job} /><${SlowTasks} job=${job} />`;
+  return job.started && html`<${Stages} job=${job} /><${SlowTasks} job=${job} /><${Usage} job=${job} />
+    <${Timeline} job=${job} />`;
 }

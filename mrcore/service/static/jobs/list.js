@@ -10,13 +10,14 @@ import { STATES, isFault, latest, toneOf } from "./states.js";
 
 const LIMIT = 50;
 const HEARD_MAX = 2000;
+const PATH_MAX = 24;
 
 const COLUMNS = [
   ["State", (job) => html`<${Badge} state=${job.state} />`],
   ["Job", (job) => html`<a class="clipped" href=${hrefOf("jobs", job.id)} title=${job.name}>${job.name}</a>
     <span class="clipped soft small">${job.id}</span>`],
+  ["Inputs", (job) => html`<${Inputs} job=${job} />`],
   ["Progress", (job) => html`<${Progress} job=${job} />`],
-  ["Input", (job) => (job.input_bytes ? size(job.input_bytes) : NONE), "number"],
   ["Time", (job) => (job.started ? duration(job.seconds) : NONE), "number"],
   ["Owner", (job) => job.owner || html`<span class="soft">local</span>`],
   ["Submitted", (job) => html`<${When} at=${job.submitted} />`, "number"],
@@ -52,8 +53,9 @@ export function JobList({ query, me }) {
       ${total ? html`<${Pager} pages=${pages} limit=${LIMIT} shown=${jobs.length} total=${total}
           next=${!answer.isStale && next} />`
         : queryOf(filter) ? html`<${Empty} title="No matching jobs."><a href="#/jobs">Show all jobs</a><//>`
-        : html`<${Empty} title="No jobs yet.">Jobs appear here as soon as they are submitted, from this page or
-          with <code>mrcore submit</code>.<//>`}`}<//></div>`;
+        : html`<${Empty} title="No jobs yet.">Jobs appear here when they are submitted, from this page or
+          with <code>mrcore submit</code>. So do local jobs with worker processes: those with a large input,
+          or with <code>-j N</code>.<//>`}`}<//></div>`;
 }
 
 /** Returns the last event of each job. Only a new state can change which jobs a page has: then it calls `reread`. */
@@ -76,6 +78,13 @@ function Tally({ state, version }) {
   return total > 0 && html`<a href=${hrefOf("jobs", "", { state })}>${count(total)} ${state}</a>`;
 }
 
+/** A long path keeps its end, which tells it from others. */
+function Inputs({ job: { inputs, input_bytes: bytes } }) {
+  const short = (path) => (path.length > PATH_MAX ? path.replace(/^.+(?=\/[^/]+\/?$)/su, "…") : path);
+  return html`<span class="clipped" title=${inputs.join("\n")}>${inputs.map(short).join(", ") || NONE}</span>
+    ${bytes > 0 && html`<span class="clipped soft small">${size(bytes)}</span>`}`;
+}
+
 function Progress({ job }) {
   const line = (text, tone) => html`<span class="small ${tone}" title=${text}>${text}</span>`;
   const phase = job.phases.find((one) => one.name === job.phase);
@@ -84,10 +93,9 @@ function Progress({ job }) {
   if (job.pending_reason) return line(job.pending_reason, "reason warn");
   if (job.error) return line(job.error, isFault(job) ? "reason bad" : "reason soft");
   if (job.state === "running" && phase) {
-    const stage = job.stages > 1 && `stage ${job.stage} of ${job.stages}`;
     const left = job.eta_s != null && `${duration(job.eta_s)} left`;
     const done = `${phase.name} ${count(phase.done)} of ${count(phase.tasks)}`;
-    return html`${line(joined(done, stage, left, failed), "clipped")}
+    return html`${line(joined(done, left, failed, job.operators), "clipped")}
       <${Meter} share=${phase.percent / 100} label=${phase.name} tone=${toneOf(phase.name)} />`;
   }
   const done = job.phases.reduce((sum, one) => sum + one.done, 0);

@@ -6,7 +6,8 @@ import { address, queryOf, request } from "../shared/api.js";
 import { Answered, Card, Choice, Empty, LogText } from "../shared/parts.js";
 import { setQuery } from "../shared/route.js";
 import { size } from "../shared/words.js";
-import { following, isLive, pathOf } from "./states.js";
+import { whyPython } from "./plan_words.js";
+import { following, isLive, nameOf, pathOf } from "./states.js";
 
 const KEPT_BYTES = 256 * 1024;
 const FOLLOW_MS = 1000;
@@ -15,6 +16,13 @@ export function Logs({ job, query }) {
   const answer = useAnswer(pathOf(job, "workers"), following(job, 3000));
   return html`<${Answered} answer=${answer}>${({ workers }) =>
     html`<${Chosen} job=${job} workers=${workers.filter((one) => one.name)} wanted=${query.log} />`}<//>`;
+}
+
+/** False if the job is known to have printed nothing: it has succeeded in native code, and its logs are empty. */
+export function useHasLogs(job) {
+  const mayBeSilent = job?.state === "succeeded" && !job.failed_attempts && job.plan.length && !job.plan.some(whyPython);
+  const { data } = useAnswer(mayBeSilent ? pathOf(job, "workers") : null);
+  return mayBeSilent ? data && (data.driver_log_bytes || data.workers.some((one) => one.log_bytes)) : job?.started;
 }
 
 /** A log is `all`, `failed:true`, `worker:NAME` or `attempt:ID`. Only those of workers grow by mere appending. */
@@ -27,7 +35,7 @@ function Chosen({ job, workers, wanted }) {
   const options = [
     ["all", "All tasks"], ["failed:true", "Failed attempts"], ["worker:driver", "Driver"],
     ...workers.map((one) => [`worker:${one.name}`, `Worker ${one.name} (${size(one.log_bytes)})`]),
-    ...(kind === "attempt" ? [[log, `Attempt ${name}`]] : []),
+    ...(kind === "attempt" ? [[log, `Log of ${nameOf(name)}`]] : []),
   ];
   const follows = kind === "worker" && isLive(job);
   const answer = useTail(url, follows, job.state);

@@ -5,7 +5,7 @@ import { useAnswer, usePages } from "../shared/answers.js";
 import { address, request } from "../shared/api.js";
 import { Answered, Card, Empty, Pager, Table } from "../shared/parts.js";
 import { NONE, count, size } from "../shared/words.js";
-import { isLive, pathOf } from "./states.js";
+import { pathOf } from "./states.js";
 
 const LIMIT = 25;
 const PREVIEW_BYTES = 4096;
@@ -13,13 +13,14 @@ const TRACES = { chrome: "Chrome JSON", perfetto: "Perfetto", otlp: "OTLP" };
 
 const fileOf = (job, name) => address(pathOf(job, `output/${name.split("/").map(encodeURIComponent).join("/")}`));
 
+/** A local job without an output has printed its result, or returned it to its program. */
+const hasFiles = (job) => job.state === "succeeded" && Boolean(job.submission || job.output);
+
 export function Output({ job }) {
-  const answer = useAnswer(job.state === "succeeded" ? pathOf(job, "output") : null);
+  const answer = useAnswer(hasFiles(job) ? pathOf(job, "output") : null);
   return html`
-    ${job.state === "succeeded"
-      ? html`<${Answered} answer=${answer}>${(output) => html`<${Files} job=${job} output=${output} />`}<//>`
-      : html`<${Card} title="Files"><${Empty} title=${isLive(job) ? "No output yet." : "No output."}>
-          A job has one once it has succeeded.<//><//>`}
+    ${hasFiles(job)
+      && html`<${Answered} answer=${answer}>${(output) => html`<${Files} job=${job} output=${output} />`}<//>`}
     ${job.started && html`<${Card} title="Trace"><div class="padded row">
       <span class="soft">Each attempt as a span. Perfetto opens the first two, and OTLP is for collectors.</span>
       <div class="row end">${Object.entries(TRACES).map(([format, name]) => html`

@@ -8,6 +8,12 @@ export const isFault = (job) => job.state === "failed" || job.state === "crashed
 
 export const toneOf = (phase) => (phase === "map" || phase === "reduce" ? phase : "other");
 
+/** Returns `map 17` for the task `p0.0.17`, and `map 17, attempt 2` for its attempt `p0.0.17.1`. */
+export function nameOf(id, phase = "task") {
+  const [, , task, attempt] = id.split(".");
+  return task ? `${phase} ${task}${attempt > 0 ? `, attempt ${(attempt % 1000) + 1}` : ""}` : id;
+}
+
 export const pathOf = (job, rest = "") => `jobs/${encodeURIComponent(job.id)}${rest && "/"}${rest}`;
 
 /** Returns a job as it was read, with what an event says of it if that is later. The two may overtake each other. */

@@ -8,7 +8,15 @@ import { hrefOf, useTitle } from "../shared/route.js";
 import { capital } from "../shared/words.js";
 import { pathOf } from "./states.js";
 
+const LABELS = {
+  top: "Number of words", n: "Words per n-gram", of: "What to count", by: "Group by", agg: "Aggregates",
+  to: "Output format", on: "Key columns", how: "Join type",
+};
+
+const without = (chosen, name) => Object.fromEntries(Object.entries(chosen).filter(([one]) => one !== name));
 const lines = (text) => text.split("\n").map((line) => line.trim()).filter(Boolean);
+/** The field of a usual option may stay empty. */
+const isGiven = ({ name, kind }, chosen) => name in chosen && (kind === "switch" || chosen[name].trim() !== "");
 const numberOf = (text) => (text === "" ? undefined : Number(text));
 
 export function SubmitPage({ query, me }) {
@@ -31,18 +39,21 @@ function draftOf({ resources = {}, options = {}, ...like }, verb) {
   const chosen = Object.entries(options).filter(([, value]) => value !== false);
   return {
     ...Object.fromEntries(texts), verb: like.verb ?? verb, bundle: like.bundle, combiner: like.combiner ?? true,
+    left: like.inputs?.[0] ?? "", right: like.inputs?.[1] ?? "",
     workers: text(resources.workers), memory: text(resources.memory),
     options: Object.fromEntries(chosen.map(([name, value]) => [name.replaceAll("_", "-"), text(value)])),
   };
 }
 
+const inputsOf = (draft) => (draft.verb === "join" ? [draft.left.trim(), draft.right.trim()] : lines(draft.inputs));
+
 function submissionOf(draft, known, bundle) {
-  const options = known.filter(({ name }) => name in draft.options).map(({ name, kind }) => {
+  const options = known.filter((one) => isGiven(one, draft.options)).map(({ name, kind }) => {
     return [name, kind === "switch" || (kind === "list" ? lines(draft.options[name]) : draft.options[name])];
   });
   const code = { bundle, file: draft.file.trim(), arguments: lines(draft.arguments), combiner: draft.combiner };
   return {
-    verb: draft.verb, inputs: lines(draft.inputs), output: draft.output.trim() || undefined, name: draft.name,
+    verb: draft.verb, inputs: inputsOf(draft), output: draft.output.trim() || undefined, name: draft.name,
     options: Object.fromEntries(options), reducers: numberOf(draft.reducers), priority: numberOf(draft.priority),
     resources: { workers: numberOf(draft.workers), memory: draft.memory.trim() || undefined },
     ...(draft.verb === "run" ? code : {}),
@@ -64,6 +75,7 @@ function Form({ known, like, me }) {
   };
   const field = (name, label, hint, more) => html`<${Field} id=${name} label=${label} hint=${hint} value=${draft[name]}
     onInput=${(event) => change({ [name]: event.target.value })} ...${more} />`;
+  const [usual, under] = [options.filter((one) => one.is_usual), `under ${known.roots.join(" or ")}.`];
   const elsewhere = known.has_jobs_dir ? "; without code, under --jobs-dir" : "";
   const pick = ({ target: { files: [upload] } }) =>
     change({ upload, ...(upload?.name.endsWith(".py") && !draft.file.startsWith(`${upload.name}:`)
@@ -82,8 +94,12 @@ function Form({ known, like, me }) {
     ${isCode && html`<div class="fields">
       ${field("file", "Job file", `JOB.py or JOB.py:NAME${elsewhere}.`, { required: true })}
       ${field("arguments", "Arguments", "For its class or function, one per line.", { tag: "textarea", rows: 1 })}</div>`}
-    ${field("inputs", "Inputs", `Files, folders or patterns, one per line, under ${known.roots.join(" or ")}.`,
-      { tag: "textarea", rows: 2, required: !isCode })}
+    ${draft.verb === "join" ? html`${field("left", "Left input", `A file, folder or pattern ${under}`, { required: true })}
+        ${field("right", "Right input", "", { required: true })}`
+      : field("inputs", "Inputs", `Files, folders or patterns, one per line, ${under}`,
+        { tag: "textarea", rows: 2, required: !isCode })}
+    ${usual.length > 0 && html`<div class="fields">${usual.map((one) => html`<${Usual} key=${one.name} option=${one}
+      chosen=${draft.options} change=${(chosen) => change({ options: chosen })} />`)}</div>`}
     ${field("output", "Output", "A folder for part files. Without one, the service keeps what the job prints.")}
     <div class="fields">
       ${field("reducers", "Reducers", "", { type: "number", min: 1, max: 4096, placeholder: "automatic" })}
@@ -93,7 +109,8 @@ function Form({ known, like, me }) {
     </div>
     ${isCode && html`<label><input type="checkbox" checked=${draft.combiner}
       onChange=${(event) => change({ combiner: event.target.checked })} />Combine values before the shuffle</label>`}
-    <${Options} known=${options} chosen=${draft.options} change=${(chosen) => change({ options: chosen })} />
+    <${Options} known=${options.filter((one) => !one.is_usual)} chosen=${draft.options}
+      change=${(chosen) => change({ options: chosen })} />
     ${deed.error && html`<${Notice} tone="bad">${deed.error}<//>`}
     <div class="row">
       <button class="primary" disabled=${!maySubmit(me)}>${deed.isBusy ? "Submitting…" : "Submit"}</button>
@@ -102,14 +119,32 @@ function Form({ known, like, me }) {
 }
 
 function Field({ id, label, hint, tag = "input", ...given }) {
-  return html`<div class="field"><label for=${id}>${label}</label>
+  return html`<div class="field"><div><label for=${id}>${label}</label>
+      ${given.required && html` <span class="soft small" aria-hidden="true">required</span>`}</div>
     <${tag} id=${id} aria-describedby=${hint ? `${id}-hint` : undefined} spellcheck=${false} ...${given} />
     ${hint && html`<span id="${id}-hint" class="soft small">${hint}</span>`}</div>`;
 }
 
-/** A verb has dozens of options, so the form has a field only for those that the user adds. */
+/** The field of an option that a verb needs, or that most of its jobs have. */
+function Usual({ option: { name, kind, help, choices, is_required: isRequired, unless }, chosen, change }) {
+  const [id, label] = [`usual-${name}`, LABELS[name] ?? capital(name)];
+  const set = (value) => change({ ...chosen, [name]: value });
+  if (kind === "switch") {
+    return html`<label><input type="checkbox" checked=${name in chosen}
+      onChange=${(event) => (event.target.checked ? set("") : change(without(chosen, name)))}
+      />${capital(help)}</label>`;
+  }
+  const hint = capital(help.replace(/ \(one of .*\)$/, "").replace("; repeatable", "; one per line"));
+  const tag = choices.length ? "select" : kind === "list" ? "textarea" : "input";
+  return html`<${Field} id=${id} label=${label} hint=${hint} tag=${tag} rows=${kind === "list" ? 2 : undefined}
+    required=${isRequired && !(unless in chosen)} value=${chosen[name] ?? ""}
+    onInput=${(event) => set(event.target.value)}
+    children=${choices.length ? ["", ...choices].map((one) => html`<option value=${one}>${one || "default"}</option>`)
+      : undefined} />`;
+}
+
+/** A verb has dozens of other options, so the form has a field only for those that the user adds. */
 function Options({ known, chosen, change }) {
-  const without = (name) => Object.fromEntries(Object.entries(chosen).filter(([one]) => one !== name));
   const [wanted, setWanted] = useState("");
   const free = known.filter(({ name }) => !(name in chosen));
   const next = free.find(({ name }) => name === wanted);
@@ -117,7 +152,7 @@ function Options({ known, chosen, change }) {
     ${known.filter(({ name }) => name in chosen).map(({ name, kind, help }) => html`<div class="field" key=${name}>
       <div class="row"><code id="option-${name}">--${name}</code>
         <button type="button" class="quiet end" aria-label="Remove --${name}"
-          onClick=${() => change(without(name))}>Remove</button></div>
+          onClick=${() => change(without(chosen, name))}>Remove</button></div>
       ${kind !== "switch" && html`<${kind === "list" ? "textarea" : "input"} aria-labelledby="option-${name}" required
         value=${chosen[name]} onInput=${(event) => change({ ...chosen, [name]: event.target.value })} />`}
       <span class="soft small">${capital(help)}${kind === "list" && " (one per line)"}</span></div>`)}

@@ -7,40 +7,39 @@ import { Answered, Badge, Card, Choice, Empty, Listing, Pager, Table } from "../
 import { hrefOf, setQuery } from "../shared/route.js";
 import { NONE, byName, capital, count, duration, size } from "../shared/words.js";
 import { Reading } from "./reading.js";
-import { following, pathOf } from "./states.js";
+import { following, nameOf, pathOf } from "./states.js";
 
 const LIMIT = 25;
 const OUTCOMES = ["running", "committed", "failed", "lost", "cancelled", "discarded", "unknown"];
 const ORDERS = [["", "Started first"], ["-start", "Started last"], ["-seconds", "Longest"], ["-bytes_in", "Largest input"]];
 
-const link = (job, query, text) => html`<a class="mono" href=${hrefOf("jobs", job.id, query)}>${text}</a>`;
+const link = (job, query, text) => html`<a href=${hrefOf("jobs", job.id, query)}>${text}</a>`;
+const named = (job, query, id, { phase, operators }) =>
+  html`<span title=${id}>${link(job, query, nameOf(id, phase))}</span>
+  <div class="soft small">${operators || id}</div>`;
 
+/** Only tasks that take longer than others of their stage. */
 export function SlowTasks({ job }) {
-  const answer = useAnswer(pathOf(job, "tasks?sort=-seconds&limit=5"), following(job, 2000));
+  const answer = useAnswer(pathOf(job, "tasks?sort=-seconds&limit=20"), following(job, 2000));
+  const slow = (answer.data?.tasks ?? []).filter((one) => one.why_slow.length).slice(0, 5);
   const columns = [
-    ["Task", ({ task }) => link(job, { tab: "tasks", task }, task)],
-    ["Phase", (one) => one.phase],
+    ["Task", (one) => named(job, { tab: "tasks", task: one.task }, one.task, one)],
     ["Worker", (one) => one.worker || "driver"],
     ["Time", (one) => duration(one.seconds), "number"],
     ["Input", (one) => (one.state === "running" ? NONE : size(one.bytes_in)), "number"],
-    ["Why it is slow", ({ why_slow: why, state }) => capital(why.join("; "))
-      || html`<span class="soft">${state === "committed" ? "It is not: others of its stage take about as long"
-        : capital(state)}</span>`, "prose"],
+    ["Why it is slow", (one) => capital(one.why_slow.join("; ")), "prose"],
   ];
   const all = hrefOf("jobs", job.id, { tab: "tasks", sort: "-seconds" });
-  return html`<${Card} title="Slowest tasks" tools=${html`<${Reading} answer=${answer} /><a href=${all}>See all</a>`}>
-    <${Answered} answer=${answer}>${({ tasks }) => (tasks.length
-      ? html`<${Table} label="Slowest tasks" columns=${columns} rows=${tasks} />`
-      : html`<${Empty} title="No task has started." />`)}<//><//>`;
+  return html`<${Listing} title="Slow tasks" columns=${columns} rows=${slow}
+    tools=${html`<a href=${all}>All tasks by time</a>`} />`;
 }
 
 function attemptColumns(job, attempts) {
   const ended = (show) => (one) => (one.state === "running" ? NONE : show(one));
   const notes = (one) => [one.speculative && "speculative attempt", ...one.why_slow].filter(Boolean).join("; ");
   return [
-    ["Attempt", ({ attempt }) => link(job, { tab: "logs", log: `attempt:${attempt}` }, attempt)],
+    ["Attempt", (one) => named(job, { tab: "logs", log: `attempt:${one.attempt}` }, one.attempt, one)],
     ["State", (one) => html`<${Badge} state=${one.state} />`],
-    ["Phase", (one) => one.phase],
     ["Worker", (one) => one.worker || "driver"],
     ["Started at", (one) => duration(one.start_s), "number"],
     ["Time", (one) => duration(one.seconds), "number"],
@@ -63,7 +62,7 @@ export function Tasks({ job, query }) {
   const choice = (name, label, options) => html`<${Choice} label=${label} value=${query[name]} options=${options}
     choose=${(value) => setQuery({ [name]: value })} />`;
   const tools = html`<${Reading} answer=${answer} />
-    <input type="search" size="14" maxlength="200" aria-label="Task" placeholder="Task: p0.0.17"
+    <input type="search" size="10" maxlength="200" aria-label="Task ID" placeholder="Task ID"
       value=${query.task ?? ""} onInput=${(event) => setQuery({ task: event.target.value.trim() })} />
     ${choice("phase", "Phase", [["", "Any phase"], ...job.phases.map((one) => one.name)])}
     ${choice("state", "State", [["", "Any state"], ...OUTCOMES])}
@@ -78,17 +77,17 @@ export function Tasks({ job, query }) {
 }
 
 function Workers({ job, workers }) {
+  const some = (name) => workers.some((one) => one[name]);
   const columns = [
     ["Worker", (one) => one.name || "driver"],
-    ["Process", (one) => one.pid || NONE, "number"],
+    some("pid") && ["Process", (one) => one.pid || NONE, "number"],
     ["Attempts", (one) => count(one.attempts), "number"],
-    ["Running", (one) => count(one.running), "number"],
-    ["Failed", (one) => count(one.failed), "number"],
+    some("running") && ["Running", (one) => count(one.running), "number"],
+    some("failed") && ["Failed", (one) => count(one.failed), "number"],
     ["Busy", (one) => duration(one.busy_s), "number"],
-    ["Log", (one) => (one.log_bytes ? link(job, { tab: "logs", log: `worker:${one.name}` }, size(one.log_bytes))
-      : NONE),
-      "number"],
-    workers.some((one) => one.ended) && ["Exit", (one) => one.ended ?? NONE, "prose"],
+    some("log_bytes") && ["Log", (one) => (one.log_bytes
+      ? link(job, { tab: "logs", log: `worker:${one.name}` }, size(one.log_bytes)) : NONE), "number"],
+    some("ended") && ["Exit", (one) => one.ended ?? NONE, "prose"],
   ];
   return html`<${Listing} title="Workers" columns=${columns} rows=${workers} />`;
 }

@@ -3,12 +3,12 @@
 import { html, useEffect, useLayoutEffect, useMemo, useRef, useState } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
 import { queryOf } from "../shared/api.js";
-import { Answered, Card, Empty, Table } from "../shared/parts.js";
+import { Answered, Card, Table } from "../shared/parts.js";
 import { hrefOf } from "../shared/route.js";
 import { byName, count, duration, plural } from "../shared/words.js";
 import { Reading } from "./reading.js";
-import { following, pathOf, toneOf } from "./states.js";
-import { areaOf, draw, heightOf } from "./timeline_canvas.js";
+import { following, nameOf, pathOf, toneOf } from "./states.js";
+import { areaOf, draw, heightOf, toneOfBar } from "./timeline_canvas.js";
 
 const SPAN_LEAST_S = 0.001;
 const HELP = "Drag to move, Ctrl and the wheel to zoom. Keys: + and − zoom, arrows move, 0 shows all.";
@@ -45,9 +45,8 @@ export function Timeline({ job }) {
     <button aria-label="Zoom in" onClick=${() => change(0.5, 0)}>+</button>
     <button aria-label="Zoom out" disabled=${!view} onClick=${() => change(2, 0)}>−</button>
     <button disabled=${!view} onClick=${() => setView(null)}>Show all</button>`;
-  return html`<${Card} title="Timeline" tools=${tools}><${Answered} answer=${answer}>${(line) => (line.lanes.length
-    ? html`<${Picture} job=${job} line=${sorted} view=${view} change=${change} />`
-    : html`<${Empty} title="No task has started." />`)}<//><//>`;
+  return sorted?.lanes.length !== 0 && html`<${Card} title="Timeline" tools=${tools}><${Answered} answer=${answer}>
+    ${() => html`<${Picture} job=${job} line=${sorted} view=${view} change=${change} />`}<//><//>`;
 }
 
 function Picture({ job, line, view, change }) {
@@ -95,8 +94,8 @@ function Picture({ job, line, view, change }) {
         ...${handlers} />
     <div class="row small soft"><span id="told" aria-live=${view ? "polite" : "off"}>${told}</span>
       <${Key} line=${line} /></div>
-    <p class="small pointed ${pointed ? "" : "soft"}">${pointed ? `${pointed.task} · ${pointed.phase} · ${pointed.state}
-      · ${duration(pointed.seconds)} on ${line.lanes[pointed.lane]}` : HELP}</p>
+    <p class="small pointed ${pointed ? "" : "soft"}">${pointed ? `${nameOf(pointed.task, pointed.phase)}
+      · ${pointed.operators || pointed.task} · ${pointed.state} · ${duration(pointed.seconds)} on ${line.lanes[pointed.lane]}` : HELP}</p>
     <${AsTable} line=${line} /></div>`;
 }
 
@@ -114,8 +113,10 @@ function useLooks(canvas) {
 }
 
 function Key({ line }) {
-  const phases = [...new Set([...line.phases, ...line.bars.map((bar) => bar.phase)])].map((one) => [toneOf(one), one]);
-  const keys = [...phases, ["twin", "speculative"], ["failed", "failed or lost"], ["idle", "not used"]];
+  const phases = [...new Set([...line.phases, ...line.bars.map((bar) => bar.phase)].map(toneOf))];
+  const tones = new Set(line.bars.map(toneOfBar));
+  const others = [["twin", "speculative"], ["failed", "failed or lost"], ["idle", "not used"]];
+  const keys = [...phases.map((one) => [one, one]), ...others.filter(([tone]) => tones.has(tone))];
   return html`<span class="row end">
     ${keys.map(([tone, name]) => html`<span class="key tone-${tone}">${name}</span>`)}</span>`;
 }
@@ -133,7 +134,7 @@ function AsTable({ line }) {
     ["Failed or lost", (_, lane) => count(bars(lane).filter((bar) => /failed|lost/.test(bar.state)).length), "number"],
     !line.cells.length && ["Attempts", (_, lane) => count(bars(lane).length), "number"],
     !line.cells.length && ["Longest", (_, lane) => longest(lane)
-      && `${longest(lane).task}, ${duration(longest(lane).seconds)}`, "number"],
+      && `${nameOf(longest(lane).task, longest(lane).phase)}, ${duration(longest(lane).seconds)}`, "number"],
   ];
   return html`<details class="small" onToggle=${(event) => setIsOpen(event.target.open)}>
     <summary class="soft">This window as a table</summary>

@@ -81,7 +81,7 @@ function drawCells({ pen, use, xOf, lane }, line) {
 
 const hasFailed = (bar) => bar.state === "failed" || bar.state === "lost";
 
-function toneOfBar(bar) {
+export function toneOfBar(bar) {
   if (hasFailed(bar)) return "failed";
   if (bar.state !== "committed" && bar.state !== "running") return "idle";
   return bar.speculative ? "twin" : toneOf(bar.phase);
@@ -91,7 +91,7 @@ function toneOfBar(bar) {
  * A worker may run several attempts at once. They get rows of their own in its lane. But it also gets its next task a
  * moment before the last one ends: those two share a row, and the first is drawn only up to the second.
  */
-function drawBars({ pen, use, xOf, lane }, line) {
+function drawBars({ pen, use, xOf, lane, left }, line) {
   const rows = line.lanes.map(() => []); // the last box of each
   const boxes = line.bars.map((bar) => {
     const [lasts, x] = [rows[bar.lane], xOf(bar.start_s)];
@@ -108,6 +108,13 @@ function drawBars({ pen, use, xOf, lane }, line) {
     use(toneOfBar(box.bar));
     pen.globalAlpha = box.bar.state === "running" ? 0.55 : 1;
     pen.fillRect(box.x, box.y, box.width, box.height - (box.height < lane - 6 && box.height > 3));
+    const { operators } = box.bar;
+    const from = Math.max(box.x, left) + 5;
+    if (box.height >= 14 && from + pen.measureText(operators).width + 5 < box.x + box.width) {
+      pen.globalAlpha = 1;
+      use(box.bar.state === "running" ? "ink" : "on-bar");
+      pen.fillText(operators, from, box.y + box.height / 2 + 0.5);
+    }
     // A failure also stands out of its lane, for those who do not see red.
     if (hasFailed(box.bar)) pen.fillRect(box.x + box.width - 3, AXIS + box.bar.lane * lane, 3, lane);
   }

@@ -3,15 +3,15 @@
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
 import { address, newKey, request, send } from "../shared/api.js";
+import { Chart } from "../shared/chart.js";
 import {
   Answered, Badge, Card, Careful, Empty, Facts, Listing, LogText, Notice, Share, Traceback, When, mayChange, useDeed,
 } from "../shared/parts.js";
 import { useTitle } from "../shared/route.js";
-import { NONE, count, duration, percent, size } from "../shared/words.js";
-import { Chart } from "./chart.js";
+import { NONE, count, duration, moment, percent, size } from "../shared/words.js";
 import { eventTime, isAlive } from "./list.js";
 
-const LOG_MS = 3000;
+const [LOG_MS, SPAN_MS] = [3000, 120000];
 const PARTITIONS = [
   ["File", (one) => one.path || one.name, "prose"],
   ["State", (one) => one.state],
@@ -39,16 +39,26 @@ export function StreamPage({ id, me }) {
     <${Traceback} of=${stream} />
     <${Summary} stream=${stream} />
     ${stream.series.length > 1 && html`<div class="halves thirds">
-      <${Chart} title="Rows in per second" series=${stream.series} name="rows_per_s" show=${count} tone="map" />
-      <${Chart} title="Rows out per second" series=${stream.series} name="rows_out_per_s" show=${count} tone="reduce" />
-      <${Chart} title="Lag" series=${stream.series} name="lag_bytes" show=${size} tone="twin" /></div>`}
+      <${Recent} title="Rows in per second" series=${stream.series} name="rows_per_s" show=${count} tone="map" />
+      <${Recent} title="Rows out per second" series=${stream.series} name="rows_out_per_s" show=${count} tone="reduce" />
+      <${Recent} title="Lag" series=${stream.series} name="lag_bytes" show=${size} tone="twin" /></div>`}
     <div class="halves"><${Operators} stream=${stream} />
-      <${Listing} title="Counters" columns=${COUNTERS} rows=${Object.entries(stream.counters)} /></div>
+      <${Listing} title="Counters" columns=${COUNTERS}
+        rows=${Object.entries(stream.counters).filter(([, value]) => value)} /></div>
     <${Processes} processes=${stream.processes} />
     <${Listing} title="Files" columns=${PARTITIONS} rows=${stream.partitions}
       tools=${html`<span class="soft">
         ${stream.partitions.length} of ${count(stream.partition_count)}, as of the last epoch</span>`} />
     <${Log} url=${address(`${path}/log`)} state=${stream.state} follows=${isAlive(stream)} />`}<//>`;
+}
+
+/** One figure over the last two minutes. */
+function Recent({ series, name, ...chart }) {
+  const start = Date.parse(series.at(-1).at) - SPAN_MS;
+  const points = series
+    .map((one) => ({ x: (Date.parse(one.at) - start) / SPAN_MS, value: one[name], label: moment(one.at) }));
+  return html`<${Chart} ...${chart} points=${points.filter(({ x, value }) => x >= 0 && value != null)}
+    ends=${[moment(new Date(start).toISOString()), moment(series.at(-1).at)]} />`;
 }
 
 function Heading({ stream, path, me, changed }) {
@@ -77,13 +87,13 @@ function Heading({ stream, path, me, changed }) {
 function Summary({ stream }) {
   const { checkpoint, watermark_lag_s: behind } = stream;
   const large = {
-    "Rows per second": isAlive(stream) ? count(stream.rows_per_s) : NONE,
-    Lag: size(stream.lag_bytes),
-    Watermark: eventTime(stream.watermark),
+    "Rows per second": isAlive(stream) && count(stream.rows_per_s),
+    Lag: stream.lag_bytes != null && size(stream.lag_bytes),
+    Watermark: stream.watermark && eventTime(stream.watermark),
     "Watermark lag": isAlive(stream) && behind != null && duration(behind),
-    "Late rows": count(stream.late_rows),
+    "Late rows": stream.watermark && count(stream.late_rows),
     "State size": size(stream.state_bytes),
-    "Last checkpoint": html`<${When} at=${checkpoint?.at} />`,
+    "Last checkpoint": checkpoint && html`<${When} at=${checkpoint.at} />`,
   };
   const small = {
     Epoch: count(stream.epoch),
@@ -93,7 +103,7 @@ function Summary({ stream }) {
     Started: html`<${When} at=${stream.started} />`,
     Restarts: stream.restarts > 0 && count(stream.restarts),
     "Last restart after": stream.last_error,
-    "Figures of": html`<${When} at=${stream.updated} />`,
+    "Figures of": stream.updated && html`<${When} at=${stream.updated} />`,
     State: stream.state_path,
     Output: stream.output,
   };
