@@ -21,6 +21,7 @@ from mrcore.formats.line_order import LineOrder
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Csv, file_format
 from mrcore.plan import nodes
+from mrcore.plan.key_checks import show_stop_words
 from mrcore.plan.nodes import Node
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.stages import (
@@ -278,6 +279,7 @@ def _show_paths(paths: tuple[str | bytes, ...]) -> str:
 def _show_tokens(keys: KeyExtraction) -> str:
     options = [f"tokenizer={keys.tokenizer!r}"] if keys.tokenizer not in ("whitespace", "lines") else []
     options += ["lower=True"] * keys.lower + ["cross_lines=True"] * keys.cross_lines
+    options += [f"stop_words={show_stop_words(keys.stop_words)}"] if keys.stop_words else []
     if keys.ngrams or keys.cross_lines:
         sizes = [str(keys.n_min)] + [str(keys.n_max)] * (keys.n_max != keys.n_min)
         return f"ngrams({', '.join(sizes + options)})"

@@ -9,6 +9,7 @@ import msgspec
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import HIDDEN
 from mrcore.formats.row_form import file_format
+from mrcore.plan.key_checks import show_stop_words
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.physical.stages import Different, Number, Objects, Rows, Stored, Text, Top
 
@@ -92,6 +93,10 @@ def _describe_keys(keys: KeyExtraction) -> dict[str, object]:
     about: dict[str, object] = {"tokenizer": keys.tokenizer, "lower": keys.lower}
     if verb_of(keys) == "ngrams":
         about |= {"n": [keys.n_min, keys.n_max], "cross_lines": keys.cross_lines}
+    if keys.stop_words:
+        about["stop_words"] = show_stop_words(keys.stop_words)
+    if keys.matches_str:
+        about["unicode_classes"] = True
     return about
 
 
