@@ -20,6 +20,7 @@ from mrcore.formats.text_options import TextOptions
 from mrcore.storage.mapped import FileState
 
 REGEX = "regex:"  # before the pattern of a tokenizer
+UNICODE_REGEX = "regex:(?u"  # before one that is matched against str even where the text is bytes
 
 
 class KeyExtraction(msgspec.Struct, frozen=True):

@@ -2,12 +2,15 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from mrcore.kernels.function import Function
-from mrcore.kernels.stop_words import StopExpander
+
+CUT_CHARACTER: str
 
 class Tokens(Function):
     def __init__(
-        self, find: Callable[[bytes], bytes] | None, unicode: bool, lower: bool, stop: StopExpander | None,
-        ngrams: tuple[int, int], mark_lines: bool,
+        self, tokenizer: str, lower: bool, n_min: int, n_max: int, cross_lines: bool, matches_str: bool, stop_words: str
     ) -> None: ...
 
+def matched_lines(
+    find: Callable[[Any], list[Any]], lower: bool, mark_lines: bool, matches_str: bool, data: bytes
+) -> bytes: ...
 def bind(name: str, types: Sequence[str], options: Sequence[Any]) -> Function: ...

@@ -11,7 +11,13 @@ from mrcore.kernels.function cimport Function
 from mrcore.kernels.memory cimport Pages
 from mrcore.kernels.stop_words cimport StopExpander, mr_stop_expand
 
+import functools
+import re
+import warnings
+
 from mrcore.kernels.tokenize import TOKENIZERS
+
+CUT_CHARACTER = "a word has only a part of a character: remove (?a) and escapes of bytes from the tokenizer"
 
 
 cdef extern from "mr_lines.h" nogil:
@@ -28,11 +34,8 @@ cdef enum:
 cdef class Tokens(Function):
     """Finds the tokens of strings.
 
-    Args:
-        find: returns the tokens of a text as lines, for a regular expression; else None.
-        unicode: whether the tokenizer is ``unicode``.
-        stop: takes the tokens of these two as lines, or finds those of the other tokenizers; None: nothing to do.
-        ngrams: ``n_min`` and ``n_max``.
+    The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`. The stop words are folded already; they
+    are the lines of a text that has a character for each byte.
     """
 
     cdef object find, found
@@ -44,11 +47,21 @@ cdef class Tokens(Function):
     cdef uint8_t *out[3]
     cdef size_t room[3]
 
-    def __init__(self, find, bint unicode, bint lower, StopExpander stop, tuple ngrams, bint mark_lines):
-        self.find, self.has_find, self.stop, self.has_stop = find, find is not None, stop, stop is not None
-        self.is_unicode, self.lower, self.marks = unicode, lower, mark_lines
-        self.rule.n_min, self.rule.n_max = ngrams
-        self.rule.newlines_break = 2 * mark_lines
+    def __init__(self, str tokenizer, bint lower, n_min, n_max, bint cross_lines, bint matches_str, str stop_words):
+        self.has_find, self.is_unicode = tokenizer.startswith("regex:"), tokenizer == "unicode"
+        self.lower, self.marks = lower, n_max > 1 and not cross_lines
+        self.rule.n_min, self.rule.n_max, self.rule.newlines_break = n_min, n_max, 2 * self.marks
+        if self.has_find:
+            pattern = tokenizer.removeprefix("regex:")
+            with warnings.catch_warnings(action="ignore"):  # about syntax that a later Python may read in another way
+                find = re.compile(pattern if matches_str else pattern.encode()).findall
+            self.find = functools.partial(matched_lines, find, lower, self.marks, matches_str)
+        words = stop_words.encode("latin-1").split(b"\n")
+        if not (self.has_find or self.is_unicode):
+            self.stop = StopExpander(tokenizer, words, lower, self.marks)
+        elif stop_words:
+            self.stop = StopExpander("lines", words)
+        self.has_stop = self.stop is not None
         self.lines = dispatch().tokenize[<int>TOKENIZERS.index("lines")]
         self.pages = [None] * 3
         for stage in range(3):
@@ -86,7 +99,11 @@ cdef class Tokens(Function):
     cdef mr_status match(self, mr_string *text) noexcept with gil:
         try:
             self.found = self.find((<const char *>text.at)[:text.size])
+            self.found.decode()  # a pattern for bytes may have cut a character
             text.at, text.size = <bytes?>self.found, len(self.found)
+        except UnicodeDecodeError:
+            self.error = OverflowError(CUT_CHARACTER)
+            return _c.MR_CORRUPT
         except BaseException as error:
             self.error = error
             return _c.MR_CORRUPT
@@ -145,13 +162,22 @@ cdef mr_status put_list(mr_string lines, mr_arena *text, mr_string *made) noexce
     return _c.MR_OK
 
 
+def matched_lines(find, bint lower, bint mark_lines, bint matches_str, bytes data):
+    """Returns what ``find`` lists in each line of a text, without empty tokens, each followed by an LF.
+
+    The other arguments are those of :class:`mrcore.engine.text.regex.RegexExpander`.
+    """
+    cdef list found = []
+    text, end = (data.decode(errors="surrogateescape"), "\n") if matches_str else (data, b"\n")
+    for line in (text.lower() if lower else text).split(end):
+        found += [token for token in find(line) if token]
+        if mark_lines:
+            found.append(end[:0])
+    if not mark_lines:
+        found.append(end[:0])
+    return end.join(found).encode(errors="surrogateescape") if matches_str else end.join(found)
+
+
 def bind(name, types, options):
     """Returns the function for the options of :func:`mrcore.engine.expr.text_operations.tokens_call`."""
-    from mrcore.engine.expr.text_operations import keys_of
-    from mrcore.engine.text.keys import is_copied, marks_lines, regex_expander, stop_expander
-
-    keys = keys_of(*options)
-    find = regex_expander(keys).lines_of if is_copied(keys) else None
-    is_unicode = keys.tokenizer == "unicode"
-    stop = stop_expander(keys) if keys.stop_words or not (find or is_unicode) else None
-    return Tokens(find, is_unicode, keys.lower, stop, (keys.n_min, keys.n_max), marks_lines(keys))
+    return Tokens(*options)

@@ -7,7 +7,7 @@ import codecs
 import msgspec
 from xxhash import xxh3_64_hexdigest
 
-from mrcore.engine.spec import REGEX, KeyExtraction
+from mrcore.engine.spec import REGEX, UNICODE_REGEX, KeyExtraction
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
@@ -34,7 +34,7 @@ def word_keys(
         from mrcore.plan.stop_words import checked_words
 
         keys = msgspec.structs.replace(keys, stop_words=checked_words(stop_words) or msgspec.UNSET)
-    if tokenizer.startswith(REGEX) and not is_bytes:
+    if tokenizer.startswith(UNICODE_REGEX if is_bytes else REGEX):
         from mrcore.engine.text.regex import differs_on_str
 
         keys = msgspec.structs.replace(keys, matches_str=differs_on_str(tokenizer.removeprefix(REGEX)) or msgspec.UNSET)

@@ -1,10 +1,12 @@
-"""Checks lists of stop words, and has the one that ``"english"`` names."""
+"""Checks and reads lists of stop words, and has the one that ``"english"`` names."""
 
 from __future__ import annotations
 
+import codecs
+import os
 from collections.abc import Iterable
 
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, shown
 
 WORDS_MAX, BYTES_MAX = 50_000, 1 << 20  # every task spec has the list
 
@@ -49,3 +51,22 @@ def checked_words(given: object) -> tuple[bytes, ...]:
             "MiB: read them as a dataset, and use join(stop, on='word', how='anti')"
         )
     return tuple(sorted([word for word in found if word and b"\n" not in word]))
+
+
+def read_words(name: str) -> list[bytes] | str:
+    """Returns the words of a file, between white space; ``english`` stays as it is unless it is a file.
+
+    Raises:
+        InputError: the file cannot be read.
+        UsageError: it is too large, or UTF-16.
+    """
+    from mrcore.storage.files import reading
+
+    if name == "english" and not os.path.lexists(name):
+        return name
+    path = os.fsencode(name)
+    with reading(path), open(path, "rb") as file:
+        text = file.read(2 * BYTES_MAX + 1)
+    if len(text) > 2 * BYTES_MAX or b"\0" in text:
+        raise UsageError(f"not a list of stop words: {shown(path)}: give a text file in UTF-8, of up to 1 MiB")
+    return text.removeprefix(codecs.BOM_UTF8).split()

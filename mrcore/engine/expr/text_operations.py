@@ -9,6 +9,9 @@ from msgspec import UNSET
 
 from mrcore.engine.expr.expressions import Call, Expression, Lit, Operation
 from mrcore.engine.spec import KeyExtraction
+from mrcore.engine.text.keys import folded_stop_words
+from mrcore.engine.text.splitter import splitter
+from mrcore.kernels.text_functions import CUT_CHARACTER
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,7 +23,7 @@ TOKENS = "text.tokens"
 def tokens_call(text: Expression, keys: KeyExtraction) -> Call:
     """Returns the expression that lists the keys of a string."""
     options = keys.tokenizer, keys.lower, keys.n_min, keys.n_max, keys.cross_lines, bool(keys.matches_str)
-    stop_words = b"\n".join(keys.stop_words or ()).decode("latin-1")
+    stop_words = b"\n".join(folded_stop_words(keys)).decode("latin-1")
     return Call(TOKENS, (text, *map(Lit, options), Lit(stop_words)))
 
 
@@ -33,16 +36,17 @@ def keys_of(*options: Any) -> KeyExtraction:
 
 @functools.lru_cache(maxsize=8)
 def _splitter(*options: Any) -> Callable[[bytes], list[bytes]]:
-    from mrcore.engine.text.splitter import splitter
-
     return splitter(keys_of(*options))
 
 
 def _tokens(text: object, *options: Any) -> list[str]:
     if not isinstance(text, str):
         raise TypeError(f"words and n-grams need text, got {type(text).__name__}: convert it to str")
-    return [token.decode() for token in _splitter(*options)(text.encode())]
+    try:
+        return [token.decode() for token in _splitter(*options)(text.encode())]
+    except UnicodeDecodeError:
+        raise OverflowError(CUT_CHARACTER) from None
 
 
 _OPTIONS = ("string", "bool", "int", "int", "bool", "bool", "string")
-OPERATIONS = {"tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS))}
+OPERATIONS = {"tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS), may_fail=True)}

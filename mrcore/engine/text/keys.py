@@ -22,14 +22,11 @@ from mrcore.engine.least_memory import EXPANDED_BYTES
 from mrcore.engine.spec import REGEX, KeyExtraction
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.kernels.table import CountTable
-from mrcore.kernels.unicode import UnicodeExpander
+from mrcore.kernels.unicode import UnicodeExpander, fold
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing_extensions import Buffer
-
-    from mrcore.engine.text.regex import RegexExpander
-    from mrcore.kernels.stop_words import StopExpander
 
 LINES_BYTES = 128 << 10  # size of each expander's output buffer
 STOP_WORD_BYTES = 256  # memory for a stop word besides its text: its slots, and its objects in the spec
@@ -184,22 +181,8 @@ class KeyFeed:
         return out
 
 
-def marks_lines(keys: KeyExtraction) -> bool:
-    """Whether expanders write an empty line where a line of the text ends."""
-    return keys.ngrams and not keys.cross_lines
-
-
-def regex_expander(keys: KeyExtraction) -> RegexExpander:
-    """Returns the expander of a tokenizer that is a regular expression."""
-    from mrcore.engine.text.regex import RegexExpander
-
-    return RegexExpander(keys.tokenizer.removeprefix(REGEX), keys.lower, marks_lines(keys), bool(keys.matches_str))
-
-
-def stop_expander(keys: KeyExtraction) -> StopExpander:
-    """Returns the expander that drops the stop words, which it folds as the tokenizer folds the text."""
-    from mrcore.kernels.stop_words import StopExpander
-    from mrcore.kernels.unicode import fold
+def folded_stop_words(keys: KeyExtraction) -> list[bytes]:
+    """Returns the stop words, folded as the tokenizer folds the text."""
 
     def folded(word: bytes) -> bytes:
         if word.isascii() or not (keys.tokenizer == "unicode" or keys.matches_str):
@@ -208,22 +191,25 @@ def stop_expander(keys: KeyExtraction) -> StopExpander:
         text = text.lower() if keys.matches_str else "".join([chr(fold(ord(letter))) for letter in text])
         return text.encode(errors="surrogateescape")
 
-    words = [folded(word) if keys.lower else word for word in keys.stop_words or ()]
-    if keys.tokenizer == "unicode" or is_copied(keys):
-        return StopExpander("lines", words)
-    return StopExpander(keys.tokenizer, words, keys.lower, marks_lines(keys))
+    return [folded(word) if keys.lower else word for word in keys.stop_words or ()]
 
 
 def _stages(keys: KeyExtraction) -> list[Expander]:
     if is_plain(keys):
         return []
+    marked = keys.ngrams and not keys.cross_lines
     stages: list[Expander] = []
     if keys.tokenizer == "unicode":
-        stages.append(UnicodeExpander(keys.lower, marks_lines(keys)))
+        stages.append(UnicodeExpander(keys.lower, marked))
     elif is_copied(keys):
-        stages.append(regex_expander(keys))
+        from mrcore.engine.text.regex import RegexExpander
+
+        stages.append(RegexExpander(keys.tokenizer.removeprefix(REGEX), keys.lower, marked, bool(keys.matches_str)))
     if keys.stop_words:
-        stages.append(stop_expander(keys))
+        from mrcore.kernels.stop_words import StopExpander
+
+        tokenizer, lower = ("lines", False) if stages else (keys.tokenizer, keys.lower)
+        stages.append(StopExpander(tokenizer, folded_stop_words(keys), lower, marked))
     if keys.ngrams:
         from mrcore.kernels.ngrams import NgramExpander
 

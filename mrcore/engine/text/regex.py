@@ -9,6 +9,7 @@ is matched. This runs Python code for each line: about 20-50 MB/s.
 
 from __future__ import annotations
 
+import functools
 import re
 from typing import Any
 
@@ -27,6 +28,8 @@ def differs_on_str(pattern: str) -> bool:
     It is not if it has the flag ``a`` or ``L``, or names a byte from 0x80 on by an escape: such patterns are written
     for bytes. Nor if it can only match the ASCII characters that it names, which is faster on bytes.
     """
+    if pattern.startswith("(?u"):
+        return True
     pattern = pattern.replace("\\\\", "/")
     if re.search(r"\A(?:\(\?\w+\))*\(\?\w*[aL]\w*\)|\\x[89a-fA-F]|\\[23][0-7][0-7]", pattern):
         return False
@@ -66,8 +69,10 @@ class RegexExpander:
     """
 
     def __init__(self, pattern: str, lower: bool, mark_lines: bool, matches_str: bool = False) -> None:
-        self._find = compile_tokens(pattern, matches_str).findall
-        self._lower, self._marks, self._matches_str = lower, mark_lines, matches_str
+        from mrcore.kernels.text_functions import matched_lines
+
+        find = compile_tokens(pattern, matches_str).findall
+        self._expand = functools.partial(matched_lines, find, lower, mark_lines, matches_str)
         self.want = 0
         self._lines = b""  # tokens that were found but not yet written, because they did not fit
         self._after = 0  # offset at which the text behind them begins
@@ -82,7 +87,7 @@ class RegexExpander:
                 text = self._take_lines(view, at, stop, final)
                 if not text:
                     return at, written
-                self._lines, self._after = self.lines_of(text), at + len(text)
+                self._lines, self._after = self._expand(text), at + len(text)
             if not self._lines:
                 at = self._after
                 continue
@@ -104,17 +109,3 @@ class RegexExpander:
                 return text if final else b""
             size *= 2
         return b""
-
-    def lines_of(self, data: bytes) -> bytes:
-        """Returns the tokens of whole lines, each followed by an LF."""
-        text: Any = data.decode(errors="surrogateescape") if self._matches_str else data
-        end: Any = "\n" if self._matches_str else b"\n"
-        found: list[Any] = []
-        for line in (text.lower() if self._lower else text).split(end):
-            found += filter(None, self._find(line))
-            if self._marks:
-                found.append(end[:0])
-        if not self._marks:
-            found.append(end[:0])
-        made = end.join(found)
-        return made.encode(errors="surrogateescape") if isinstance(made, str) else bytes(made)

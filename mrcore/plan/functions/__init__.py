@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from mrcore.engine.aggregates import Several
-from mrcore.engine.spec import KeyExtraction
+from mrcore.engine.spec import UNICODE_REGEX, KeyExtraction
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -87,7 +87,8 @@ class TokensOf:
 
         self.keys = keys
         self._split = splitter(keys)
-        self._split_bytes = None if keys.matches_str else self._split  # a pattern for str may be none for bytes
+        differs = keys.matches_str and not keys.tokenizer.startswith(UNICODE_REGEX)
+        self._split_bytes = None if differs else self._split  # made on demand: a pattern for str may be none for bytes
 
     def __reduce__(self) -> tuple[type[TokensOf], tuple[KeyExtraction]]:
         return TokensOf, (self.keys,)
