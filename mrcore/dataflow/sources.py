@@ -243,6 +243,11 @@ def read_files(
     return _columnar(table_paths(found, **how), name, schema)
 
 
+# The names that Polars has. All readers are lazy.
+scan_csv, scan_ipc, scan_parquet = read_csv, read_ipc, read_parquet
+read_json = read_ndjson = scan_ndjson = read_jsonl
+
+
 def _columnar(paths: Paths, name: str, schema: Schema | None) -> Dataset[Any]:
     with PausedGC():
         from mrcore.executors.local.asking import find_columns

@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 Reader = Literal["text", "table", "copy"]
 """What is done with the files. A copy skips what text skips, and takes any content."""
 
+HELD = b"/mrcore-held-"
+"""In the path of a file of :mod:`mrcore.formats.held_files`, what follows this is the same in each run."""
+
 
 class Paths(tuple[str | bytes, ...]):
     """Paths of files, folders and patterns. Files that are not data are skipped (:mod:`mrcore.formats.skipping`).
@@ -37,6 +40,7 @@ class Paths(tuple[str | bytes, ...]):
         listing: a list for the listing of their URLs, if all later looks are to use the first one.
         schemas: the :func:`mrcore.formats.schema_check.digest_of_names` of each set of columns in a sample of their
             objects, if tasks have to check the others.
+        origin: the call that has copied a frame into the file, which plans show instead of the path.
     """
 
     reader: Reader = "text"
@@ -47,6 +51,7 @@ class Paths(tuple[str | bytes, ...]):
     is_quiet = False
     listing: list[ObjectListing] | None = None
     schemas: tuple[int, ...] = ()
+    origin = ""
 
     def __new__(cls, paths: Iterable[str | bytes] = ()) -> Self:
         return super().__new__(cls, [_accepted(path) if is_url(path) else path for path in paths])

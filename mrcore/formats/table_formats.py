@@ -64,6 +64,21 @@ def check_format(name: str) -> str:
     return name
 
 
+def output_format(name: str | None, path: str | bytes | os.PathLike[str]) -> str:
+    """Returns the format that is stated for an output, or else the one that its name tells, which may be ``tsv``.
+
+    Raises:
+        UsageError: there is no such format, or the name does not tell.
+    """
+    if name is not None:
+        return check_format(name)
+    file = os.fsencode(path).lower() if isinstance(path, str | bytes | os.PathLike) else b""
+    suffix = os.path.splitext(os.path.splitext(file)[0] if has_packed_name(file) else file)[1]
+    if suffix not in SUFFIXES:
+        raise UsageError(f"the name {path!r} does not tell a format: pass format=, one of {', '.join(FORMATS)}")
+    return "tsv" if suffix == b".tsv" else SUFFIXES[suffix]
+
+
 def _format_of(source: Input) -> str:
     """Returns the format of a file; empty if it is empty and its name does not tell."""
     if source.content:

@@ -11,13 +11,12 @@ from __future__ import annotations
 
 import os
 import threading
-import weakref
 
 from mrcore.errors import MrcoreError
 from mrcore.plan.physical.stages import Stored, StoredPart
 from mrcore.storage.files import publish
+from mrcore.storage.owned_folder import OwnedFolder
 from mrcore.storage.partfile import copy_part
-from mrcore.storage.workdir import WorkDir, temporary
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -75,7 +74,7 @@ class CacheCell:
             if self._stored is not None:  # another job was faster
                 return
             try:
-                folder = temporary(tmp)
+                folder = OwnedFolder(tmp)
             except MrcoreError:  # the job is done; without a cache the next one makes the elements again
                 return
             try:
@@ -89,13 +88,7 @@ class CacheCell:
             except MrcoreError:
                 folder.remove()
                 return
-            owner = _Owner()
-            weakref.finalize(owner, _remove, folder, os.getpid())
-            self._stored = Stored(kept, read, owner, tuple(found), columns)
-
-
-class _Owner:
-    """Plans that read the files refer to this object: the files are removed when no plan does any more."""
+            self._stored = Stored(kept, read, folder, tuple(found), columns)
 
 
 def _moved(path: bytes, target: bytes) -> bytes:
@@ -104,9 +97,3 @@ def _moved(path: bytes, target: bytes) -> bytes:
     else:
         copy_part(path, target)
     return target
-
-
-def _remove(folder: WorkDir, owner: int) -> None:
-    """Removes a cell's files, except in a process that the program has forked."""
-    if os.getpid() == owner:
-        folder.remove()

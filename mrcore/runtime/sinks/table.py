@@ -1,7 +1,8 @@
-"""Gathers a job's rows in a table of pyarrow, in the caller's memory."""
+"""Gathers a job's rows in a table of pyarrow, in the caller's memory; or in files, to be read batch by batch."""
 
 from __future__ import annotations
 
+import os
 from typing import Any
 
 from msgspec.structs import replace
@@ -14,11 +15,13 @@ from mrcore.plan.nodes import Select, Write
 from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.runtime.sinks.single import Unresumed
 from mrcore.runtime.sinks.spelling import PYTHON
+from mrcore.storage.owned_folder import OwnedFolder
+from mrcore.storage.partfile import copy_part
 from mrcore.storage.workdir import WorkDir, temporary
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from mrcore.engine.spec import TaskResult
     from mrcore.formats.row_form import Column
@@ -86,3 +89,39 @@ class TableSink(Unresumed):
     def abandon(self) -> None:
         """Forgets the rows."""
         self._parts.clear()
+
+
+class BatchSink(TableSink):
+    """Keeps the parts on disk beyond the end of the job, until :meth:`batches` has read them."""
+
+    _folder: OwnedFolder
+
+    def open(self, tmp: bytes) -> WorkDir:
+        """Makes a work directory, and one for the parts."""
+        self._folder = OwnedFolder(tmp)
+        return super().open(tmp)
+
+    def take(self, part: TaskResult) -> None:
+        """Keeps a part."""
+        path = self._folder.file(f"part-{len(self._parts)}")
+        try:
+            os.link(part.output, path)
+        except OSError:  # the file system has no links
+            copy_part(part.output, path)
+        self._parts.append(path)
+
+    def batches(self) -> Iterator[Any]:
+        """Yields the record batches of all parts, once."""
+        try:
+            for path in self._parts:
+                with self._arrow.OSFile(os.fsdecode(path)) as file:
+                    os.unlink(path)
+                    reader = self._arrow.ipc.open_file(file)
+                    yield from map(reader.get_batch, range(reader.num_record_batches))
+        finally:
+            self._folder.remove()
+
+    def abandon(self) -> None:
+        """Removes the parts."""
+        if hasattr(self, "_folder"):
+            self._folder.remove()

@@ -1,0 +1,50 @@
+"""Hands the rows of a dataset to other libraries through the Arrow PyCapsule interface.
+
+Consumers such as DuckDB open several streams, and read only the schema of most. So a stream runs its job when the first
+batch is asked for. The job leaves Arrow files, and the stream holds one batch of them at a time.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.dataflow.running import run
+from mrcore.dataflow.sink import Sink
+from mrcore.errors import UsageError
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import output_schema
+from mrcore.plan.functions.known_columns import without_others
+from mrcore.plan.properties import columns_of
+from mrcore.plan.text_rows import as_rows
+from mrcore.runtime.sinks.table import BatchSink, table_end
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.plan.nodes import Write
+
+
+def reader_of(dataset: Dataset[Any]) -> Any:
+    """Returns a ``pyarrow.RecordBatchReader`` of the rows.
+
+    If only their values tell the types of the columns, the job runs now, and its rows are held in memory.
+
+    Raises:
+        UsageError: pyarrow is missing, or the dataset is a stream.
+    """
+    arrow, rows = import_pyarrow("An Arrow stream"), as_rows(dataset.plan)
+    if not rows.is_bounded:
+        raise UsageError("a dataset that follows files has no end: remove follow=True to read the current contents")
+    columns = columns_of(rows)
+    end = None if columns is None else table_end(without_others(rows, columns), columns, plain_types=False)
+    if end is None:
+        return dataset.to_arrow().to_reader()
+    return arrow.RecordBatchReader.from_batches(output_schema(end.columns), _batches(end))
+
+
+def _batches(end: Write) -> Iterator[Any]:
+    sink = BatchSink(end.columns)
+    run([Sink(end, lambda: sink)])
+    yield from sink.batches()

@@ -1,0 +1,58 @@
+"""Input that the program has in memory, in a temporary file that lives as long as the plans that read it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from typing import Any
+
+from mrcore.formats.paths import HELD, AllFiles
+from mrcore.storage.files import writing
+from mrcore.storage.owned_folder import OwnedFolder
+from mrcore.storage.workdir import choose_tmp
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import BinaryIO
+
+    from mrcore.formats.paths import Reader
+
+
+class HeldPaths(AllFiles):
+    """The path of such a file, which is removed with this object."""
+
+    hive_partitioning = False
+    folder: OwnedFolder
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickles the contents, because the process that loads them may be on another machine, or run later."""
+        path = os.fsencode(self[0])
+        with open(path, "rb") as file:
+            return _restored, (path.rpartition(HELD)[2], self.reader, self.origin, file.read())
+
+
+@contextlib.contextmanager
+def held_file(name: bytes, reader: Reader) -> Iterator[tuple[HeldPaths, BinaryIO]]:
+    """Yields the path of a new file, and the file for the body to write. If the body fails, nothing is left.
+
+    Raises:
+        OutputExistsError, DiskFullError: the file cannot be written.
+    """
+    folder = OwnedFolder(os.path.abspath(choose_tmp(None, small=False, option="TMPDIR")[0]))
+    path = folder.file("")[:-1] + HELD + name
+    paths = HeldPaths([path])
+    paths.folder, paths.reader = folder, reader
+    try:
+        with writing(path), open(path, "xb") as file:
+            yield paths, file
+    except BaseException:
+        folder.remove()
+        raise
+
+
+def _restored(name: bytes, reader: Reader, origin: str, contents: bytes) -> HeldPaths:
+    with held_file(name, reader) as (paths, file):
+        file.write(contents)
+    paths.origin = origin
+    return paths
