@@ -192,15 +192,20 @@ cdef _c.mr_status decode_batch(void *context) noexcept nogil:
 
 cdef class BatchDecoder:
     """Fills ``columns`` from batches of ``stored`` columns, of which it touches only those with the indices ``wanted``.
+
+    With ``is_numbered``, ``columns`` ends with one more column, of ints, which :meth:`number` fills.
     """
 
     cdef Columns columns
     cdef bytearray wanted
-    cdef size_t stored
+    cdef size_t stored, count
     cdef Pages text
 
-    def __init__(self, Columns columns not None, size_t stored, wanted):
-        if len(wanted) != columns.count or (wanted and not 0 <= min(wanted) <= max(wanted) < stored):
+    def __init__(self, Columns columns not None, size_t stored, wanted, bint is_numbered=False):
+        self.count = len(wanted)
+        if is_numbered and columns.types[-1:] != ("int",):
+            raise ValueError(f"no column for numbers among {columns.types}")
+        if self.count + is_numbered != columns.count or (wanted and not 0 <= min(wanted) <= max(wanted) < stored):
             raise ValueError(f"columns {wanted} of {stored}, for {columns.count}")
         guard_install()
         self.columns, self.stored, self.wanted, self.text = columns, stored, numbers_of(wanted), Pages(1)
@@ -215,10 +220,20 @@ cdef class BatchDecoder:
             self.text.reserve(max(stop - start, 2 * self.text.size))
         self.columns.owner = self.text
         batch = Decoding(
-            &data[0] + start, stop - start, rows, self.stored, self.columns.count,
+            &data[0] + start, stop - start, rows, self.stored, self.count,
             <uint32_t *><uint8_t *>self.wanted, self.columns.column, <uint8_t *>self.text.address,
         )
         if guard_call(decode_batch, &batch, batch.data, batch.size) != _c.MR_OK:
             return False
         self.columns.rows = rows
         return True
+
+    def number(self, uint64_t first):
+        """Numbers the rows of the last batch from ``first`` on."""
+        cdef size_t row
+        if self.count == self.columns.count:
+            raise ValueError("no column for numbers")
+        cdef _c.mr_column *column = &self.columns.column[self.count]
+        column.nulls, column.dictionary = 0, NULL
+        for row in range(self.columns.rows):
+            column.numbers[row] = first + row

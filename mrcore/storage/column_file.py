@@ -125,14 +125,15 @@ class ColumnFile:
 
     Args:
         names: of the wanted columns, whose types are those of ``columns``.
+        first_row: if given, ``columns`` has one more column, in which :meth:`read_range` counts the rows from this on.
 
     Raises:
         CorruptionError: the file is damaged, or lacks a column.
         InputError: it cannot be read.
     """
 
-    def __init__(self, path: bytes, names: Sequence[str], columns: Columns) -> None:
-        self._path, self.bytes_read = path, 0
+    def __init__(self, path: bytes, names: Sequence[str], columns: Columns, first_row: int | None = None) -> None:
+        self._path, self._first_row, self.bytes_read = path, first_row, 0
         self._partitions: dict[int, list[tuple[int, int, int]]] = {}
         with contextlib.ExitStack() as stack:
             self._fd = stack.enter_context(open_input(path))
@@ -140,10 +141,11 @@ class ColumnFile:
                 self._index, schema, self._end = _read_footer(self._fd, path)
                 self._mapped = _map(self._fd, stack)
             places = {column: at for at, column in enumerate(schema)}
-            wanted = list(zip(names, columns.types, strict=True))
+            wanted = list(zip(names, columns.types if first_row is None else columns.types[:-1], strict=True))
             if missing := [column for column in wanted if column not in places]:
                 raise _corrupt(path, self._end, f"no column {missing[0][0]!r} of type {missing[0][1]}")
-            self._decode = BatchDecoder(columns, len(schema), [places[column] for column in wanted]).decode
+            decoder = BatchDecoder(columns, len(schema), [places[column] for column in wanted], first_row is not None)
+            self._decode, self._number = decoder.decode, decoder.number
             self._open = stack.pop_all()
 
     def read_range(self, start: int = 0, stop: int | None = None) -> Iterator[tuple[int, int]]:
@@ -154,6 +156,8 @@ class ColumnFile:
                 return
             if at >= start:
                 self._read(at, end, rows)
+                if self._first_row is not None:
+                    self._number(self._first_row + row)
                 yield row, end - at
             row += rows
 
@@ -193,10 +197,11 @@ class ColumnFile:
 
 
 def read_batches(
-    path: bytes, names: Sequence[str], columns: Columns, start: int = 0, stop: int | None = None
+    path: bytes, names: Sequence[str], columns: Columns, start: int = 0, stop: int | None = None,
+    first_row: int | None = None,
 ) -> Iterator[tuple[int, int]]:  # fmt: skip
     """Opens a file for :meth:`ColumnFile.read_range`. Any offsets divide a file."""
-    with ColumnFile(path, names, columns) as file:
+    with ColumnFile(path, names, columns, first_row) as file:
         yield from file.read_range(start, stop)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.formats.row_form import ColumnFiles
+from mrcore.formats.row_form import ROW_NUMBER, ColumnFiles
 from mrcore.kernels.columns import Columns
 from mrcore.storage.column_file import read_batches
 
@@ -39,7 +39,9 @@ class ColumnReader:
             CorruptionError: the file is damaged.
         """
         columns, consumed = self.columns, 0
-        found = read_batches(span.place, self._names, columns, span.start, span.stop)
+        names, first_row = (self._names[:-1], span.rows) if ROW_NUMBER.name in self._names else (self._names, None)
+        assert first_row is None or (first_row >= 0 and ROW_NUMBER.name not in names)
+        found = read_batches(span.place, names, columns, span.start, span.stop, first_row)
         for number, (self.begin, size) in enumerate(found, 1):
             self.rows += columns.rows
             self._count = columns.rows

@@ -11,7 +11,7 @@ from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.functions.function_columns import FunctionColumns
 from mrcore.plan.functions.other_keys import KeysOfText
 from mrcore.plan.functions.row_makers import RowMaker
-from mrcore.plan.nodes import Apply, Join, Node, Select, Table, Union, cached_in_nodes
+from mrcore.plan.nodes import Apply, Join, Node, RowIndex, Select, Table, Union, cached_in_nodes
 from mrcore.plan.properties import maker_of
 
 TYPE_CHECKING = False
@@ -44,6 +44,8 @@ class KnownColumns(RowMaker):
 
 def without_others(rows: Node, columns: tuple[Column, ...]) -> Node:
     """Returns rows without keys that no column has. These are all columns that are known."""
+    if isinstance(rows, RowIndex):  # which is native for such rows
+        return rows.reading((without_others(rows.input, columns[1:]),))
     return Apply(rows, "map_record", KnownColumns(columns)) if may_have_more(rows) else rows
 
 
@@ -58,4 +60,4 @@ def may_have_more(rows: Node) -> bool:
     if isinstance(maker, Apply):
         keeps = isinstance(maker.code, FunctionColumns) and maker.code.keeps
         return isinstance(maker.code, KeysOfText) or (keeps and may_have_more(maker.input))
-    return isinstance(maker, Join | Union) and any(map(may_have_more, maker.inputs))
+    return isinstance(maker, Join | RowIndex | Union) and any(map(may_have_more, maker.inputs))

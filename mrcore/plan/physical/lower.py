@@ -11,11 +11,12 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.expr.expressions import Col
+from mrcore.engine.expr.expressions import Call as Operation
+from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.engine.row_spec import Grouping, columns_after, columns_used, prune
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import Column, ColumnFiles
+from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
 from mrcore.plan.physical.grouped_stages import group_where_made
@@ -244,6 +245,8 @@ class _Lowering:
             return stage
         if isinstance(node, nodes.Limit):
             return self._limit(stage, node)
+        if isinstance(node, nodes.RowIndex):
+            return self._numbered(stage, node)
         if isinstance(node, nodes.Materialized):
             if node.partition_by and stage.exchange is not None:  # only map tasks partition their rows
                 stage = self._materialize(stage, node.columns)
@@ -296,6 +299,17 @@ class _Lowering:
         replace, made = msgspec.structs.replace, self.stages[-1]
         self.stages[-1] = replace(made, emit=replace(made.emit, limit=limit))
         return reader
+
+    def _numbered(self, stage: OpenStage, node: nodes.RowIndex) -> OpenStage:
+        """Lowers a row index: the rows are left in order, and their reader counts them."""
+        from mrcore.plan.functions.row_functions import Computed
+
+        read = self._materialize(stage, node.columns, ordered=True).sources[0].read
+        assert isinstance(read, LeftRows)
+        index = Operation("add", (Col(ROW_NUMBER.name), Lit(node.offset))) if node.offset else Col(ROW_NUMBER.name)
+        made = Computed(((node.name, index), *[(one.name, Col(one.name)) for one in node.columns]), keeps=False)
+        counted = Source(msgspec.structs.replace(read, columns=(*read.columns, ROW_NUMBER)))
+        return OpenStage((counted,)).add(Call("map", made), nodes.Hooks())
 
     def _keyed(self, key: ShuffleKey, stage: OpenStage) -> OpenStage:
         """Lowers the map side of an operator. Rows from a shuffle are materialized, so that native code keys them."""

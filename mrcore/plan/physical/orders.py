@@ -25,6 +25,7 @@ from mrcore.plan.nodes import (
     Limit,
     Node,
     Repartition,
+    RowIndex,
     Sort,
     SortLines,
     Write,
@@ -90,8 +91,8 @@ def _in_parts(shuffle: Node, parts: int | None) -> Node:
 
 
 def _is_ordered(node: Node) -> bool:
-    """Whether the node wants elements in order: an end or a limit, or a cache, which later ends may want in order."""
-    return isinstance(node, Collect | Cache | Limit) or (isinstance(node, Write) and node.single)
+    """Whether the node wants elements in order: an end, a limit, a row index, or a cache for later ends."""
+    return isinstance(node, Collect | Cache | Limit | RowIndex) or (isinstance(node, Write) and node.single)
 
 
 def _uses(nodes: Sequence[Node]) -> dict[bytes, dict[_Use, None]]:

@@ -12,7 +12,19 @@ import msgspec
 
 from mrcore.engine.expr.expressions import IS_IN, Call, Col, Lit, entries_of, fold
 from mrcore.plan.joins import SPARED
-from mrcore.plan.nodes import GroupBy, Join, Limit, Node, Order, Select, Table, Where, cached_in_nodes, rebuild
+from mrcore.plan.nodes import (
+    GroupBy,
+    Join,
+    Limit,
+    Node,
+    Order,
+    RowIndex,
+    Select,
+    Table,
+    Where,
+    cached_in_nodes,
+    rebuild,
+)
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -63,7 +75,7 @@ def _estimate(node: Node) -> _Estimate:
         return _Estimate(size * part, fraction * part)
     if isinstance(node, Limit):
         return _Estimate(node.limit * ROW_BYTES, 0)
-    if isinstance(node, Select | GroupBy | Order):
+    if isinstance(node, Select | GroupBy | Order | RowIndex):
         return _estimate(node.input)
     return _Estimate(0, 1)
 

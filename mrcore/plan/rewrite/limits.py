@@ -15,6 +15,7 @@ from mrcore.plan.nodes import (
     Limit,
     Node,
     Order,
+    RowIndex,
     Select,
     Sort,
     Verify,
@@ -53,16 +54,18 @@ def _limited(node: Any, alone: Collection[bytes]) -> Node:
     if isinstance(below, Sort):
         best = Sort(below.input, max(1, min(node.limit, below.limit)))
         return best if isinstance(node, Sort) else node.reading((best,))
-    found = None if isinstance(node, Sort) else _of_order(below, node.limit, alone)
+    found = None if isinstance(node, Sort) else _first_of(below, node.limit, alone)
     return node if found is None else node.reading((found,))  # type: ignore[no-any-return]
 
 
-def _of_order(node: Node, limit: int, alone: Collection[bytes]) -> Node | None:
-    """Returns the node over rows that are sorted for so many; None if it does not take sorted rows one by one."""
+def _first_of(node: Node, limit: int, alone: Collection[bytes]) -> Node | None:
+    """Returns the node over rows of which only so many are sorted or numbered; None if it takes no such rows."""
     steps = []
     while node.digest in alone and _is_one_by_one(node):
         steps.append(node)
         node = node.inputs[0]
+    if node.digest in alone and isinstance(node, RowIndex):
+        return on_top_of(_limited(Limit(node.input, limit), alone), [*steps, node])
     if node.digest not in alone or not isinstance(node, Order):
         return None
     first = FirstOfOrder(input=node.input, by=node.by, names=node.names, columns=node.columns, limit=limit)

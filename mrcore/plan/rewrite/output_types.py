@@ -51,6 +51,7 @@ from mrcore.plan.nodes import (
     Node,
     Order,
     RowBatches,
+    RowIndex,
     Sample,
     Select,
     Table,
@@ -67,7 +68,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_CARRIERS = Where | Order | Best | Limit | Sample | EventTime | Clocked | LateForDays  # take hidden columns along
+_CARRIERS = Where | Order | Best | Limit | RowIndex | Sample | EventTime | Clocked | LateForDays  # of hidden columns
 
 
 class _Origin(NamedTuple):

@@ -5,7 +5,21 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.row_spec import TypesOf
-from mrcore.plan.nodes import Best, Cache, Checkpoint, Collect, GroupBy, Join, Node, Order, Select, Where, rebuild, walk
+from mrcore.plan.nodes import (
+    Best,
+    Cache,
+    Checkpoint,
+    Collect,
+    GroupBy,
+    Join,
+    Node,
+    Order,
+    RowIndex,
+    Select,
+    Where,
+    rebuild,
+    walk,
+)
 from mrcore.plan.properties import columns_of, fields_of, has_all_columns, schema_of
 
 TYPE_CHECKING = False
@@ -14,10 +28,12 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
 
+_KEEPERS = Cache | Checkpoint | Collect | RowIndex  # whose rows may be left in column files
+
 
 def state_columns(plan: Node) -> Node:
     """Returns the plan with typed expressions, and with the columns of rows in joins and where rows are sorted."""
-    if not any(isinstance(node, GroupBy | Join | Order | Best | Select | Where) for node in walk(plan)):
+    if not any(isinstance(node, GroupBy | Join | Order | Best | RowIndex | Select | Where) for node in walk(plan)):
         return plan
 
     def change(node: Node) -> Node:
@@ -37,7 +53,7 @@ def state_columns(plan: Node) -> Node:
             columns = columns_of(node.input) or ()
             made = msgspec.structs.replace(node, names=tuple([one.name for one in columns]))
             return msgspec.structs.replace(made, columns=columns) if has_all_columns(node.input) else made
-        if isinstance(node, Cache | Checkpoint | Collect) and not node.columns and has_all_columns(node.input):
+        if isinstance(node, _KEEPERS) and not node.columns and has_all_columns(node.input):
             return msgspec.structs.replace(node, columns=columns_of(node.input) or ())
         return _typed_step(node)
 

@@ -19,6 +19,7 @@ from mrcore.plan.nodes import (
     Join,
     Node,
     RowBatches,
+    RowIndex,
     Select,
     Size,
     Table,
@@ -65,6 +66,6 @@ def _are_made_natively(rows: Node) -> bool:
         if isinstance(maker, Cache | Checkpoint) or (isinstance(maker, Union) and columns_of(maker) is not None):
             left += [one for one in maker.inputs if one.digest not in seen]
             seen.update(one.digest for one in maker.inputs)
-        elif not isinstance(maker, Table | Join | GroupBy | RowBatches):
+        elif not isinstance(maker, Table | Join | GroupBy | RowBatches | RowIndex):
             return False
     return True

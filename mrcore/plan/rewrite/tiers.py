@@ -23,6 +23,7 @@ from mrcore.plan.nodes import (
     Materialized,
     Node,
     Order,
+    RowIndex,
     Select,
     Size,
     Sort,
@@ -61,6 +62,10 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
             from mrcore.plan.rewrite.python_windows import window_step
 
             return window_step(node)
+        if isinstance(node, RowIndex) and not (node.columns and can_be_left(node.columns)):
+            from mrcore.plan.row_index import through_pickles
+
+            return through_pickles(node)
         if isinstance(node, Where | Select):  # those that native code takes are in the table by now
             from mrcore.plan.rewrite.python_tier import row_step
 

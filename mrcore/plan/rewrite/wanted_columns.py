@@ -4,9 +4,23 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.engine.row_spec import BOUNDS, TIMES, columns_used
-from mrcore.formats.row_form import Columnar
-from mrcore.plan.nodes import Best, GroupBy, InSessions, Join, Limit, Node, Order, Select, Table, Union, Where, walk
-from mrcore.plan.properties import columns_of
+from mrcore.formats.row_form import Columnar, Csv
+from mrcore.plan.nodes import (
+    Best,
+    GroupBy,
+    InSessions,
+    Join,
+    Limit,
+    Node,
+    Order,
+    RowIndex,
+    Select,
+    Table,
+    Union,
+    Where,
+    walk,
+)
+from mrcore.plan.properties import columns_of, has_all_columns
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,13 +39,15 @@ def leave_out_columns(plan: Node) -> Node:
     """
     nodes = walk(plan)
     is_typed = all(isinstance(node.form, Columnar) for node in nodes if isinstance(node, Table))
-    narrowed = (*_SHUFFLES, Union, Limit) if is_typed else _SHUFFLES
+    narrowed: tuple[type[Node], ...] = (*_SHUFFLES, Union, Limit) if is_typed else _SHUFFLES
+    if not any(isinstance(node, Table) and isinstance(node.form, Csv) for node in nodes):
+        narrowed = (*narrowed, RowIndex)
     if not any(isinstance(node, narrowed) for node in nodes):
         return plan
     wanted: dict[bytes, Wanted] = {plan.digest: None}  # of each node, by all of its readers together
     edges: dict[tuple[bytes, int], Wanted] = {}
     for node in reversed(nodes):
-        here = None if isinstance(node, Union) and not is_typed else wanted[node.digest]
+        here = None if isinstance(node, Union | RowIndex) and not isinstance(node, narrowed) else wanted[node.digest]
         for index, (below, names) in enumerate(zip(node.inputs, _wanted_below(node, here), strict=True)):
             known = wanted.get(below.digest, {})
             wanted[below.digest] = None if known is None or names is None else known | names
@@ -40,7 +56,8 @@ def leave_out_columns(plan: Node) -> Node:
     for node in nodes:
         inputs = [made[below.digest] for below in node.inputs]
         if isinstance(node, narrowed):
-            inputs = [_only(below, edges[node.digest, index]) for index, below in enumerate(inputs)]
+            closes = isinstance(node, RowIndex)
+            inputs = [_only(below, edges[node.digest, index], closes=closes) for index, below in enumerate(inputs)]
         made[node.digest] = node.reading(tuple(inputs))
     return made[plan.digest]
 
@@ -62,6 +79,8 @@ def _wanted_below(node: Node, wanted: Wanted) -> list[Wanted]:
         return _wanted_of_sides(node, wanted)
     if isinstance(node, Union | Limit) and wanted is not None and (columns := columns_of(node)):
         return [wanted or {columns[0].name: None}] * len(node.inputs)
+    if isinstance(node, RowIndex) and wanted is not None and (columns := columns_of(node.input)):
+        return [{name: None for name in wanted if name != node.name} or {columns[0].name: None}]
     if wanted is None or not isinstance(node, Where | Order | Best):
         return [None] * len(node.inputs)
     if isinstance(node, Best):
@@ -87,11 +106,17 @@ def _wanted_of_sides(node: Join, wanted: Wanted) -> list[Wanted]:
     return [_named(own) | taken | on[0], _named(old for _, old in others) | on[1]]
 
 
-def _only(rows: Node, wanted: Wanted) -> Node:
-    """Returns rows with the wanted columns alone, unless one of these is a value inside an object."""
+def _only(rows: Node, wanted: Wanted, *, closes: bool) -> Node:
+    """Returns rows with the wanted columns alone, unless one of these is a value inside an object.
+
+    Args:
+        closes: keys of JSON that no column has are left out even if all columns are wanted.
+    """
     columns = columns_of(rows)
     names = _named(column.name for column in columns or ())
-    if wanted is None or len(wanted) == len(names) or not all(name in names for name in wanted):
+    if wanted is None or not all(name in names for name in wanted):
+        return rows
+    if len(wanted) == len(names) and not (closes and not has_all_columns(rows)):
         return rows
     return Select(rows, tuple([(name, Col(name)) for name in names if name in wanted]), keeps=False)
 

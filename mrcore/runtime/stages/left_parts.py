@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 
 from mrcore.engine.spec import NO_DOCUMENT, Span
+from mrcore.formats.row_form import ROW_NUMBER
 from mrcore.tuples import NamedTuple
 
 TYPE_CHECKING = False
@@ -33,6 +35,7 @@ class LeftPart(NamedTuple):
         samples: of the keys in a run file, if it has indexes.
         rows: of a column file.
         sizes: the rows of each of its partitions, if it is partitioned.
+        first_row: how many rows the parts before it have, if a stage numbers them; else -1.
     """
 
     path: bytes
@@ -46,6 +49,7 @@ class LeftPart(NamedTuple):
     samples: tuple[KeySample, ...] | None = None
     rows: int = 0
     sizes: tuple[int, ...] = ()
+    first_row: int = -1
 
 
 def left_part(result: TaskResult) -> LeftPart:
@@ -85,6 +89,10 @@ class LeftParts:
         Args:
             merged: the same elements in one file, in the order of their keys.
         """
+        reads = [source.read for reader in self._graph.readers[stage] for source in self._graph.stages[reader].sources]
+        if any(ROW_NUMBER in getattr(read, "columns", ())[-1:] for read in reads):
+            firsts = itertools.accumulate([part.rows for part in parts], initial=0)
+            parts = [part._replace(first_row=first) for part, first in zip(parts, firsts, strict=False)]
         self._parts[stage] = parts
         if merged is not None:
             self._merged[stage] = merged
@@ -168,7 +176,7 @@ def spans_of(parts: Sequence[LeftPart]) -> tuple[Span, ...]:
 def span_of(part: LeftPart) -> Span:
     """Returns the file that a stage left, or that a cache has."""
     name = part.path if part.is_cached else os.path.basename(part.path)
-    return Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True)
+    return Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True, rows=part.first_row)
 
 
 def remove_file(path: bytes, disk: DiskBudget) -> None:

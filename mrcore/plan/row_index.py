@@ -1,0 +1,69 @@
+"""Numbers rows in the order of ``collect()``.
+
+A task cannot know how many rows the tasks before it keep. So a stage leaves the rows in column files, in order, and the
+tasks of the next stage add up the rows of the files before theirs (:mod:`mrcore.engine.scan.column_rows`). Rows that
+column files cannot hold, such as those with lists, go through them as pickles.
+"""
+
+from __future__ import annotations
+
+import pickle
+from typing import Any
+
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import Column
+from mrcore.plan.functions.other_keys import unused_name
+from mrcore.plan.nodes import Apply, Node, RowIndex
+from mrcore.plan.properties import schema_of
+
+OFFSET_MAX = 1 << 62  # so that no index leaves int64
+
+
+def with_row_index(rows: Node, name: str = "index", offset: int = 0) -> Node:
+    """Returns the rows with their number as the first column.
+
+    Raises:
+        UsageError: they are a stream's, their columns are unknown, or an argument is invalid.
+    """
+    if not isinstance(name, str) or not name:
+        raise UsageError(f"with_row_index() needs the name of a column, such as 'index', got {name!r}")
+    if type(offset) is not int or not 0 <= offset <= OFFSET_MAX:
+        raise UsageError(f"the offset of with_row_index() must be an integer from 0 to 2**62, got {offset!r}")
+    if not rows.is_bounded:
+        raise UsageError(
+            "with_row_index() cannot number a stream, whose files have no order among them: remove follow=True, or "
+            "number the stream's output"
+        )
+    if (known := schema_of(rows)) is None:
+        raise UsageError(
+            "with_row_index() needs rows whose columns are known: call it before map(), or declare them with named()"
+        )
+    if name in known:
+        raise UsageError(f"with_row_index(): the column {name!r} exists: pass another name, as in name='{name}_2'")
+    return RowIndex(rows, name, offset)
+
+
+def through_pickles(node: RowIndex) -> Node:
+    """Returns the same rows, of which only one binary column is numbered."""
+    column = Column(unused_name("row", (node.name,)), "binary")
+    packed = Apply(node.input, "map", _Pack(column.name))
+    return Apply(RowIndex(packed, node.name, node.offset, (column,)), "map", _Unpack(column.name, node.name))
+
+
+class _Pack:
+    def __init__(self, column: str) -> None:
+        self.column = column
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        return {self.column: pickle.dumps(row, 5)}
+
+
+class _Unpack:
+    def __init__(self, column: str, index: str) -> None:
+        self.column, self.index = column, index
+
+    def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
+        own = pickle.loads(row[self.column])
+        if self.index in own:  # a key of JSON that schema inference did not see
+            raise UsageError(f"with_row_index(): row {row[self.index]} has the key {self.index!r}: pass another name")
+        return {self.index: row[self.index], **own}
