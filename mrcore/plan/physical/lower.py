@@ -42,7 +42,7 @@ from mrcore.plan.physical.stages import (
     Text,
     Top,
 )
-from mrcore.plan.properties import ROW_FORMATS, can_be_left, fields_of, is_native
+from mrcore.plan.properties import ROW_FORMATS, can_be_left, columns_of, fields_of, is_native
 from mrcore.plan.rewrite import prepare
 from mrcore.plan.rewrite.caches import choose_cells
 from mrcore.plan.rewrite.rules import share
@@ -176,7 +176,7 @@ class _Lowering:
         if self._consumers[node.digest] == 1:
             return self._found.pop(node.digest)  # so that a long chain does not retain all of its prefixes
         found = self._found[node.digest]
-        if not found.native or is_native(consumer):
+        if not found.native or is_native(consumer) or _leaves_keys(consumer):
             return found
         parts = consumer.parts if isinstance(consumer, nodes.InParts) else None
         at = node.digest, self._takes_in_order(consumer), parts
@@ -265,6 +265,8 @@ class _Lowering:
         if isinstance(node, nodes.MergeRows):
             return stage.with_chains(lambda chain: msgspec.structs.replace(chain, operator=node.operator))
         if isinstance(node, nodes.Apply | nodes.Batches):
+            if stage.native and _leaves_keys(node):
+                return self._close_as_rows(stage, columns_of(node) or (), ordered=ordered)
             if stage.native:  # it stays native, because the function gets a stage of its own
                 stage = self._finish(stage, ordered=ordered)
             kind = node.kind if isinstance(node, nodes.Apply) else "batches"
@@ -463,6 +465,15 @@ class _Lowering:
         made = self._close(stage, emit, ordered=ordered)
         self.ends.append(len(self.stages) - 1)
         return made
+
+
+def _leaves_keys(node: Node) -> bool:
+    """Whether a node makes rows of counts or an index, which the native stage below it writes itself."""
+    if not isinstance(node, nodes.Apply) or not getattr(node.code, "is_implied", False):
+        return False
+    from mrcore.plan.text_rows import is_left_natively
+
+    return is_left_natively(node)
 
 
 def _check_depth(stage: Stage) -> None:

@@ -105,4 +105,6 @@ def _materialize_shared(plan: Node) -> Node:
 @cached_in_nodes()
 def _is_filtered(node: Node) -> bool:
     """Whether a Python function has had the rows, and may have changed them."""
-    return isinstance(node, Apply) or (not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs)))
+    if isinstance(node, Apply):
+        return not has_all_columns(node)
+    return not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs))
