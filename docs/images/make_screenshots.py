@@ -51,6 +51,12 @@ def totals(inputs):
     seconds = mr.read_text(inputs, encoding="utf-8").map(seconds_of).reduce_by_key(mr.Sum())
     return seconds.map(lambda pair: (pair[0].split("/")[1], pair[1])).reduce_by_key(mr.Sum())
 '''
+REVENUE = b"""\
+import mrcore as mr
+
+orders = mr.read_csv("orders.csv").where(mr.col("amount") > 9).join(mr.read_csv("users.csv"), on="user")
+orders.group_by("city").agg(revenue=mr.sum("amount")).write_csv("revenue", executor=mr.Local(workers=2))
+"""
 CLICKS = b"""\
 import mrcore as mr
 
@@ -126,16 +132,24 @@ def jobs(camera: Camera) -> None:
     service.ended(service.submit(bob, inputs=["march"], output="words"))
     good, bad = [service.ended(visits(ann, month))["id"] for month in ("march", "april")]
     service.ended(service.submit(bob, verb="index", inputs=["april"], output="index"))
+    (service.data / "orders.csv").write_text("user,amount\n" + "".join(f"{n % 900},{n % 70}\n" for n in range(200_000)))
+    (service.data / "users.csv").write_text("user,city\n" + "".join(f"{n},c{n % 12}\n" for n in range(900)))
+    (service.data / "revenue.py").write_bytes(REVENUE)
+    options = {"by": ["user"], "agg": ["count", "sum:amount"]}
+    rows = service.ended(service.submit(ann, verb="aggregate", inputs=["orders.csv"], options=options))["id"]
+    service.python("revenue.py", check=True)
+    local = wait_for(lambda: service.get("jobs?search=users.csv")["jobs"])[0]["id"]
     running, queued = visits(ann, "may"), service.submit(bob, inputs=["may"], name="Words of May")
     wait_for(lambda: any(one["done"] == 13 for one in service.get(f"jobs/{running}")["phases"]))
     camera.take("jobs", "#/jobs", ".jobs .meter")
     camera.take("job", f"#/jobs/{good}", "canvas")
-    for tab in ("tasks", "logs", "plan", "counters", "output"):
+    camera.take("plan", f"#/jobs/{local}?tab=plan", ".plan")
+    for tab in ("tasks", "logs", "counters", "output"):
         camera.take(tab, f"#/jobs/{good}?tab={tab}")
     camera.take("errors", f"#/jobs/{bad}?tab=errors", "pre")
     camera.take("running", f"#/jobs/{running}", "canvas")
     camera.take("queued", f"#/jobs/{queued}", ".notice")
-    camera.take("submit", f"#/submit?like={good}", "form")
+    camera.take("submit", f"#/submit?like={rows}", "form")
     camera.take("missing", "#/jobs/none", ".empty strong")
     camera.take("machine", "#/cluster", "table")
     go(camera.page, "#/jobs")

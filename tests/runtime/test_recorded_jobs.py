@@ -66,10 +66,14 @@ class Client:
         return row
 
 
+def size(row) -> int:
+    return len(row)
+
+
 def test_a_plan_has_no_quoted_value_and_no_repr_of_an_object(sales):
     sales.write_parquet("sales.parquet")
     rows = mr.read_parquet("sales.parquet").where(col("city") != SECRET)
-    rows = rows.with_columns(is_it=col("city") == f"it's {SECRET}", size=len).map(Client(4711))
+    rows = rows.with_columns(is_it=col("city") == f"it's {SECRET}", size=size).map(Client(4711))
     assert SECRET in rows.explain()
     text = json.dumps(recorded(rows)[0])
     assert "map(Client)" in text and "city" in text
