@@ -236,6 +236,7 @@ class Operation(NamedTuple):
             sees the expression in front of the message.
         typed: replaces the rules of ``takes`` and ``gives``; see ``typed_call`` of
             :mod:`mrcore.engine.expr.expression_types`, which also calls it with its own results.
+        bind: replaces ``bind`` of the namespace's kernel (:mod:`mrcore.kernels.function`); it gets the whole call.
     """
 
     takes: tuple[str, ...]
@@ -247,6 +248,7 @@ class Operation(NamedTuple):
     takes_nulls: bool = False
     may_fail: bool = False
     typed: Callable[[Call, Sequence[tuple[Expression, str]]], tuple[Expression, str]] | None = None
+    bind: Callable[[Call, Sequence[str]], Any] | None = None
 
 
 class _Operations(dict[str, Operation]):

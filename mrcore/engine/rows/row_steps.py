@@ -158,6 +158,8 @@ class CompiledSteps:
         namespace, _, name = call.operation.partition(".")
         count = len(call.arguments) - OPERATIONS[call.operation].options
         types = [self.types[one] for one in (*(step.a, step.b, step.c)[:count], step.out)]
+        if (own := OPERATIONS[call.operation].bind) is not None:
+            return own(call, types)  # type: ignore[no-any-return]
         bind = importlib.import_module(f"mrcore.kernels.{namespace}_functions").bind
         return bind(name, types, [one.object for one in call.arguments[count:]])  # type: ignore[no-any-return]
 
