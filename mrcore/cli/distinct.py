@@ -37,8 +37,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     keys = keys_of(arguments)
     if arguments.of == "lines":
-        if arguments.tokenizer != "whitespace":
-            raise UsageError("--tokenizer does not apply to --of lines: remove it")
+        if arguments.tokenizer != "whitespace" or arguments.stop_words is not None:
+            option = "--tokenizer" if arguments.stop_words is None else "--stop-words"
+            raise UsageError(f"{option} does not apply to --of lines: remove it")
         keys = KeyExtraction("lines", arguments.lower)
     if arguments.values and arguments.approx:
         raise UsageError("--approx only estimates the number of values: remove --approx or --values")

@@ -43,6 +43,9 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
         "regex:PATTERN: the results of Python's re.findall on each line",
     )
     what.add_argument("--lower", action="store_true", help="lowercase A-Z, or all letters with the unicode tokenizer")
+    what.add_argument(
+        "--stop-words", metavar="FILE", help="drop the words in this file, or 'english', after --lower is applied"
+    )
     what.add_argument("--field", metavar="COLUMN", help="read the text from this column of a table, such as user.name")
     add_form(parser)
     return what
@@ -165,11 +168,14 @@ def add_compression(group: argparse._ArgumentGroup) -> None:
 
 def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
     """Returns what the arguments of :func:`add_keys` say."""
-    from mrcore.engine.spec import KeyExtraction
-    from mrcore.plan.key_checks import check_words
+    from mrcore.plan.key_checks import word_keys
 
-    check_words(arguments.tokenizer)
-    return KeyExtraction(arguments.tokenizer, arguments.lower)
+    stop_words = None
+    if arguments.stop_words is not None:
+        from mrcore.plan.stop_words import read_words
+
+        stop_words = read_words(arguments.stop_words)
+    return word_keys(arguments.tokenizer, arguments.lower, stop_words, is_bytes=arguments.field is None)
 
 
 def options_of(arguments: argparse.Namespace) -> Options:
