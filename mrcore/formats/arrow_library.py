@@ -34,17 +34,22 @@ class NumPy:
     is_missing = False  # pyarrow was loaded without it
 
 
-def import_pyarrow(needed_by: str = "Parquet") -> Any:
-    """Returns pyarrow.
+def import_pyarrow(needed_by: str = "Parquet", *, with_compute: bool = False) -> Any:
+    """Returns pyarrow, with ``pyarrow.parquet`` or else ``pyarrow.compute``.
 
     Raises:
         UsageError: it is missing.
     """
     is_plain = not (NumPy.is_wanted or "numpy" in sys.modules or "pyarrow" in sys.modules)
+    is_new = ("pyarrow.compute" if with_compute else "pyarrow.parquet") not in sys.modules
     try:
-        with _without_companions() if is_plain else contextlib.nullcontext():
+        with _without_companions() if is_plain or (NumPy.is_missing and is_new) else contextlib.nullcontext():
             import pyarrow
-            import pyarrow.parquet
+
+            if with_compute:
+                import pyarrow.compute
+            else:
+                import pyarrow.parquet
     except ImportError as error:
         raise UsageError(
             f"{needed_by} needs pyarrow: pip install '.[arrow]' in mrcore's checkout ({error})"

@@ -2,10 +2,133 @@
 
 from __future__ import annotations
 
+import warnings
+
+from mrcore.dataflow.expressions import Expr
 from mrcore.dataflow.namespaces import Namespace
+from mrcore.engine.regex.syntax import Invalid, Unsupported, escaped, polars_pattern
+from mrcore.errors import UsageError
+
+_SHOWN_MAX = 80  # characters of a pattern in a message
+
+
+def checked_pattern(method: str, pattern: object, *, literal: bool = False) -> str:
+    """Returns the pattern of an operation ``regex.*`` for the argument of a method.
+
+    Raises:
+        UsageError: it is no constant text, or no supported pattern.
+    """
+    if not isinstance(pattern, str):
+        remedy = "write it as a str, or use a function in with_columns()"
+        if isinstance(pattern, Expr) and method in ("contains", "replace_all"):
+            remedy = f"add literal=True to search for the text of a column, {remedy}"
+        raise UsageError(f"str.{method}(): the pattern must be a constant str, not {type(pattern).__name__}: {remedy}")
+    called = f"str.{method}({pattern[:_SHOWN_MAX]!r})"
+    try:
+        pattern.encode()
+        if literal:
+            return escaped(pattern)
+        found = polars_pattern(pattern)
+    except UnicodeEncodeError:
+        raise UsageError(f"{called}: the pattern has a lone surrogate, which no string has: remove it") from None
+    except Invalid as error:
+        plain = "" if method.startswith("extract") else "; or add literal=True to search for the text itself"
+        raise UsageError(f"{called}: invalid regular expression: {error}{plain}") from error
+    except Unsupported as error:
+        raise UsageError(
+            f"{called}: {error}. col(...).extract(pattern) takes the syntax of Python's re, and "
+            "col(...).extract(pattern, 0).is_not_null() tests for a match"
+        ) from None
+    if found.repeats_nothing and method != "contains":
+        raise UsageError(
+            f"{called}: it repeats something that can match nothing, and libraries disagree on what that matches: "
+            "make the repeated part match at least one character, as in (a+)* instead of (a*)*"
+        )
+    return pattern
 
 
 class PatternMethods(Namespace):
-    """Matches, extracts and replaces."""
+    """Matches, extracts and replaces. Patterns have the syntax of Polars, whose classes such as ``\\w`` are Unicode."""
 
     __slots__ = ()
+
+    def contains(self, pattern: str | Expr, *, literal: bool = False, strict: bool = True) -> Expr:
+        """Whether a regular expression matches anywhere in the string.
+
+        Args:
+            literal: the pattern is plain text, and may be an expression.
+            strict: if false, an invalid pattern gives null instead of an error.
+        """
+        if literal:
+            return self._call("contains", pattern)
+        return self._search("contains", pattern, literal=False, strict=strict)
+
+    def find(self, pattern: str, *, literal: bool = False, strict: bool = True) -> Expr:
+        """The offset of the first match in characters, from 0, or null. The options are those of :meth:`contains`."""
+        return self._search("find", pattern, literal=literal, strict=strict)
+
+    def count_matches(self, pattern: str, *, literal: bool = False) -> Expr:
+        """The number of matches that do not overlap."""
+        return self._call("regex.count_matches", checked_pattern("count_matches", pattern, literal=literal))
+
+    def extract(self, pattern: str, group_index: int = 1) -> Expr:
+        """What a group has matched in the first match, or null. Group 0 is the whole match."""
+        names = polars_pattern(checked_pattern("extract", pattern)).names
+        if type(group_index) is not int or group_index < 0:
+            number = names.index(group_index) if group_index and group_index in names else 1
+            raise UsageError(f"str.extract(): group_index must be a number, such as {number}, not {group_index!r}")
+        if group_index < len(names):
+            return self._call("regex.extract", pattern, group_index)
+        warnings.warn(
+            f"str.extract({pattern[:_SHOWN_MAX]!r}) is always null, because the pattern has no group {group_index}: "
+            "add parentheses, or group_index=0 for the whole match", stacklevel=2,
+        )  # fmt: skip
+        return self._nulls()
+
+    def extract_all(self, pattern: str) -> Expr:
+        """The list of all matches that do not overlap."""
+        return self._call("regex.extract_all", checked_pattern("extract_all", pattern))
+
+    def extract_groups(self, pattern: str) -> Expr:
+        """An object with the groups of the first match, by name or number. For columns, use :meth:`extract`."""
+        if len(polars_pattern(checked_pattern("extract_groups", pattern)).names) == 1:
+            raise UsageError(f"str.extract_groups({pattern[:_SHOWN_MAX]!r}): it has no group: write (?P<name>...)")
+        return self._call("regex.extract_groups", pattern)
+
+    def replace(self, pattern: str, value: str, *, literal: bool = False, n: int = 1) -> Expr:
+        """Replaces the first ``n`` matches; all if ``n`` is negative.
+
+        Args:
+            value: in it, ``$1`` and ``${name}`` stand for groups, and ``$$`` for a dollar sign.
+            literal: the pattern and the value are plain text.
+        """
+        if type(n) is not int:
+            raise UsageError(f"str.replace(): n must be an integer, such as 1, not {n!r}")
+        return self._replace("replace", pattern, value, max(-1, min(n, 1 << 31)), literal=literal)
+
+    def replace_all(self, pattern: str | Expr, value: str | Expr, *, literal: bool = False) -> Expr:
+        """Replaces all matches; see :meth:`replace`. With ``literal``, pattern and value may be expressions."""
+        if literal and (isinstance(pattern, Expr) or isinstance(value, Expr)):
+            return self._call("replace", pattern, value)
+        return self._replace("replace_all", pattern, value, -1, literal=literal)
+
+    def _replace(self, method: str, pattern: object, value: object, limit: int, *, literal: bool) -> Expr:
+        checked = checked_pattern(method, pattern, literal=literal)
+        if not isinstance(value, str):
+            raise UsageError(
+                f"str.{method}(): the value must be a constant str, not {type(value).__name__}: write '' to remove the "
+                "match, or replace_all(..., literal=True) for the text of a column"
+            )
+        return self._call("regex.replace", checked, value.replace("$", "$$") if literal else value, limit)
+
+    def _search(self, method: str, pattern: object, *, literal: bool, strict: bool) -> Expr:
+        try:
+            return self._call(f"regex.{method}", checked_pattern(method, pattern, literal=literal))
+        except UsageError as error:
+            if strict or not isinstance(error.__cause__, Invalid):
+                raise
+            return PatternMethods(self._nulls())._call(f"regex.{method}", "")
+
+    def _nulls(self) -> Expr:
+        """Returns a string that is always null. Unlike a literal, it has the name of the column."""
+        return self._call("regex.extract", "|()", 1)

@@ -1,0 +1,74 @@
+"""The sets of characters that the patterns of Polars can name, as predicates."""
+
+from __future__ import annotations
+
+import functools
+import re
+import string
+import unicodedata
+from collections.abc import Callable
+
+Test = Callable[[str], object]
+
+_LAST_CASED = 0x1E943
+_ENCLOSED_LETTERS = re.compile("[\u24b6-\u24e9\U0001f130-\U0001f149\U0001f150-\U0001f169\U0001f170-\U0001f189]")
+_CATEGORIES = ["l", "lu", "ll", "lt", "lm", "lo", "m", "mn", "mc", "me", "n", "nd", "nl", "no", "p", "pc", "pd", "ps", "pe", "pi", "pf", "po", "s", "sm", "sc", "sk", "so", "z", "zs", "zl", "zp", "c", "cc", "cf", "co", "cn"]  # fmt: skip
+_LONG_NAMES = {
+    "letter": "l", "uppercaseletter": "lu", "lowercaseletter": "ll", "mark": "m", "nonspacingmark": "mn", "number": "n",
+    "decimalnumber": "nd", "punctuation": "p", "symbol": "s", "currencysymbol": "sc", "mathsymbol": "sm",
+    "separator": "z", "control": "cc",
+}  # fmt: skip
+
+
+def is_word(character: str) -> bool:
+    """``\\w`` of Unicode Technical Standard #18. Unlike that of ``re``, it has marks, and no fractions."""
+    category = unicodedata.category(character)
+    if category[0] in "LM" or category in ("Nd", "Nl", "Pc"):
+        return True
+    return character in "\u200c\u200d" or _ENCLOSED_LETTERS.match(character) is not None
+
+
+PERL: dict[str, Test] = {"d": str.isdecimal, "s": re.compile(r"[^\S\x1c-\x1f]").match, "w": is_word}
+POSIX: dict[str, Test] = {
+    name: re.compile(f"[{members}]").match for name, members in {
+        "alnum": "0-9A-Za-z", "alpha": "A-Za-z", "ascii": r"\0-\x7f", "blank": r" \t", "cntrl": r"\0-\x1f\x7f",
+        "digit": "0-9", "graph": "!-~", "lower": "a-z", "print": " -~", "punct": re.escape(string.punctuation),
+        "space": r" \t-\r", "upper": "A-Z", "word": "0-9A-Za-z_", "xdigit": "0-9A-Fa-f",
+    }.items()
+}  # fmt: skip
+
+
+def of_property(name: str) -> Test | None:
+    """Returns the characters of ``\\p{name}``, a general category or a script; None if it is neither.
+
+    Raises:
+        UsageError: it may be a script, and pyarrow is missing.
+    """
+    name = re.sub(r"(?i)^(?:gc|general_category|sc|script)[=:]", "", name)
+    short = re.sub("[ _-]", "", name).lower()
+    if (short := _LONG_NAMES.get(short, short)) in _CATEGORIES:
+        return lambda character: unicodedata.category(character).lower().startswith(short)
+    from mrcore.formats.arrow_regex import script_test
+
+    return script_test(name.replace(" ", "_").title())
+
+
+def in_any_case(test: Test) -> Test:
+    """Returns a set together with the characters that Unicode's simple case folding makes equal to its members."""
+    return lambda character: any(map(test, _cases_of(character)))
+
+
+def _cases_of(character: str) -> str:
+    if character.isascii():
+        return character + character.swapcase() + {"k": "\u212a", "s": "\u017f"}.get(character.lower(), "")
+    folded = character.casefold()
+    return _by_fold().get(folded, "") + folded * (len(folded) == 1)
+
+
+@functools.cache
+def _by_fold() -> dict[str, str]:
+    found: dict[str, str] = {}
+    for character in map(chr, range(_LAST_CASED + 1)):
+        if (folded := character.casefold()) != character:
+            found[folded] = found.get(folded, "") + character
+    return found
