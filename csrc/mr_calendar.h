@@ -24,7 +24,8 @@ static inline uint32_t mr_is_leap(int32_t year)
 
 static inline mr_civil mr_civil_of(uint32_t days)
 {
-    uint32_t quarters = 4 * (days + MR_CYCLES_DAYS) + 3, century = quarters / 146097, of_century = quarters % 146097 | 3;
+    uint32_t quarters = 4 * (days + MR_CYCLES_DAYS) + 3;
+    uint32_t century = quarters / 146097, of_century = quarters % 146097 | 3;
     uint32_t of_year = of_century % 1461 / 4, month = (5 * of_year + 2) / 153, is_next = month >= 10;
     int32_t year = (int32_t)(100 * century + of_century / 1461 + is_next) - MR_CYCLES * 400;
     uint32_t is_leap = mr_is_leap(year);

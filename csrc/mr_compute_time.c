@@ -9,7 +9,8 @@ static void date_parts(mr_operation operation, uint64_t *days, size_t rows)
 {
     for (size_t i = 0; i < rows; i++) {
         mr_civil date = mr_civil_of((uint32_t)days[i]);
-        days[i] = (uint64_t)(operation == MR_YEAR ? date.year : (int32_t)(operation == MR_MONTH ? date.month : date.day));
+        uint32_t part = operation == MR_MONTH ? date.month : date.day;
+        days[i] = (uint64_t)(operation == MR_YEAR ? date.year : (int32_t)part);
     }
 }
 

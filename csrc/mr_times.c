@@ -46,7 +46,7 @@ void mr_times_part(mr_time_part part, mr_column *out, const mr_column *a, size_t
     uint32_t found[MR_BATCH]; /* days, or microseconds of the second */
     for (size_t i = 0; i < rows; i++) {
         if (part >= MR_MILLISECOND)
-            found[i] = a->type == MR_TYPE_DATE ? 0 : (uint32_t)(from[i] % SECOND_US + (from[i] % SECOND_US < 0) * SECOND_US);
+            found[i] = a->type == MR_TYPE_DATE ? 0 : (uint32_t)(from[i] % SECOND_US + SECOND_US) % SECOND_US;
         else
             found[i] = (uint32_t)(a->type == MR_TYPE_DATE ? from[i] : mr_time_day(from[i]));
     }
@@ -88,7 +88,7 @@ mr_status mr_times_truncate(mr_column *out, const mr_column *a, size_t rows, int
         int64_t first = floor_of(-1970 * 12, months) * months;
         uint32_t found[MR_BATCH];
         for (size_t i = 0; i < rows; i++)
-            found[i] = (uint32_t)(is_date ? from[i] + (uint64_t)(ahead / MR_DAY_US) : (uint64_t)day_of(from[i] + ahead));
+            found[i] = is_date ? (uint32_t)(from[i] + ahead / MR_DAY_US) : (uint32_t)day_of(from[i] + ahead);
         for (size_t i = 0; i < rows; i++)
             found[i] = (uint32_t)mr_month_of(mr_civil_of(found[i]));
         for (size_t i = 0; months > 1 && i < rows; i++)
@@ -354,7 +354,8 @@ INLINE int find_shift(mr_zone *zone, int64_t time, int64_t *shift)
         zone->wanted = day;
         return 0;
     }
-    *shift = (int64_t)SECOND_US * (time - day * MR_DAY_US < known->change * (int64_t)SECOND_US ? known->before : known->after);
+    int is_before = time - day * MR_DAY_US < known->change * (int64_t)SECOND_US;
+    *shift = (is_before ? known->before : known->after) * (int64_t)SECOND_US;
     return 1;
 }
 

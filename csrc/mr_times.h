@@ -28,10 +28,10 @@ void mr_times_part(mr_time_part part, mr_column *out, const mr_column *a, size_t
 mr_status mr_times_truncate(mr_column *out, const mr_column *a, size_t rows, int32_t months, int64_t size,
                             int64_t origin, int64_t ahead);
 
-/* Adds months, goes to a day of the month unless that is 0, or to the last if the month is shorter, and adds `us`. */
+/* Adds months, goes to a day of the month unless that is 0 (or to the last of a shorter month), and adds `us`. */
 mr_status mr_times_move(mr_column *out, const mr_column *a, size_t rows, int32_t months, uint32_t day, int64_t us);
 
-/* Computes value * multiply / divide, of which one is 1, rounded down. Floats first lose the fraction of the product. */
+/* Computes value * multiply / divide, of which one is 1, rounded down. A product of floats loses its fraction. */
 mr_status mr_times_scale(mr_column *out, const mr_column *a, size_t rows, int64_t multiply, int64_t divide);
 
 /* Counts the units of so many microseconds in a float of seconds or an int of days. An int result has no fraction. */
@@ -41,7 +41,7 @@ mr_status mr_times_total(mr_column *out, const mr_column *a, size_t rows, int64_
  * Returns the first row of such a text, or `rows`. */
 size_t mr_times_parse(mr_column *out, const mr_column *a, size_t rows, const char *format);
 
-/* Writes times by a pattern of pairs of bytes. The first is how a number is padded ('0', ' ' or '-' for not at all), and
+/* Writes times by a pattern of pairs of bytes. The first is how a number is padded ('0', ' ' or '-' for none), and
  * the second the letter of a directive of strftime; or the first is '=', and the second stands for itself. */
 mr_status mr_times_format(mr_column *out, const mr_column *a, size_t rows, mr_string pattern, mr_arena *arena);
 

@@ -1,4 +1,4 @@
-"""Translates the time formats of Polars, which are those of Rust's chrono, for the native reader and writer of times."""
+"""Translates the time formats of Polars, which are those of Rust's chrono, for the native reader and writer."""
 
 from __future__ import annotations
 

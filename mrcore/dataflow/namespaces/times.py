@@ -27,7 +27,7 @@ _CLOCKS_FIRST = "write .dt.replace_time_zone(None) first, which gives what clock
 
 
 class TimeMethods(Namespace):
-    """``col("ts").dt``: the methods of dates and timestamps. They also take text that has times in a common spelling."""
+    """``col("ts").dt``: the methods of dates and timestamps. They also take times as text in a common spelling."""
 
     __slots__ = ()
 
@@ -181,7 +181,9 @@ class TimeMethods(Namespace):
         moment = self._split()[0]
         return call("to_timestamp", moment) if time_zone == "UTC" else call("dt.in_zone", moment, time_zone)
 
-    def replace_time_zone(self, time_zone: str | None, *, ambiguous: str = "raise", non_existent: str = "raise") -> Expr:
+    def replace_time_zone(
+        self, time_zone: str | None, *, ambiguous: str = "raise", non_existent: str = "raise"
+    ) -> Expr:
         """The moment at which clocks in a zone show this time; ``convert_time_zone("UTC")`` then makes a column of it.
 
         Args:
@@ -267,7 +269,7 @@ class ParsingMethods(Namespace):
 
     def _parsed(self, operation: str, kind: str, form: str | None, strict: bool, exact: bool) -> Expr:
         if not exact:
-            raise UsageError("exact=False is not supported: cut the time out first, as in str.extract(r'(\\d+-\\d+-\\d+)')")
+            raise UsageError("exact=False is not supported: cut the time out first, with str.extract(pattern)")
         if form is not None:
             reading_format(_fixed(form, "format"), kind)
         return self._call(operation, form or "", bool(strict))
