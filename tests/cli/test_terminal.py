@@ -20,8 +20,8 @@ def fail(line): raise ValueError(line.decode())
 def failing(paths): return mr.read_text(paths).filter(lambda line: len(line) > 1).map(fail)
 """
 VERBS = [
-    "head", "convert", "aggregate --by k --agg count", "join --on k in.csv", "wordcount", "top 2", "index",
-    "run job.py:pairs -j 0",
+    "convert", "aggregate --by k --agg count", "join --on k in.csv", "wordcount", "top 2", "index",
+    "run job.py:pairs -j 0", "distinct --values",
 ]  # fmt: skip
 
 
@@ -64,6 +64,10 @@ def test_a_terminal_gets_text_and_a_pipe_the_bytes(shell, printed, words):
     piped = shell.run(*words.split(), "in.csv").out
     assert VALUE.encode() in piped
     assert printed(words) == piped.replace(VALUE.encode(), SHOWN)
+
+
+def test_head_prints_a_table(printed):
+    assert printed("head") == b"k\nstring\n%s\n" % SHOWN
 
 
 def test_an_option_or_a_variable_lets_them_through(shell, printed):

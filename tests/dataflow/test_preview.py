@@ -77,7 +77,6 @@ def test_notebooks():
     shown = mr.read_csv("x.csv")._repr_html_()
     assert "<th>k<br><small>int</small></th>" in shown and "<td>&lt;b&gt;0\\n</td>" in shown
     assert html.escape("read_csv('x.csv')") in shown
-    assert mr.read_text("x.csv")._repr_html_() is None
     assert repr(mr.read_text("x.csv")) == "<Dataset read_text('x.csv')>"
 
 

@@ -1,0 +1,70 @@
+"""Runs the job behind a notebook's preview, if it is cheap: small local input, no user function, and a time limit."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.dataflow.executors import Inline, options_of
+from mrcore.errors import BudgetError, JobCancelledError
+from mrcore.formats.inputs import find_inputs
+from mrcore.plan import nodes
+from mrcore.plan.functions import is_ours
+from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.rewrite.caches import use_caches
+from mrcore.runtime.driver import run_ends
+from mrcore.runtime.job_control import JobControl
+from mrcore.storage.remote_files import is_remote
+
+BYTES_MAX = 16 << 20  # of all input, decompressed
+ITEM_BYTES = 128  # as which an element of from_items() counts
+SECONDS_MAX = 2.0  # a join of small inputs may still be large
+EXECUTOR = Inline(memory="256MiB", tmp_limit="256MiB")
+
+
+def take_if_cheap(plan: nodes.Node, count: int) -> list[Any] | None:
+    """Returns the first elements; None if the job is not cheap, or has turned out not to be.
+
+    Raises:
+        MrcoreError: the job has failed.
+    """
+    plan = use_caches(plan, of_last_job=True)
+    steps = nodes.walk(plan)
+    if not plan.is_bounded or any(map(_calls_user, steps)) or sum(map(_bytes_of, steps)) > BYTES_MAX:
+        return None
+    options = options_of(EXECUTOR)
+    try:
+        graph = graph_of(nodes.Collect(plan, count), "", options.memory)
+        return run_ends(graph, options, [None], _Limited())[0].elements
+    except (BudgetError, JobCancelledError):
+        return None
+
+
+class _Limited(JobControl):
+    """Stops its job after :data:`SECONDS_MAX`."""
+
+    def check(self) -> None:
+        if self.meter.now().seconds > SECONDS_MAX:
+            self.stop(JobCancelledError("the preview takes too long"))
+        super().check()
+
+
+def _calls_user(node: nodes.Node) -> bool:
+    """Whether a step calls a function of the user's, which may be slow or have side effects."""
+    if isinstance(node, nodes.Group) and node.aggregate is not None:
+        home = type(node.aggregate).__module__
+        if not home.startswith("mrcore.") or home.endswith(".function_aggregates"):
+            return True
+    codes = [getattr(node, name, None) for name in ("code", "combine", "reduce", "partitioner")]
+    return any(code is not None and not is_ours(code) for code in codes)
+
+
+def _bytes_of(node: nodes.Node) -> float:
+    """Returns how much a step reads from outside the plan; infinity if that is unknown, remote, or can be read once."""
+    if node.inputs or isinstance(node, nodes.Cached):
+        return 0
+    if isinstance(node, nodes.Items):
+        return len(node.items) * ITEM_BYTES
+    if not isinstance(node, nodes.Table | nodes.Scan) or node.cut:
+        return float("inf")
+    found = find_inputs(node.paths, raw=node.raw, look=True)
+    return sum([float("inf") if one.is_stream or is_remote(one.path) else one.bytes for one in found])
