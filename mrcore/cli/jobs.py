@@ -10,20 +10,21 @@ import argparse
 import os
 import time
 
-from mrcore.cli.colour import GREEN, RED, YELLOW, painted
 from mrcore.cli.input_options import add_store
 from mrcore.cli.output import check_open, write_note, write_out
 from mrcore.cli.parser import Commands, add_command, add_verbose
-from mrcore.cli.tables import clock, progress_text, table
+from mrcore.cli.tables import clock, progress_text
 from mrcore.errors import UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.cli.jobs_list import Listed
     from mrcore.storage.history_reader import JobSummary, StoredJob
 
 _STATES = ("queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached")
+LATEST, LISTED = 20, 200  # jobs in a plain list; and with a filter or as JSON
 WAIT_S = 5.0
 POLL_S = 0.05
 
@@ -46,11 +47,14 @@ def add_parser(verbs: Commands) -> None:
     """Adds the command."""
     actions = add_command(verbs, "jobs COMMAND ...", "list, inspect and cancel jobs", notes=_HISTORY).add_commands()
     lists = add_command(
-        actions, "list [options]", "list jobs, newest last", "mrcore jobs list\nmrcore jobs list --state failed",
-        f"{_LIST}\n{_HISTORY}",
+        actions, "list [options]", "list the latest jobs, newest last",
+        "mrcore jobs list\nmrcore jobs list --state failed", f"{_LIST}\n{_HISTORY}",
     )
     lists.set_defaults(run=run_list)
-    lists.add_argument("--limit", type=int, default=200, metavar="N", help="list the newest N jobs (default: 200)")
+    lists.add_argument(
+        "--limit", type=int, metavar="N",
+        help=f"list the newest N jobs (default: {LATEST}; {LISTED} with --state, --search or --json)",
+    )
     lists.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
     lists.add_argument("--search", metavar="WORDS", help="only jobs whose ID, name or paths contain all these words")
     show = add_command(actions, "show [options] JOB", "show a job's tasks and counters", "mrcore jobs show last")
@@ -90,6 +94,8 @@ def _here_or_served(here: Callable[[argparse.Namespace, set[int]], int]) -> Call
     def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         if not 0 <= getattr(arguments, "wait", 0) < 1e9:  # this also refuses NaN
             raise UsageError(f"wait out of range: {arguments.wait}: write 0 or more seconds")
+        if getattr(arguments, "limit", 1) is None:
+            arguments.limit = LISTED if arguments.state or arguments.search or arguments.json else LATEST
         if getattr(arguments, "limit", 1) < 1:
             raise UsageError(f"--limit {arguments.limit}: write 1 or more")
         needs_service = arguments.token_file or getattr(arguments, "keep", False) or getattr(arguments, "output", None)
@@ -156,10 +162,11 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
 
         write_json([asdict(job) for job in jobs])
     elif jobs:
-        columns = os.get_terminal_size(1).columns if os.isatty(1) else None
-        lines = table(["ID", "STATE", "ELAPSED", "WHAT"], [_row(job) for job in jobs])
-        head, *lines = (line[:columns] for line in lines)
-        write_out(head, *(_coloured(line, job) for line, job in zip(lines, jobs, strict=True)), is_raw=True)
+        from mrcore.cli.jobs_list import print_jobs
+
+        if len(jobs) == arguments.limit == LATEST and os.isatty(1):
+            write_note(f"mrcore: the latest {LATEST} jobs: --limit N lists more")
+        print_jobs(["ID", "STATE", "ELAPSED", "WHAT"], [_listed(job) for job in jobs])
     elif words or arguments.state:
         write_note("mrcore: no such job")
     else:
@@ -239,14 +246,17 @@ _ENDED = {
 }  # fmt: skip
 
 
-def _coloured(line: str, job: JobSummary) -> str:
-    """Returns a line of the list with its state in colour, if colour is wanted."""
-    identity, state, rest = line.partition(f"  {job.state}")
-    colours = {"succeeded": GREEN, "running": None, "failed": RED, "crashed": RED}
-    return identity + "  " + painted(job.state, colours.get(job.state, YELLOW)) + rest if state else line
+def _listed(job: JobSummary) -> Listed:
+    from mrcore.cli.jobs_list import Listed
+    from mrcore.storage.history_reader import job_by_id, text_of
 
-
-def _row(job: JobSummary) -> tuple[str, ...]:
-    what = shown(job.what) + (f" -o {shown(job.output)}" if job.output else "")
+    about = record.about if (record := job_by_id(job.id)) else {}
+    paths, words = (
+        list(map(text_of, found)) if isinstance(found := about.get(key), list) else [] for key in ("paths", "argv")
+    )
+    what = f"{text_of(about.get('verb'))} {text_of(about.get('name'))}".strip() or "?"
+    if words[:1] == ["mrcore"] and words[1:2] in (["aggregate"], ["convert"], ["distinct"], ["join"]):
+        what = words[1]  # the record calls a job of several stages "run"
     progress = f" {progress_text(job.tasks)}" if job.state == "running" and job.tasks else ""
-    return job.id, job.state + progress, clock(job.elapsed_s), what
+    files = count if type(count := about.get("inputs")) is int else 0
+    return Listed((job.id, job.state + progress, clock(job.elapsed_s), what), paths, job.output, files)

@@ -103,8 +103,13 @@ def _list(client: Client, arguments: argparse.Namespace) -> None:
     if arguments.json:
         write_pieces([msgspec.json.encode(jobs), b"\n"])
     elif jobs:
-        rows = [(job.id, _state(job), clock(job.seconds), shown(job.owner) or "-", _what(job)) for job in jobs]
-        write_out(*table(["ID", "STATE", "ELAPSED", "OWNER", "WHAT"], rows))
+        from mrcore.cli.jobs_list import Listed, print_jobs
+
+        rows = [
+            Listed((job.id, _state(job), clock(job.seconds), job.owner or "-", job.name), job.inputs, job.output or "")
+            for job in jobs
+        ]
+        print_jobs(["ID", "STATE", "ELAPSED", "OWNER", "WHAT"], rows)
     else:
         write_note(f"mrcore: no such job at {client.url}")
 

@@ -80,7 +80,7 @@ class TestList:
         out, err = jobs("list")
         head, first, second = out.splitlines()
         assert err == ""
-        assert head.split() == ["ID", "STATE", "ELAPSED", "WHAT"]
+        assert head.split() == ["ID", "STATE", "ELAPSED", "WHAT", "INPUTS"]
         assert re.sub(r"\d+\.\d", "SECONDS", first).split() == [
             failed.id, "failed", "SECONDS", "s", "run", "a", "b.py", "in/a", "-o", "out\\n\\xff",
         ]  # fmt: skip
