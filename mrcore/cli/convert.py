@@ -34,7 +34,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.graph_run import run_native
 
     *inputs, last = arguments.paths
-    if inputs and arguments.output is None and _is_new_name(last):
+    if inputs and arguments.output is None and _is_new_name(last) and not _is_new_name(inputs[0]):
         command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + " ..." * (len(inputs) > 3)
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
     return run_native(rows_of(arguments), arguments, closed)

@@ -79,5 +79,5 @@ def _tables(arguments: argparse.Namespace) -> list[Table]:
     for given in arguments.type:
         name = given.rpartition("=")[0]
         if name not in named:
-            raise UsageError(f"--type {given}: no column {name!r}{did_you_mean(name, named)} in either file")
+            raise UsageError(f"--type {given}: no column {name!r} in either file{did_you_mean(name, named)}")
     return found

@@ -76,7 +76,8 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         """Raises UsageError."""
-        raise UsageError(f"bad usage: {message}: see '{self.prog} --help'")
+        see = " See" if message.endswith("?") else ": see"
+        raise UsageError(f"bad usage: {message}{see} '{self.prog} --help'")
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         if action.choices is None or value in action.choices:

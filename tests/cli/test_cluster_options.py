@@ -12,7 +12,7 @@ from mrcore.plan.options import ClusterPlace, EnginePlace, check_options
 
 @pytest.mark.parametrize(("line", "said"), [
     ("--executor cluster", "no coordinator address: add --coordinator HOST"),
-    ("--coordinator h", "--coordinator requires --executor cluster"),
+    ("--coordinator h --executor local", "--coordinator cannot be used with --executor local"),
     ("--detach", "--detach requires --executor cluster"),
     ("--replicas 2", "--replicas requires --executor cluster"),
     ("--hedge off", "--hedge requires --executor cluster"),
@@ -36,6 +36,14 @@ def test_the_environment_may_name_the_coordinator(monkeypatch):
     arguments = parse(["wordcount", "x", "-o", "out", "--executor", "cluster", "--token-file", "t", "--detach"])
     assert options_of(arguments).cluster == ClusterPlace("h:7", b"t", detaches=True)
     assert options_of(parse(["wordcount", "x"])).cluster is None
+
+
+@pytest.mark.parametrize("verb", ["wordcount", "sort", "aggregate", "run job.py"])
+def test_a_coordinator_implies_a_cluster(verb):
+    arguments = parse([*verb.split(), "x", "--coordinator", "h:7"])
+    assert arguments.executor == "cluster" and type(parse([*verb.split(), "x"]).executor) is str
+    if verb != "sort":
+        assert options_of(arguments).cluster == ClusterPlace("h:7")
 
 
 def test_other_engines_have_addresses_of_their_own(monkeypatch):
