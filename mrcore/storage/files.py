@@ -26,7 +26,7 @@ ELSEWHERE = "choose another location with --tmp or -o"  # what a job can do abou
 NO_SPACE = "no space left"
 """Begins the text of errors of a full disk."""
 TOO_MANY = (errno.EMFILE, errno.ENFILE)
-_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_FULL = (errno.ENOSPC, errno.EDQUOT)
 _NO_DIRECTORY_SYNC = (errno.EINVAL, errno.EBADF, errno.ENOSYS, errno.EOPNOTSUPP)
 _NO_LINKS = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.EOPNOTSUPP, errno.EMLINK, errno.EXDEV)
 
@@ -97,6 +97,9 @@ def write_error(path: bytes, error: OSError) -> MrcoreError:
     """Returns the error for a write to ``path`` that the system refused."""
     if error.errno in TOO_MANY:
         return _too_many(path)
+    if error.errno == errno.EFBIG:
+        remedy = "raise the limit on the size of files (ulimit -f), or use a file system that allows larger ones"
+        return DiskFullError(f"file too large: {shown(path)}: {remedy}")
     if error.errno in _FULL:
         return DiskFullError(f"{NO_SPACE}: {shown(path)}: free some space, or {ELSEWHERE}")
     return OutputExistsError(f"cannot write: {shown(path)}: {reason(error)}")

@@ -63,11 +63,11 @@ def test_a_task_writes_to_no_other_file(sink, tmp_path):
     assert (tmp_path / "other").read_bytes() == b"kept"
 
 
-def test_a_full_disk_names_the_output(sink, tmp_path):
+def test_a_limit_on_the_size_of_files_names_the_output(sink, tmp_path):
     (into,), limits = sink.reserve([len(TEXT)]), resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))
     try:
-        with pytest.raises(DiskFullError, match=f"no space left: {tmp_path}/out: ") as error:
+        with pytest.raises(DiskFullError, match=f"file too large: {tmp_path}/out: .*ulimit -f") as error:
             RangeWriter(into)
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)

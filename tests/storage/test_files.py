@@ -19,7 +19,7 @@ def test_an_error_of_reading_is_an_input_error_that_names_the_path(number):
     assert str(error.value) == f"cannot read: in\\nput: {os.strerror(number).lower()}"
 
 
-@each("number", [errno.ENOSPC, errno.EDQUOT, errno.EFBIG])
+@each("number", [errno.ENOSPC, errno.EDQUOT])
 def test_a_full_disk_is_a_disk_full_error_that_says_what_to_do(number):
     with pytest.raises(DiskFullError, match=r"no space left: out: .*--tmp or -o"), writing(b"out"):
         raise OSError(number, os.strerror(number))
