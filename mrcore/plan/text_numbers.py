@@ -12,7 +12,7 @@ import shlex
 
 import msgspec
 
-from mrcore.engine.expr.expression_types import converted, scale_of, type_of_leaf, typed_call
+from mrcore.engine.expr.expression_types import CONCAT, converted, scale_of, type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, Call, Col, Lit, columns_in, compact, fold, literals_of
 from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError
@@ -152,6 +152,9 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     types = TypesOf(schema)
 
     def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
+        may_join = call.operation == "add" and all(one.type in ("string", "null", "json") for one in arguments)
+        if may_join and any(_is_text(one, schema) for one in arguments):
+            call, may_join = Call(CONCAT, call.arguments), False
         arguments = [_Typed(*one) for one in plain_operands(call.operation, arguments, schema)]
         columns = [schema[one.expression.name] if isinstance(one.expression, Col) else None for one in arguments]
         for at in _numeric_places(call, arguments, columns):
@@ -161,7 +164,8 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
                 if call.operation == "choose":  # of coalesce()
                     arguments[0] = arguments[0]._replace(expression=_of_numbers(arguments[0].expression, column, rows))
             elif column is not None and (why := why_text(column)):
-                raise UsageError(f"column {column.name!r} is text, not numbers, because {why}")
+                other = "; to join texts, use mr.concat_str()" * may_join
+                raise UsageError(f"column {column.name!r} is text, not numbers, because {why}{other}")
         try:
             return _call(call.operation, arguments)
         except UsageError:
@@ -174,6 +178,12 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
 
 
 _NULL = _Typed(Lit(None), "null")
+
+
+def _is_text(value: _Typed, schema: Mapping[str, Column]) -> bool:
+    """Whether a value is a string, and not a column that looks like numbers: two of these are added, not joined."""
+    column = schema[value.expression.name] if isinstance(value.expression, Col) else None
+    return value.type == "string" and not (column and (_may_be_numbers(column) or column.is_empty or why_text(column)))
 
 
 def _call(operation: str, arguments: Sequence[_Typed]) -> _Typed:
@@ -197,11 +207,15 @@ def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[C
         return [0] if values and all(type_of_leaf(one, {}) in _NUMERIC for one in values) else []
     if call.operation in ("to_int", "to_float"):
         return [0] if columns[0] is not None and columns[0].separators else []
+    if call.operation == "math.to_bool":
+        return [0]
     takes = OPERATIONS[call.operation].takes
     alike = [at for at, wanted in enumerate(takes) if wanted == "same"]
     are_numbers = call.operation in ("less", "equal") and all(
         one is not None and one.numbers and (call.operation == "less" or one.markers) for one in columns
     )
+    if call.operation in ("math.least", "math.greatest", "math.clip"):
+        are_numbers = all(one and one.numbers for one, value in zip(columns, arguments, strict=True) if value != _NULL)
     if not are_numbers and not any(arguments[at].type in _NUMERIC for at in alike):
         alike = []
     return [*alike, *[at for at, wanted in enumerate(takes) if wanted in ("number", "float", "int")]]

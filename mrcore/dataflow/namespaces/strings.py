@@ -2,12 +2,137 @@
 
 from __future__ import annotations
 
+import functools
+import operator
+from collections.abc import Iterable
+from typing import Any
+
+from mrcore.dataflow.expressions import Expr, call, coalesce
 from mrcore.dataflow.namespaces.lists import SplittingMethods
 from mrcore.dataflow.namespaces.patterns import PatternMethods
 from mrcore.dataflow.namespaces.times import ParsingMethods
+from mrcore.dataflow.numbers import cast_operation, value_or_column
+from mrcore.engine.expr.expressions import INT_MAX
+from mrcore.errors import UsageError
+
+PADDED_MAX = 4096  # characters, so that the padding of a batch takes at most 16 MiB
 
 
 class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
-    """``col("name").str``: the methods of strings."""
+    """``col("name").str``: the methods of strings. Offsets and lengths count code points, from 0."""
 
     __slots__ = ()
+
+    def to_lowercase(self) -> Expr:
+        """The string in lower case, by the full mappings of Unicode."""
+        return self._call("str.to_lowercase")
+
+    def to_uppercase(self) -> Expr:
+        """The string in upper case, by the full mappings of Unicode: ``ß`` becomes ``SS``."""
+        return self._call("str.to_uppercase")
+
+    def to_titlecase(self) -> Expr:
+        """The string with the first of each run of letters in title case, and the others in lower case."""
+        return self._call("str.to_titlecase")
+
+    def len_chars(self) -> Expr:
+        """The number of code points."""
+        return self._call("length")
+
+    def len_bytes(self) -> Expr:
+        """The number of bytes in UTF-8."""
+        return self._call("str.len_bytes")
+
+    def starts_with(self, prefix: str | Expr) -> Expr:
+        """Whether the string starts with a prefix."""
+        return self._call("starts_with", prefix)
+
+    def ends_with(self, suffix: str | Expr) -> Expr:
+        """Whether the string ends with a suffix."""
+        return self._call("ends_with", suffix)
+
+    def contains_any(self, patterns: Iterable[str], *, ascii_case_insensitive: bool = False) -> Expr:
+        """Whether the string contains one of these texts, which are not regular expressions."""
+        texts = list(patterns) if isinstance(patterns, Iterable) and not isinstance(patterns, str | Expr) else []
+        if not texts or not all(isinstance(one, str) for one in texts):
+            raise UsageError(f"str.contains_any() needs a list of one or more strings, got {patterns!r}")
+        return functools.reduce(operator.or_, [self._call("contains", one) for one in texts])
+
+    def strip_chars(self, characters: str | None = None) -> Expr:
+        """The string without these characters at both ends; by default, without the white space of Unicode."""
+        return self._strip("strip_chars", characters)
+
+    def strip_chars_start(self, characters: str | None = None) -> Expr:
+        """The string without these characters, or without white space, at its start."""
+        return self._strip("strip_chars_start", characters)
+
+    def strip_chars_end(self, characters: str | None = None) -> Expr:
+        """The string without these characters, or without white space, at its end."""
+        return self._strip("strip_chars_end", characters)
+
+    def strip_prefix(self, prefix: str | Expr) -> Expr:
+        """The string without a prefix, if it has it."""
+        return self._call("str.strip_prefix", prefix)
+
+    def strip_suffix(self, suffix: str | Expr) -> Expr:
+        """The string without a suffix, if it has it."""
+        return self._call("str.strip_suffix", suffix)
+
+    def slice(self, offset: int | str | Expr, length: int | str | Expr | None = None) -> Expr:
+        """At most ``length`` characters from ``offset`` on, or all of them. A negative offset counts from the end."""
+        if type(length) is int and length < 0:
+            raise UsageError(f"str.slice(length={length}): it cannot be negative: str.head({length}) drops the end")
+        if isinstance(length, str | Expr):
+            length = coalesce(value_or_column(length), INT_MAX)
+        return self._call("str.slice", value_or_column(offset), INT_MAX if length is None else length)
+
+    def head(self, n: int | str | Expr) -> Expr:
+        """The first ``n`` characters; if ``n`` is negative, all but the last ``-n``."""
+        return self._call("str.head", value_or_column(n))
+
+    def tail(self, n: int | str | Expr) -> Expr:
+        """The last ``n`` characters; if ``n`` is negative, all but the first ``-n``."""
+        return self._call("str.tail", value_or_column(n))
+
+    def pad_start(self, length: int, fill_char: str = " ") -> Expr:
+        """The string, filled at its start to at least ``length`` characters, which is at most 4,096."""
+        return self._pad("pad_start", length, fill_char)
+
+    def pad_end(self, length: int, fill_char: str = " ") -> Expr:
+        """The string, filled at its end to at least ``length`` characters."""
+        return self._pad("pad_end", length, fill_char)
+
+    def zfill(self, length: int) -> Expr:
+        """The string, filled with zeros to at least ``length`` characters: at its start, but behind a sign."""
+        return self._pad("zfill", length)
+
+    def reverse(self) -> Expr:
+        """The string backwards. What shows as one character, such as a letter with its accents, stays together."""
+        return self._call("str.reverse")
+
+    def to_integer(self, *, base: int = 10, dtype: Any = int, strict: bool = True) -> Expr:
+        """Parses digits, with or without a sign, as an int of 64 bits.
+
+        Args:
+            base: from 2 to 36.
+            dtype: any type of ints; it does not change the result.
+            strict: fail on other text, and on a number that does not fit; otherwise these become null.
+        """
+        if type(base) is not int or not 2 <= base <= 36:
+            raise UsageError(f"str.to_integer(base={base!r}): use an int from 2 to 36")
+        if cast_operation(dtype) != "to_int":
+            raise UsageError(f"str.to_integer(dtype={dtype!r}): leave it out, and apply cast() to the result")
+        made = self._call("str.to_integer", base)
+        return call("math.required", made, self._values) if strict else made
+
+    def _strip(self, name: str, characters: str | None) -> Expr:
+        if not isinstance(characters, str | None):
+            raise UsageError(f"str.{name}({characters!r}): write the characters as one str, such as '.,;'")
+        return self._call(f"str.{name}", characters)
+
+    def _pad(self, name: str, length: int, *fill: str) -> Expr:
+        if type(length) is not int or not 0 <= length <= PADDED_MAX:
+            raise UsageError(f"str.{name}({length!r}): the length must be an int from 0 to {PADDED_MAX}")
+        if fill and not (isinstance(fill[0], str) and len(fill[0]) == 1):
+            raise UsageError(f"str.{name}(fill_char={fill[0]!r}): write one character, such as '0'")
+        return self._call(f"str.{name}", length, *fill)

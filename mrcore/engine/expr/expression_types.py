@@ -35,6 +35,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+CONCAT = "str.concat"  # what a sum of strings becomes
 _ALIKE = ("same", "number")
 _PLAIN: dict[type, str] = {bool: "bool", int: "int", float: "float", str: "string"}
 _DAY = 86_400_000_000  # microseconds
@@ -80,6 +81,21 @@ def typed_call(expression: Call, made: Sequence[tuple[Expression, str]]) -> tupl
     """Returns a call as :func:`typed` does, and its type, given the same of its arguments."""
     if "." in expression.operation and (own := OPERATIONS[expression.operation].typed) is not None:
         return own(expression, made)
+    if expression.operation == "add" and "string" in (made[0][1], made[1][1]):
+        return _typed_concat(expression, made)
+    return typed_by_table(expression, made)
+
+
+def _typed_concat(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+    for _, kind in made:
+        if kind not in ("string", "null"):
+            remedy = f"to add numbers, convert it with cast(float); to join texts, convert the {kind} with cast(str)"
+            raise UsageError(f"{show(expression)}: not defined for string: {remedy}")
+    return _folded(CONCAT, (made[0][0], made[1][0])), "string"
+
+
+def typed_by_table(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+    """Does the same by what the operation ``takes`` and ``gives``, even if it has rules of its own."""
     if is_wide(expression.operation, made):
         return typed_wide(expression, made, typed_call)
     if expression.operation == IS_IN:

@@ -524,8 +524,8 @@ def _pieces(expression: Expression) -> Iterator[str]:
             yield str(one.object) if one.kind else repr(one.value)
         elif one.operation == LET:
             left.append(_expanded(one))
-        elif one.operation in PARSES:  # nobody wrote it
-            left += one.arguments
+        elif one.operation in (*PARSES, "math.required", "math.addend"):  # nobody wrote it
+            left.append(one.arguments[0])
         elif one.operation == IS_IN:
             value, values = one.arguments
             if 0 < (count := len(entries_of(values))) <= SPELLED_MAX:

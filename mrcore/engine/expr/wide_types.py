@@ -54,6 +54,8 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     if common == "float" or "float" in takes:
         floats = [(widened(one, "float"), "float") if found in WIDE_TYPES else (one, found) for one, found in given]
         return typed_call(Call(name, call.arguments), floats)
+    if "." in name:
+        raise UsageError(f"{show(call)}: not defined for {common}: convert it with cast(float) or cast(str)")
     if name in ("equal", "less", "choose"):
         arguments = [first] * (name == "choose") + [_as(*one, common, is_compared=name != "choose") for one in alike]
         return Call(name, tuple(arguments)), common if name == "choose" else "bool"

@@ -1,0 +1,253 @@
+#include "mr_math.h"
+
+#include <math.h>
+#include <string.h>
+
+#include "mr_decimal.h"
+#include "mr_hash.h"
+#include "mr_nulls.h"
+
+#define INLINE static inline __attribute__((always_inline))
+#define ROWS for (size_t i = 0; i < rows; i++)
+#define NAN_BITS UINT64_C(0x7FF8000000000000)
+
+INLINE double real(uint64_t bits)
+{
+    double value;
+    memcpy(&value, &bits, sizeof value);
+    return value;
+}
+
+INLINE uint64_t bits_of(double value)
+{
+    uint64_t bits;
+    memcpy(&bits, &value, sizeof bits);
+    return bits;
+}
+
+static int is_constant(const uint64_t *numbers, size_t rows)
+{
+    uint64_t differences = 0;
+    ROWS differences |= numbers[i] ^ numbers[0];
+    return rows && !differences;
+}
+
+/* ---- functions of floats --------------------------------------------------------------------- */
+
+/* Processors and C libraries differ in the sign of the NaN that they make. */
+INLINE uint64_t result(double value) { return isnan(value) ? NAN_BITS : bits_of(value); }
+
+/* Of a negative number, sqrt() would take a slow path to set errno. */
+INLINE double root(double x) { return x < 0 ? NAN : sqrt(x); }
+
+/* Adding 2^52 rounds to a whole number. The baseline of x86-64 has no instruction for floor(). */
+INLINE double down(double x)
+{
+    double size = fabs(x), near = copysign(size + 0x1p52 - 0x1p52, x);
+    return size < 0x1p52 ? copysign(near - (near > x), x) : x;
+}
+
+INLINE double power(double x, double y)
+{
+    if (y == 0.5)
+        return root(x);
+    if (!(y >= 2 && y < 10) || y != (int)y)
+        return pow(x, y);
+    double made = x;
+    for (int left = (int)y; left > 1; left--)
+        made *= x;
+    return made;
+}
+
+static void of_floats(mr_math_operation operation, uint64_t *restrict to, const uint64_t *x, const uint64_t *y,
+                      size_t rows)
+{
+    switch (operation) {
+    case MR_MATH_SQRT: ROWS to[i] = result(root(real(x[i]))); break;
+    case MR_MATH_EXP: ROWS to[i] = result(exp(real(x[i]))); break;
+    case MR_MATH_LOG10: ROWS to[i] = result(log10(real(x[i]))); break;
+    case MR_MATH_LOG1P: ROWS to[i] = result(log1p(real(x[i]))); break;
+    case MR_MATH_LOG:
+        if (is_constant(y, rows)) {
+            double divisor = log(real(y[0]));
+            ROWS to[i] = bits_of(log(real(x[i])));
+            ROWS to[i] = result(real(to[i]) / divisor);
+        } else {
+            ROWS to[i] = result(log(real(x[i])) / log(real(y[i])));
+        }
+        break;
+    case MR_MATH_POW:
+        if (is_constant(y, rows) && real(y[0]) == 2)
+            ROWS to[i] = result(real(x[i]) * real(x[i]));
+        else
+            ROWS to[i] = result(power(real(x[i]), real(y[i])));
+        break;
+    case MR_MATH_FLOOR: ROWS to[i] = bits_of(down(real(x[i]))); break;
+    case MR_MATH_CEIL: ROWS to[i] = bits_of(-down(-real(x[i]))); break;
+    case MR_MATH_IS_NAN: ROWS to[i] = (bits_of(INFINITY) - (x[i] & INT64_MAX)) >> 63; break;
+    case MR_MATH_IS_FINITE: ROWS to[i] = ((x[i] & INT64_MAX) - bits_of(INFINITY)) >> 63; break;
+    case MR_MATH_IS_INFINITE: ROWS to[i] = (((x[i] & INT64_MAX) ^ bits_of(INFINITY)) - 1) >> 63; break;
+    default: ROWS to[i] = fabs(real(x[i])) > 0 ? bits_of(copysign(1, real(x[i]))) : x[i];
+    }
+}
+
+/* ---- ints ------------------------------------------------------------------------------------ */
+
+static mr_status int_powers(mr_column *out, const uint64_t *x, const uint64_t *y, size_t rows, size_t *failed)
+{
+    ROWS {
+        int64_t base = (int64_t)x[i], left = mr_is_null(out, i) ? 0 : (int64_t)y[i], made = left & 1 ? base : 1;
+        if (left < 0) {
+            *failed = i;
+            return MR_CORRUPT;
+        }
+        while (left >>= 1)
+            if (__builtin_mul_overflow(base, base, &base) || (left & 1 && __builtin_mul_overflow(made, base, &made)))
+                return MR_OVERFLOW;
+        out->numbers[i] = (uint64_t)made;
+    }
+    return MR_OK;
+}
+
+static int64_t unit_of(mr_type type)
+{
+    return mr_type_is_decimal(type) ? (int64_t)mr_decimal_units[mr_type_scale(type)] : 1;
+}
+
+/* ---- bounds ---------------------------------------------------------------------------------- */
+
+/* The callers give `type` as a constant, so each has a loop without tests of it. With a NaN, nothing is less. */
+INLINE int is_less(mr_type type, const mr_column *a, const mr_column *b, size_t row)
+{
+    if (type == MR_TYPE_FLOAT)
+        return real(a->numbers[row]) < real(b->numbers[row]);
+    if (type == MR_TYPE_INT)
+        return (int64_t)a->numbers[row] < (int64_t)b->numbers[row];
+    mr_string x = a->strings[row], y = b->strings[row];
+    int order = x.size && y.size ? memcmp(x.at, y.at, x.size < y.size ? x.size : y.size) : 0;
+    return order < 0 || (!order && x.size < y.size);
+}
+
+/* Returns x if `is_x` is 1, and y if it is 0, without a branch. */
+INLINE uint64_t either(int is_x, uint64_t x, uint64_t y) { return y ^ ((x ^ y) & (0 - (uint64_t)is_x)); }
+
+static const uint8_t *null_flags(const mr_column *column)
+{
+    static const uint8_t none[MR_BATCH];
+    return column->nulls ? column->null : none;
+}
+
+INLINE void bound(mr_type type, mr_math_operation operation, mr_column *out, mr_column a, mr_column b, mr_column c,
+                  size_t rows)
+{
+    const uint8_t *no_a = null_flags(&a), *no_b = null_flags(&b), *no_c = null_flags(&c);
+    uint64_t *restrict to = out->numbers;
+    if (operation == MR_MATH_CLIP) {
+        ROWS {
+            int is_b = is_less(type, &a, &b, i) & !no_b[i], is_c = is_less(type, &c, &a, i) & !no_c[i];
+            if (type == MR_TYPE_STRING)
+                out->strings[i] = (is_b ? b : is_c ? c : a).strings[i];
+            else
+                to[i] = either(is_b, b.numbers[i], either(is_c, c.numbers[i], a.numbers[i]));
+        }
+        mr_nulls_join(out, &a, &a, rows);
+        return;
+    }
+    mr_column low = operation == MR_MATH_LEAST ? b : a, high = operation == MR_MATH_LEAST ? a : b;
+    ROWS {
+        int is_nan = type == MR_TYPE_FLOAT && isnan(real(a.numbers[i]));
+        int is_b = (is_less(type, &low, &high, i) | is_nan | no_a[i]) & !no_b[i];
+        if (type == MR_TYPE_STRING)
+            out->strings[i] = (is_b ? b : a).strings[i];
+        else
+            to[i] = either(is_b, b.numbers[i], a.numbers[i]);
+    }
+    uint8_t *restrict null = out->null;
+    uint32_t nulls = 0;
+    if (a.nulls && b.nulls)
+        ROWS nulls += null[i] = no_a[i] & no_b[i];
+    out->nulls = nulls;
+}
+
+/* ---- hashes ---------------------------------------------------------------------------------- */
+
+/* The output function of SplitMix64 (Steele, Lea and Flood, OOPSLA 2014), with Stafford's constants. */
+INLINE uint64_t mixed(uint64_t x)
+{
+    x = (x ^ x >> 30) * UINT64_C(0xBF58476D1CE4E5B9);
+    x = (x ^ x >> 27) * UINT64_C(0x94D049BB133111EB);
+    return x ^ x >> 31;
+}
+
+INLINE uint64_t word_of(double x)
+{
+    return x >= -0x1p63 && x < 0x1p63 && x == (double)(int64_t)x ? (uint64_t)(int64_t)x : result(x);
+}
+
+static void hash(uint64_t *restrict to, const mr_column *a, uint64_t seed, size_t rows)
+{
+    const uint64_t *x = a->numbers, offset = mixed(seed + UINT64_C(0x9E3779B97F4A7C15));
+    int64_t unit = unit_of(a->type);
+    if (mr_type_is_text(a->type)) {
+        ROWS to[i] = mr_hash_xxh3(a->strings[i].at, a->strings[i].size, seed) >> 1;
+    } else if (a->type == MR_TYPE_FLOAT) {
+        ROWS to[i] = mixed(word_of(real(x[i])) + offset) >> 1;
+    } else if (unit > 1) {
+        ROWS {
+            int64_t units = (int64_t)x[i];
+            double near = mr_decimal_to_float(units, mr_type_scale(a->type));
+            to[i] = mixed((units % unit ? word_of(near) : (uint64_t)(units / unit)) + offset) >> 1;
+        }
+    } else {
+        ROWS to[i] = mixed(x[i] + offset) >> 1;
+    }
+    uint64_t of_null = mixed(NAN_BITS + 1 + offset) >> 1;
+    if (a->nulls)
+        ROWS to[i] = either(a->null[i], of_null, to[i]);
+}
+
+/* ---- all ------------------------------------------------------------------------------------- */
+
+static mr_status require(mr_column *out, const mr_column *a, const mr_column *b, size_t rows, size_t *failed)
+{
+    for (*failed = 0; a->nulls && *failed < rows; ++*failed)
+        if (a->null[*failed] && !mr_is_null(b, *failed))
+            return MR_CORRUPT;
+    mr_nulls_join(out, a, a, rows);
+    if (mr_type_is_text(a->type))
+        ROWS out->strings[i] = a->strings[i];
+    else
+        ROWS out->numbers[i] = a->numbers[i];
+    return MR_OK;
+}
+
+mr_status mr_math(mr_math_operation operation, mr_column *out, const mr_column *a, const mr_column *b,
+                  const mr_column *c, size_t rows, size_t *failed)
+{
+    mr_status status = MR_OK;
+    if (operation == MR_MATH_REQUIRED)
+        return require(out, a, b, rows, failed);
+    if (operation == MR_MATH_HASH) {
+        out->nulls = 0;
+        hash(out->numbers, a, rows ? b->numbers[0] : 0, rows);
+    } else if (operation >= MR_MATH_CLIP) {
+        if (mr_type_is_text(a->type))
+            bound(MR_TYPE_STRING, operation, out, *a, *b, *c, rows);
+        else if (a->type == MR_TYPE_FLOAT)
+            bound(MR_TYPE_FLOAT, operation, out, *a, *b, *c, rows);
+        else
+            bound(MR_TYPE_INT, operation, out, *a, *b, *c, rows);
+    } else {
+        const int64_t *x = (const int64_t *)a->numbers, unit = unit_of(a->type);
+        uint64_t *restrict to = out->numbers;
+        mr_nulls_join(out, a, b, rows);
+        if (a->type == MR_TYPE_FLOAT)
+            of_floats(operation, to, a->numbers, b->numbers, rows);
+        else if (operation == MR_MATH_POW)
+            status = int_powers(out, a->numbers, b->numbers, rows, failed);
+        else
+            ROWS to[i] = (uint64_t)(((x[i] > 0) - (x[i] < 0)) * unit);
+    }
+    mr_nulls_clear(out, rows);
+    return status;
+}

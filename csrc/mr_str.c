@@ -1,0 +1,248 @@
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem */
+#endif
+#include "mr_str.h"
+
+#include "mr_bytes.h"
+#include "mr_letters.h"
+#include "mr_nulls.h"
+
+#define INLINE static inline __attribute__((always_inline))
+#define ROWS for (size_t i = 0; i < rows; i++)
+#define HIGH_BITS 0x8080808080808080ull
+
+/* ---- characters ------------------------------------------------------------------------------ */
+
+INLINE int continues(uint8_t byte) { return (byte & 0xC0) == 0x80; }
+
+INLINE int is_ascii(const uint8_t *at, size_t size)
+{
+    uint64_t seen = 0, first = 0, last = 0;
+    for (; size > MR_BYTES_SHORT; at += 8, size -= 8)
+        seen |= mr_bytes_load(at, 8);
+    if (size)
+        mr_bytes_ends(at, size, &first, &last);
+    return !((seen | first | last) & HIGH_BITS);
+}
+
+/* Returns the size of the first `count` characters of a text, or of all that it has. */
+INLINE size_t first_size(mr_string text, uint64_t count)
+{
+    size_t size = count < text.size ? count : text.size;
+    if (size == text.size || is_ascii(text.at, size))
+        return size;
+    for (size = 0; size < text.size; size++)
+        if (!continues(text.at[size]) && !count--)
+            break;
+    return size;
+}
+
+/* Does the same for the last ones, and leaves in *count how many are lacking. */
+INLINE size_t last_size(mr_string text, uint64_t *count)
+{
+    size_t size = *count < text.size ? *count : text.size;
+    if (!size || is_ascii(text.at + text.size - size, size)) {
+        *count -= size;
+        return size;
+    }
+    for (size = 0; size < text.size && *count; size++)
+        *count -= !continues(text.at[text.size - size - 1]);
+    return size;
+}
+
+/* ---- parts of a text ------------------------------------------------------------------------- */
+
+INLINE mr_string part(mr_string text, size_t start, size_t end)
+{
+    return (mr_string){start ? text.at + start : text.at, end - start};
+}
+
+INLINE mr_string head(mr_string text, int64_t count)
+{
+    uint64_t dropped = 0 - (uint64_t)count;
+    return part(text, 0, count >= 0 ? first_size(text, (uint64_t)count) : text.size - last_size(text, &dropped));
+}
+
+INLINE mr_string tail(mr_string text, int64_t count)
+{
+    uint64_t kept = (uint64_t)count;
+    return part(text, count >= 0 ? text.size - last_size(text, &kept) : first_size(text, 0 - kept), text.size);
+}
+
+/* The part of a slice that lies before the text counts toward its length. */
+INLINE mr_string slice(mr_string text, int64_t offset, int64_t length)
+{
+    uint64_t before = offset < 0 ? 0 - (uint64_t)offset : 0;
+    size_t start = offset < 0 ? text.size - last_size(text, &before) : first_size(text, (uint64_t)offset);
+    text = part(text, start, text.size);
+    return part(text, 0, length > 0 && (uint64_t)length > before ? first_size(text, (uint64_t)length - before) : 0);
+}
+
+/* In UTF-8, the bytes of a character occur only as that character. */
+INLINE int is_stripped(const mr_str_options *options, const uint8_t *at, size_t size)
+{
+    return size == 1 || memmem(options->text.at, options->text.size, at, size);
+}
+
+INLINE mr_string strip(const mr_str_options *options, mr_string text)
+{
+    size_t start = 0, end = text.size, size;
+    while (options->operation != MR_STR_STRIP_END && start < end && options->has_byte[text.at[start]]) {
+        for (size = 1; start + size < end && continues(text.at[start + size]);)
+            size++;
+        if (!is_stripped(options, text.at + start, size))
+            break;
+        start += size;
+    }
+    while (options->operation != MR_STR_STRIP_START && start < end && options->has_byte[text.at[end - 1]]) {
+        for (size = 1; size < end - start && continues(text.at[end - size]);)
+            size++;
+        if (!is_stripped(options, text.at + end - size, size))
+            break;
+        end -= size;
+    }
+    return part(text, start, end);
+}
+
+/* Returns the size of the affix if the text has it, or 0. */
+INLINE size_t affix_size(mr_string text, mr_string affix, int is_suffix)
+{
+    if (!affix.size || text.size < affix.size)
+        return 0;
+    return mr_bytes_same(text.at + (is_suffix ? text.size - affix.size : 0), affix.at, affix.size) ? affix.size : 0;
+}
+
+static void take_parts(const mr_str_options *options, mr_string *restrict to, const mr_string *x, const mr_column *b,
+                       const mr_column *c, size_t rows)
+{
+    const int64_t *first = (const int64_t *)b->numbers, *second = (const int64_t *)c->numbers;
+    const mr_string *y = b->strings;
+    switch (options->operation) {
+    case MR_STR_STRIP_PREFIX: ROWS to[i] = part(x[i], affix_size(x[i], y[i], 0), x[i].size); break;
+    case MR_STR_STRIP_SUFFIX: ROWS to[i] = part(x[i], 0, x[i].size - affix_size(x[i], y[i], 1)); break;
+    case MR_STR_SLICE: ROWS to[i] = slice(x[i], first[i], second[i]); break;
+    case MR_STR_HEAD: ROWS to[i] = head(x[i], first[i]); break;
+    case MR_STR_TAIL: ROWS to[i] = tail(x[i], first[i]); break;
+    default: ROWS to[i] = strip(options, x[i]);
+    }
+}
+
+/* ---- new text -------------------------------------------------------------------------------- */
+
+INLINE uint8_t *append(uint8_t *to, mr_string text)
+{
+    mr_bytes_copy(to, text.at, text.size);
+    return to + text.size;
+}
+
+INLINE uint8_t *pad(const mr_str_options *options, uint8_t *to, mr_string text)
+{
+    uint64_t count = options->number;
+    last_size(text, &count);
+    int has_sign = options->operation == MR_STR_ZFILL && text.size && (*text.at == '-' || *text.at == '+');
+    size_t before = options->operation == MR_STR_PAD_END ? text.size : (size_t)has_sign;
+    to = append(to, part(text, 0, before));
+    if (options->text.size == 1) {
+        memset(to, *options->text.at, count);
+        to += count;
+    } else {
+        while (count--)
+            to = append(to, options->text);
+    }
+    return append(to, part(text, before, text.size));
+}
+
+/* Returns the most bytes that an operation writes for a batch. */
+static size_t room_for(const mr_str_options *options, const mr_column *a, const mr_column *b, size_t rows)
+{
+    size_t size = 0;
+    ROWS size += a->strings[i].size;
+    if (options->operation <= MR_STR_TITLE)
+        return MR_LETTERS_ROOM(size);
+    if (options->operation < MR_STR_JOIN)
+        return size + rows * options->number * options->text.size;
+    ROWS size += b->strings[i].size;
+    return size + rows * options->text.size;
+}
+
+static mr_status write_texts(const mr_str_options *options, mr_column *out, const mr_column *a, const mr_column *b,
+                             size_t rows, mr_arena *arena)
+{
+    size_t room = room_for(options, a, b, rows);
+    if (arena->room - arena->used <= room) {
+        arena->used += room + 1;
+        return MR_NEED_ROOM;
+    }
+    const mr_string *x = a->strings, *y = b->strings, separator = options->text;
+    const mr_str_operation operation = options->operation;
+    mr_string *restrict made = out->strings;
+    uint8_t *to = arena->at + arena->used;
+    ROWS {
+        uint8_t *start = to;
+        if (operation <= MR_STR_TITLE) {
+            to += mr_letters_change(to, x[i], (mr_letter_case)operation);
+        } else if (operation == MR_STR_REVERSE) {
+            mr_letters_reverse(to, x[i]);
+            to += x[i].size;
+        } else if (operation < MR_STR_JOIN) {
+            to = pad(options, to, x[i]);
+        } else {
+            to = append(to, x[i]);
+            if (separator.size && !mr_is_null(a, i) && !mr_is_null(b, i))
+                to = append(to, separator);
+            to = append(to, y[i]);
+        }
+        made[i] = (mr_string){start, (size_t)(to - start)};
+    }
+    arena->used = (size_t)(to - arena->at);
+    return MR_OK;
+}
+
+/* ---- ints ------------------------------------------------------------------------------------ */
+
+/* Returns whether a text is digits, with or without a sign, whose number fits. */
+INLINE int to_integer(mr_string text, uint64_t base, uint64_t *made)
+{
+    uint64_t size = 0, is_negative = text.size && *text.at == '-';
+    size_t at = is_negative || (text.size && *text.at == '+');
+    if (at == text.size)
+        return 0;
+    for (; at < text.size; at++) {
+        uint8_t digit = text.at[at] - '0', letter = (text.at[at] | 0x20) - 'a';
+        uint64_t value = digit < 10 ? digit : letter + 10u;
+        if (value >= base || __builtin_mul_overflow(size, base, &size) || __builtin_add_overflow(size, value, &size))
+            return 0;
+    }
+    *made = is_negative ? 0 - size : size;
+    return size <= INT64_MAX + is_negative;
+}
+
+/* Nulls are computed like the empty strings and zeros that they hold, and then cleared. */
+mr_status mr_str(const mr_str_options *options, mr_column *out, const mr_column *a, const mr_column *b,
+                 const mr_column *c, size_t rows, mr_arena *arena)
+{
+    mr_nulls_join(out, a, b, rows);
+    for (size_t i = 0; c != a && c->nulls && i < rows; i++)
+        if (c->null[i])
+            mr_nulls_add(out, i, rows);
+    if (options->operation == MR_STR_JOIN_PRESENT) {
+        out->nulls = 0;
+        if (a->nulls && b->nulls)
+            ROWS out->nulls += out->null[i] = a->null[i] & b->null[i];
+    }
+    if (options->operation < MR_STR_STRIP) {
+        if (write_texts(options, out, a, b, rows, arena))
+            return MR_NEED_ROOM;
+    } else if (options->operation < MR_STR_LEN_BYTES) {
+        take_parts(options, out->strings, a->strings, b, c, rows);
+    } else if (options->operation == MR_STR_LEN_BYTES) {
+        ROWS out->numbers[i] = a->strings[i].size;
+    } else {
+        ROWS {
+            if (!to_integer(a->strings[i], options->number, &out->numbers[i]))
+                mr_nulls_add(out, i, rows);
+        }
+    }
+    mr_nulls_clear(out, rows);
+    return MR_OK;
+}

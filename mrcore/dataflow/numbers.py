@@ -1,0 +1,142 @@
+"""The methods of expressions that compute with numbers and convert types. They have the names of Polars."""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+from mrcore.engine.expr.expressions import INT_MAX
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.expressions import Expr
+
+_TYPES = {
+    "to_int": "int integer long bigint int8 int16 int32 int64 uint8 uint16 uint32 uint64",
+    "to_float": "float double float32 float64",
+    "to_text": "str string utf8 categorical",
+    "to_binary": "bytes binary",
+    "math.to_bool": "bool boolean",
+    "to_date": "date",
+    "to_timestamp": "datetime timestamp",
+}
+_CASTS = {name: operation for operation, names in _TYPES.items() for name in names.split()}
+
+
+class NumberMethods:
+    """A base of :class:`mrcore.dataflow.expressions.Expr`. As an argument, a ``str`` names a column."""
+
+    __slots__ = ()
+
+    def __pow__(self, exponent: Any) -> Expr:
+        return self.pow(exponent)
+
+    def __rpow__(self, base: Any) -> Expr:
+        return _call("math.pow", value_or_column(base), self)
+
+    def pow(self, exponent: Any) -> Expr:
+        """The value to a power, as ``**``. Of two ints it is an int, unless the exponent is a negative literal."""
+        is_negative = type(exponent) is int and exponent < 0
+        return _call("math.pow", self, float(exponent) if is_negative else value_or_column(exponent))
+
+    def sqrt(self) -> Expr:
+        """The square root; NaN for a negative number."""
+        return _call("math.sqrt", self)
+
+    def exp(self) -> Expr:
+        """e to the power of the value."""
+        return _call("math.exp", self)
+
+    def log(self, base: Any = math.e) -> Expr:
+        """The logarithm; minus infinity for 0, and NaN for a negative number."""
+        return _call("math.log", self, value_or_column(base))
+
+    def log10(self) -> Expr:
+        """The logarithm to base 10, which is exact for powers of 10."""
+        return _call("math.log10", self)
+
+    def log1p(self) -> Expr:
+        """The natural logarithm of 1 plus the value."""
+        return _call("math.log1p", self)
+
+    def floor(self) -> Expr:
+        """Rounds down to a whole number, and keeps the type."""
+        return _call("math.floor", self)
+
+    def ceil(self) -> Expr:
+        """Rounds up to a whole number, and keeps the type."""
+        return _call("math.ceil", self)
+
+    def sign(self) -> Expr:
+        """-1, 0 or 1, in the type of the value; NaN for NaN."""
+        return _call("math.sign", self)
+
+    def clip(self, lower_bound: Any = None, upper_bound: Any = None) -> Expr:
+        """The value, or the bound that it is beyond. A null is no bound, and NaN stays."""
+        return _call("math.clip", self, value_or_column(lower_bound), value_or_column(upper_bound))
+
+    def is_nan(self) -> Expr:
+        """Whether the number is NaN; null for null."""
+        return _call("math.is_nan", self)
+
+    def is_not_nan(self) -> Expr:
+        """Whether the number is not NaN; null for null."""
+        return ~self.is_nan()
+
+    def is_finite(self) -> Expr:
+        """Whether the number is neither infinite nor NaN."""
+        return _call("math.is_finite", self)
+
+    def is_infinite(self) -> Expr:
+        """Whether the number is plus or minus infinity."""
+        return _call("math.is_infinite", self)
+
+    def fill_nan(self, value: Any) -> Expr:
+        """Replaces NaN by a number, or by null if ``value`` is None."""
+        return _call("choose", self.is_nan(), value, self)
+
+    def hash(self, seed: int = 0) -> Expr:
+        """An int from 0 to 2**63 - 1, also for null: ``col("id").hash() % 10 == 0`` selects a tenth of the ids.
+
+        It is the same on every machine and in every release, but not that of Polars. Equal numbers have the same hash,
+        whatever their types. It is not cryptographic.
+        """
+        if type(seed) is not int or not 0 <= seed <= INT_MAX:
+            raise UsageError(f"hash({seed!r}): the seed must be an int from 0 to 2**63 - 1")
+        return _call("math.hash", self, seed)
+
+    def cast(self, kind: Any, *, strict: bool = False) -> Expr:
+        """Converts the value to ``int`` (dropping the fraction), ``float``, ``str``, ``bool``, ``bytes`` or a time.
+
+        Args:
+            kind: such a type, ``datetime.date``, ``datetime.datetime``, a type of Polars such as ``pl.Int64``, or a
+                name such as ``"int64"``. Ints and floats of any width become those of 64 bits.
+            strict: fail on a value that cannot be converted, such as a string that is not a number, or bytes that are
+                not UTF-8. By default, and unlike in Polars, it becomes null, and a note says so.
+        """
+        made = _call(cast_operation(kind), self)
+        return _call("math.required", made, self) if strict else made
+
+
+def cast_operation(kind: Any) -> str:
+    """Returns the operation that converts to a type. Those of Polars, NumPy and Arrow are known by their names."""
+    name = getattr(kind, "__name__", None) or str(kind)
+    if getattr(kind, "time_unit", "") in ("us", "ns") and getattr(kind, "time_zone", "") in (None, "UTC"):
+        name = "datetime"
+    if name.lower() not in _CASTS:
+        raise UsageError(f"cast({name}): use int, float, str, bool or bytes; for times use date() or timestamp()")
+    return _CASTS[name.lower()]
+
+
+def value_or_column(given: Any) -> Any:
+    """Returns an argument as it is, or the column that a ``str`` names."""
+    from mrcore.dataflow.expressions import col
+
+    return col(given) if isinstance(given, str) else given
+
+
+def _call(operation: str, *arguments: Any) -> Expr:
+    from mrcore.dataflow.expressions import call  # that module imports this one
+
+    return call(operation, *arguments)

@@ -1,0 +1,197 @@
+"""The operations ``math.*`` of expressions: their types, and what they mean. ``csrc/mr_math.h`` computes the same.
+
+Functions of floats follow IEEE 754: where Python raises, they give NaN or an infinity.
+"""
+
+from __future__ import annotations
+
+import datetime
+import math
+import operator
+import struct
+from decimal import Decimal
+from typing import Any
+
+from xxhash import xxh3_64_intdigest
+
+from mrcore.engine.expr.expression_types import converted, typed_by_table, typed_call
+from mrcore.engine.expr.expressions import INT_MAX, Call, Expression, Lit, Operation, show
+from mrcore.engine.expr.wide_types import widened
+from mrcore.errors import UsageError
+from mrcore.formats.row_form import WIDE_DECIMALS, WIDE_TYPES
+from mrcore.kernels.math_functions import negative_exponent, not_converted
+from mrcore.kernels.value import DECIMALS, counted
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    Typed = tuple[Expression, str]
+
+_DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
+_NAN_BITS, _WORD = 0x7FF8 << 48, (1 << 64) - 1
+
+
+def _sqrt(x: float) -> float:
+    return math.nan if x < 0 else math.sqrt(x)
+
+
+def _exp(x: float) -> float:
+    try:
+        return math.exp(x)
+    except OverflowError:
+        return math.inf
+
+
+def _logarithm(function: Callable[[float], float], pole: float) -> Callable[[float], float]:
+    return lambda x: function(x) if x > pole else -math.inf if x == pole else math.nan
+
+
+_ln = _logarithm(math.log, 0)
+
+
+def _log(x: float, base: float) -> float:
+    return _ln(x) * math.inf if base == 1 else _ln(x) / _ln(base)
+
+
+def _pow(x: Any, y: Any) -> Any:
+    if type(x) is int and type(y) is int:
+        if y < 0:
+            raise negative_exponent(y)
+        if (abs(x) > 1 and y > 63) or not -INT_MAX - 1 <= x**y <= INT_MAX:
+            raise OverflowError
+        return x**y
+    x, y = math.ldexp(x, 0), math.ldexp(y, 0)  # float() would read text
+    if y == 0.5 or y in range(2, 10):  # faster than pow(), and rounded as Polars does
+        return _sqrt(x) if y == 0.5 else math.prod([x] * int(y))
+    try:
+        return math.pow(x, y)
+    except (OverflowError, ValueError):
+        return math.nan if x < 0 and y % 1 else math.copysign(math.inf, x if y % 2 == 1 else 1)
+
+
+def _rounded(function: Callable[[Any], int]) -> Callable[[Any], Any]:
+    def rounded(x: Any) -> Any:
+        if type(x) is float:
+            return math.copysign(function(x), x) if math.isfinite(x) else x
+        return Decimal(function(x)).quantize(x) if type(x) is Decimal else function(x)
+
+    return rounded
+
+
+def _sign(x: Any) -> Any:
+    sign = (x > 0) - (x < 0)
+    return x if not sign else Decimal(sign).quantize(x) if type(x) is Decimal else type(x)(sign)
+
+
+def _clip(x: Any, least: Any, most: Any) -> Any:
+    if x is not None and least is not None and x < least:
+        return least
+    return most if x is not None and most is not None and most < x else x
+
+
+def _extreme(is_better: Callable[[Any, Any], bool]) -> Callable[[Any, Any], Any]:
+    return lambda a, b: b if b is not None and (a is None or a != a or is_better(b, a)) else a
+
+
+def _hash(value: Any, seed: int) -> int:
+    """Returns 63 bits of XXH3 of text and bytes, and of SplitMix64 of numbers and times. Equal numbers agree."""
+    if isinstance(value, datetime.date):
+        value = (counted(value) or ("", 0))[1]
+    elif type(value) is Decimal:
+        value = int(value) if value == value.to_integral_value() else float(value)
+    if value is None:
+        word = _NAN_BITS + 1
+    elif type(value) is float:
+        bits = _NAN_BITS if math.isnan(value) else int.from_bytes(struct.pack(">d", value))
+        word = int(value) if value.is_integer() and -INT_MAX - 1 <= value <= INT_MAX else bits
+    elif isinstance(value, int) and -INT_MAX - 1 <= value <= INT_MAX:
+        word = value
+    else:
+        text = str(value) if isinstance(value, int) or type(value).__name__ == "UUID" else value
+        return xxh3_64_intdigest(text if type(text) is bytes else text.encode(), seed) >> 1
+    return _mixed(word + _mixed(seed + 0x9E3779B97F4A7C15)) >> 1
+
+
+def _mixed(word: int) -> int:
+    word &= _WORD
+    word = (word ^ word >> 30) * 0xBF58476D1CE4E5B9 & _WORD
+    word = (word ^ word >> 27) * 0x94D049BB133111EB & _WORD
+    return word ^ word >> 31
+
+
+def _required(made: Any, given: Any) -> Any:
+    if made is None and given is not None:
+        raise not_converted(given)
+    return made
+
+
+def _of(operation: str, *arguments: Typed) -> Typed:
+    return typed_call(Call(operation, tuple([one for one, _ in arguments])), arguments)
+
+
+def _typed_pow(call: Call, given: Sequence[Typed]) -> Typed:
+    """Only ints have exact powers."""
+    inexact = (*_DECIMALS, "uint64")
+    return typed_by_table(call, [_of("to_float", one) if one[1] in inexact else one for one in given])
+
+
+def _typed_rounding(call: Call, given: Sequence[Typed]) -> Typed:
+    """Ints stay, and decimals are divided by 1."""
+    (value,) = given
+    if value[1] not in _DECIMALS:
+        return value if value[1] in ("int", "uint64") else typed_by_table(call, given)
+    sign = Lit(1 if call.operation == "math.floor" else -1), "int"
+    return converted(*_of("multiply", _of("floor", value, sign), sign), value[1]), value[1]
+
+
+def _typed_hash(call: Call, given: Sequence[Typed]) -> Typed:
+    (value, kind), (seed, _) = given
+    if kind in WIDE_TYPES:
+        return Call(call.operation, (widened(value, kind), seed)), "int"
+    if kind == "json":
+        raise UsageError(f"{show(call)}: not defined for json: state the type of the column where it is read")
+    return Call(call.operation, (value, seed)), "int"
+
+
+def _typed_required(call: Call, given: Sequence[Typed]) -> Typed:
+    (made, kind), (value, found) = given
+    return given[0] if made == value or found == "null" else (Call(call.operation, (made, value)), kind)
+
+
+def _typed_to_bool(call: Call, given: Sequence[Typed]) -> Typed:
+    if given[0][1] == "string":
+        raise UsageError(f"{show(call)}: not defined for string: compare it with a text, as in == 'true'")
+    return given[0] if given[0][1] == "bool" else _of("not", _of("equal", given[0], (Lit(0), "int")))
+
+
+def _typed_addend(call: Call, given: Sequence[Typed]) -> Typed:
+    if given[0][1] not in WIDE_TYPES and given[0][1] != "bool":
+        typed_by_table(call, given)
+    return _of("to_int", *given) if given[0][1] == "bool" else given[0]
+
+
+_NUMBER, _FLOAT = ("number",), ("float",)
+
+OPERATIONS = {
+    "sqrt": Operation(_FLOAT, "float", _sqrt),
+    "exp": Operation(_FLOAT, "float", _exp),
+    "log": Operation(_FLOAT * 2, "float", _log),
+    "log10": Operation(_FLOAT, "float", _logarithm(math.log10, 0)),
+    "log1p": Operation(_FLOAT, "float", _logarithm(math.log1p, -1)),
+    "pow": Operation(_NUMBER * 2, "number", _pow, "**", may_fail=True, typed=_typed_pow),
+    "floor": Operation(_NUMBER, "number", _rounded(math.floor), typed=_typed_rounding),
+    "ceil": Operation(_NUMBER, "number", _rounded(math.ceil), typed=_typed_rounding),
+    "is_nan": Operation(_FLOAT, "bool", math.isnan),
+    "is_finite": Operation(_FLOAT, "bool", math.isfinite),
+    "is_infinite": Operation(_FLOAT, "bool", math.isinf),
+    "sign": Operation(_NUMBER, "number", _sign),
+    "clip": Operation(("same",) * 3, "same", _clip, takes_nulls=True),
+    "least": Operation(("same",) * 2, "same", _extreme(operator.lt), takes_nulls=True),
+    "greatest": Operation(("same",) * 2, "same", _extreme(operator.gt), takes_nulls=True),
+    "hash": Operation(("any", "int"), "int", _hash, takes_nulls=True, typed=_typed_hash),
+    "required": Operation(("any", "any"), "any", _required, takes_nulls=True, may_fail=True, typed=_typed_required),
+    # With known types, these two become other operations.
+    "to_bool": Operation(("any",), "bool", lambda x: x + 0 != 0, typed=_typed_to_bool),
+    "addend": Operation(_NUMBER, "number", lambda x: int(x) if type(x) is bool else x, typed=_typed_addend),
+}

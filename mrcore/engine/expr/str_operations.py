@@ -1,0 +1,61 @@
+"""The operations ``str.*`` of expressions: their types, and what they mean. ``csrc/mr_str.h`` computes the same."""
+
+from __future__ import annotations
+
+import functools
+
+from mrcore.engine.expr.expressions import INT_MAX, Operation
+from mrcore.kernels.str_functions import NAMES, WHITESPACE, change_letters
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
+
+
+def _stripping(strip: Callable[[str, str], str]) -> Operation:
+    def compute(text: str, characters: str | None) -> str:
+        return strip(text, WHITESPACE if characters is None else characters)
+
+    return Operation(("string", "string"), "string", compute, options=1)
+
+
+def _slice(text: str, offset: int, length: int) -> str:
+    start = offset + len(text) if offset < 0 else offset
+    return str.__getitem__(text, slice(max(start, 0), max(start + length, 0)))
+
+
+def _join_present(a: str | None, b: str | None, separator: str) -> str | None:
+    return None if a is None and b is None else separator.join([one for one in (a, b) if one is not None])
+
+
+def _to_integer(text: str, base: int) -> int | None:
+    digits = text[text.startswith(("+", "-")) :]
+    if not digits or not digits.isascii() or digits.lower().strip(_DIGITS[:base]) or len(digits.lstrip("0")) > 64:
+        return None
+    made = int(digits[-64:], base) * (-1 if text[0] == "-" else 1)
+    return made if -INT_MAX - 1 <= made <= INT_MAX else None
+
+
+_TEXT, _COUNTED = ("string",), ("string", "int")
+
+OPERATIONS = {
+    **{name: Operation(_TEXT, "string", functools.partial(change_letters, name)) for name in NAMES[:4]},
+    "pad_start": Operation((*_COUNTED, "string"), "string", str.rjust, options=2),
+    "pad_end": Operation((*_COUNTED, "string"), "string", str.ljust, options=2),
+    "zfill": Operation(_COUNTED, "string", str.zfill, options=1),
+    "concat": Operation(_TEXT * 2, "string", lambda a, b: "".join((a, b)), "+"),
+    "join": Operation(_TEXT * 3, "string", lambda a, b, separator: separator.join((a, b)), options=1),
+    "join_present": Operation(_TEXT * 3, "string", _join_present, options=1, takes_nulls=True),
+    "strip_chars": _stripping(str.strip),
+    "strip_chars_start": _stripping(str.lstrip),
+    "strip_chars_end": _stripping(str.rstrip),
+    "strip_prefix": Operation(_TEXT * 2, "string", str.removeprefix),
+    "strip_suffix": Operation(_TEXT * 2, "string", str.removesuffix),
+    "slice": Operation((*_COUNTED, "int"), "string", _slice),
+    "head": Operation(_COUNTED, "string", lambda text, n: str.__getitem__(text, slice(n))),
+    "tail": Operation(_COUNTED, "string", lambda text, n: str.__getitem__(text, slice(-n if n else len(text), None))),
+    "len_bytes": Operation(_TEXT, "int", lambda text: len(text.encode(errors="surrogatepass"))),
+    "to_integer": Operation(_COUNTED, "int", _to_integer, options=1),
+}

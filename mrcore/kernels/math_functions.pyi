@@ -1,0 +1,9 @@
+from collections.abc import Sequence
+
+from mrcore.kernels.function import Function
+
+NAMES: tuple[str, ...]
+
+def negative_exponent(exponent: int) -> OverflowError: ...
+def not_converted(value: object) -> OverflowError: ...
+def bind(name: str, types: Sequence[str], options: Sequence[object]) -> Function: ...

@@ -1,0 +1,77 @@
+"""The operations ``str.*`` of expressions (``csrc/mr_str.h``); see :mod:`mrcore.kernels.function`."""
+from cpython.bytes cimport PyBytes_FromStringAndSize
+
+from mrcore.kernels._c cimport mr_arena, mr_column, mr_status, mr_string, uint8_t
+from mrcore.kernels.function cimport Function
+
+
+cdef extern from "mr_letters.h" nogil:
+    ctypedef enum mr_letter_case:
+        MR_TITLE_CASE
+    size_t MR_LETTERS_ROOM(size_t)
+    size_t mr_letters_change(uint8_t *, mr_string, mr_letter_case)
+    void mr_letters_reverse(uint8_t *, mr_string)
+
+cdef extern from "mr_str.h" nogil:
+    ctypedef enum mr_str_operation:
+        MR_STR_REVERSE
+    ctypedef struct mr_str_options:
+        mr_str_operation operation
+        mr_string text
+        size_t number
+        uint8_t has_byte[256]
+    mr_status mr_str(
+        const mr_str_options *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, mr_arena *
+    )
+
+NAMES = (  # in the order of mr_str_operation
+    "to_lowercase", "to_uppercase", "to_titlecase", "reverse", "pad_start", "pad_end", "zfill", "join", "join_present",
+    "strip_chars", "strip_chars_start", "strip_chars_end", "strip_prefix", "strip_suffix", "slice", "head", "tail",
+    "len_bytes", "to_integer",
+)
+WHITESPACE = (  # the property White_Space of Unicode
+    "\t\n\v\f\r \x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u2028\u2029\u202f"
+    "\u205f\u3000"
+)
+
+
+def change_letters(name, str text not None):
+    """Returns what one of the first four :data:`NAMES` makes of a text, whichever version of Unicode Python has."""
+    cdef int number = NAMES.index(name, 0, MR_STR_REVERSE + 1)
+    cdef bytes given = text.encode(errors="surrogatepass")
+    cdef mr_string letters = mr_string(<const uint8_t *><const char *>given, len(given))
+    cdef bytes made = PyBytes_FromStringAndSize(NULL, MR_LETTERS_ROOM(letters.size))
+    cdef size_t size = letters.size
+    if number == MR_STR_REVERSE:
+        mr_letters_reverse(<uint8_t *><char *>made, letters)
+    else:
+        size = mr_letters_change(<uint8_t *><char *>made, letters, <mr_letter_case>number)
+    return made[:size].decode(errors="surrogatepass")
+
+
+cdef class _Str(Function):
+    cdef mr_str_options options
+    cdef bytes text
+
+    cdef mr_status run(
+        self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
+    ) noexcept nogil:
+        return mr_str(&self.options, out, a, b, c, rows, text)
+
+
+def bind(name, types, options):
+    """Returns the function of an operation. Its options are at most one int, and one text or None for whitespace."""
+    cdef _Str made = _Str()
+    cdef int number = NAMES.index("join" if name == "concat" else name)
+    cdef uint8_t byte
+    made.options.operation, made.text = <mr_str_operation>number, b"0" if name == "zfill" else b""
+    for option in options:
+        if isinstance(option, int):
+            made.options.number = option
+        else:
+            made.text = (WHITESPACE if option is None else option).encode()
+    made.options.text = mr_string(<const uint8_t *><const char *>made.text, len(made.text))
+    for byte in made.text:
+        made.options.has_byte[byte] = 1
+    made.is_cached = name not in ("join_present", "len_bytes")
+    return made
