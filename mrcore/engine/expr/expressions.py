@@ -572,6 +572,10 @@ def is_native(expression: Expression) -> bool:
     if not isinstance(expression, Call):
         return True
     is_known = expression.operation in (LET, IS_IN, *PARSES) or OPERATIONS[expression.operation].native
+    if expression.operation == "extract" and type(pattern := expression.arguments[1]) is Lit:
+        from mrcore.engine.regex.syntax import python_pattern
+
+        is_known = python_pattern(str(pattern.value)) is not None
     return is_known and all(map(is_native, expression.arguments))
 
 

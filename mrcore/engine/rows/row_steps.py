@@ -152,9 +152,13 @@ class CompiledSteps:
 
     def operation_of(self, step: _Step) -> str | Function:
         """Returns the operation of a step as the kernel takes it; see :mod:`mrcore.kernels.function`."""
+        call: Any = step.expression
+        if step.operation.startswith(("extract ", "regex.")):  # patterns are compiled above the kernels
+            from mrcore.engine.expr.regex_operations import bind_call
+
+            return bind_call(call)
         if "." not in step.operation:
             return step.operation
-        call: Any = step.expression
         namespace, _, name = call.operation.partition(".")
         count = len(call.arguments) - OPERATIONS[call.operation].options
         types = [self.types[one] for one in (*(step.a, step.b, step.c)[:count], step.out)]
