@@ -223,10 +223,20 @@ class Windows(msgspec.Struct, frozen=True, array_like=True, tag="windows"):
     early: int = 0
 
 
+class MonthWindows(Windows, frozen=True, array_like=True, tag="months"):
+    """Windows whose ``size`` and ``every`` count months. They always have a ``zone``, which may be ``UTC``.
+
+    Attributes:
+        month: in which one of them begins, counted from January 1970. The ``offset`` is from the month's start.
+    """
+
+    month: int = 0
+
+
 class TooLate(msgspec.Struct, frozen=True, array_like=True, tag="late"):
     """Keeps those rows that a :class:`Clock` gives which come too late for their windows of calendar days."""
 
-    windows: Windows
+    windows: Windows | MonthWindows
 
 
 class Sessions(msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
@@ -272,7 +282,7 @@ PIECE_KEY = PIECES[:3]
 WITHIN, NUMBER = PIECES[3:]
 """The time of a row in its piece; and the number by which rows have an order, if they are not grouped in that order."""
 
-RowStep = Where | Select | Lookup | Clock | Windows | TooLate | Sessions | Pieces
+RowStep = Where | Select | Lookup | Clock | Windows | MonthWindows | TooLate | Sessions | Pieces
 
 
 def is_native_step(step: RowStep) -> bool:
