@@ -11,6 +11,7 @@ from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
 from mrcore.errors import UsageError
+from mrcore.formats.paths import HELD
 from mrcore.formats.row_form import Column
 from mrcore.windowing.times import TIME_MAX, UNITS
 
@@ -129,7 +130,7 @@ class Sampling(msgspec.Struct, frozen=True, array_like=True):
 
     def salt(self, path: bytes) -> int:
         """Returns what :func:`mrcore.kernels.hash.draw` needs for the records of a file."""
-        return xxh3_64_intdigest(path, self.seed)
+        return xxh3_64_intdigest(path.rpartition(HELD)[2], self.seed)
 
 
 class Where(msgspec.Struct, frozen=True, array_like=True, tag="where"):
