@@ -71,6 +71,10 @@ static void choose(const mr_result *result, mr_gathered *gathered)
     gathered->part = (uint64_t)(place % result->whole);
     if (result->kind == MR_RESULT_AT && !gathered->part && gathered->first)
         gathered->first--; /* so many values are at this place or before it */
+    if (result->kind == MR_RESULT_BETWEEN && result->more[0]) { /* the nearer neighbour; of equals, the later one */
+        gathered->first += gathered->part >= result->whole - gathered->part;
+        gathered->part = 0;
+    }
 }
 
 /* Begins what a result makes of the open row. */

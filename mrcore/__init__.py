@@ -15,7 +15,7 @@ import sys as _sys
 _HOMES = {
     "__version__": "mrcore.version",
     "testing": "mrcore.testing",  # a package
-    "Dataset": "mrcore.dataflow.dataset",
+    **dict.fromkeys(("Dataset", "concat"), "mrcore.dataflow.dataset"),
     "read_text": "mrcore.dataflow.sources",
     **dict.fromkeys(("Cluster", "Dask", "Inline", "Local", "Ray"), "mrcore.dataflow.executors"),
     "JobResult": "mrcore.runtime.results",
@@ -36,7 +36,7 @@ _HOMES = {
     **dict.fromkeys(("ForEachEpoch", "View", "open_view"), "mrcore.dataflow.stream_ends"),
     "serve": "mrcore.dataflow.view_ends",
     **dict.fromkeys(("read_csv", "read_files", "read_ipc", "read_jsonl", "read_parquet"), "mrcore.dataflow.sources"),
-    **dict.fromkeys(("Expr", "coalesce", "col", "lit", "when"), "mrcore.dataflow.expressions"),
+    **dict.fromkeys(("Expr", "coalesce", "col", "exclude", "lit", "n_unique", "when"), "mrcore.dataflow.expressions"),
     **dict.fromkeys(("Sessions", "Sliding", "Tumbling"), "mrcore.windowing.windows"),
     "Aggregate": "mrcore.engine.aggregates.function_aggregates",
     **dict.fromkeys(("Count", "First", "Last", "Max", "Mean", "Min", "Sum"), "mrcore.engine.aggregates"),
@@ -62,6 +62,10 @@ _HOMES = {
 
 __all__ = sorted(_HOMES)
 
+_BUILTINS = {"all": "all_columns", "len": "row_count"}  # not in __all__, so that `import *` leaves Python's own alone
+Int64, Float64, String, Utf8, Boolean = "int", "float", "string", "string", "bool"  # the types, as Polars names them
+Date, Datetime, Binary = "date", "timestamp", "binary"
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
@@ -69,15 +73,20 @@ if TYPE_CHECKING:
     from mrcore import testing as testing
     from mrcore.client.client import Client as Client
     from mrcore.dataflow.dataset import Dataset as Dataset
+    from mrcore.dataflow.dataset import concat as concat
     from mrcore.dataflow.executors import Cluster as Cluster
     from mrcore.dataflow.executors import Dask as Dask
     from mrcore.dataflow.executors import Inline as Inline
     from mrcore.dataflow.executors import Local as Local
     from mrcore.dataflow.executors import Ray as Ray
     from mrcore.dataflow.expressions import Expr as Expr
+    from mrcore.dataflow.expressions import all_columns as all  # noqa: A004, F401
     from mrcore.dataflow.expressions import coalesce as coalesce
     from mrcore.dataflow.expressions import col as col
+    from mrcore.dataflow.expressions import exclude as exclude
     from mrcore.dataflow.expressions import lit as lit
+    from mrcore.dataflow.expressions import n_unique as n_unique
+    from mrcore.dataflow.expressions import row_count as len  # noqa: A004, F401
     from mrcore.dataflow.expressions import when as when
     from mrcore.dataflow.listening import listen as listen
     from mrcore.dataflow.mapreduce import MapReduce as MapReduce
@@ -175,9 +184,14 @@ _sys.meta_path.append(_MovedModuleFinder())
 def __getattr__(name: str) -> object:
     import importlib
 
+    if name in _BUILTINS:
+        return getattr(importlib.import_module("mrcore.dataflow.expressions"), _BUILTINS[name])
     if name not in _HOMES:
-        this = importlib.import_module(__name__)  # from which Python suggests similar names
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}", name=name, obj=this)
+        from importlib.machinery import PathFinder
+
+        if name.startswith("_") or PathFinder.find_spec(f"{__name__}.{name}", __path__):  # `from mrcore import` asks
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        raise importlib.import_module("mrcore.dataflow.guesses").unknown_name(__name__, name, __all__)
     with importlib.import_module("mrcore.gc_pause").PausedGC():
         home = importlib.import_module(_HOMES[name])
     value = home if name == "testing" else getattr(home, name)

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
 Path = str | bytes | os.PathLike[str]
+ClassT = TypeVar("ClassT", bound=type)
 FunctionT = TypeVar("FunctionT", bound="Callable[..., Any]")
 
 
@@ -42,6 +43,33 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
         return checked
 
     return decorate
+
+
+def explains_methods(cls: ClassT) -> ClassT:
+    """Applies :func:`explains_calls` to the public methods of a class."""
+    for name, method in list(vars(cls).items()):
+        if not name.startswith("_") and callable(method):
+            setattr(cls, name, explains_calls()(method))
+    return cls
+
+
+def missing_name(owner: Any, kind: str, name: str) -> AttributeError:
+    """Returns the error for an attribute that an object lacks; see :func:`mrcore.dataflow.guesses.unknown_name`."""
+    if name.startswith("_"):  # libraries ask for these
+        return AttributeError(f"{type(owner).__name__!r} object has no attribute {name!r}")
+    from mrcore.dataflow.guesses import unknown_name
+
+    return unknown_name(kind, name, dir(type(owner)))
+
+
+def warn(text: str) -> None:
+    """Issues a ``UserWarning`` for the line of the user's program that called mrcore."""
+    import warnings
+
+    level, frame = 2, sys._getframe(1)
+    while frame.f_back is not None and frame.f_globals.get("__name__", "").partition(".")[0] == "mrcore":
+        level, frame = level + 1, frame.f_back
+    warnings.warn(text, stacklevel=level)
 
 
 def whole_number(value: object, least: int, what: str) -> int:

@@ -11,14 +11,13 @@ from __future__ import annotations
 
 import os
 import sys
-from typing import Any, Generic, Literal, TypeVar, overload
+from typing import Any, Generic, Literal, NoReturn, TypeVar, overload
 
 import msgspec
 
-from mrcore.dataflow.arguments import Path, function_of, types_of, whole_number
+from mrcore.dataflow.arguments import Path, explains_methods, function_of, missing_name, types_of, whole_number
 from mrcore.dataflow.executors import Executor, options_of
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
-from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Clock, TypesOf, check_condition, columns_made
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
@@ -114,6 +113,7 @@ class WriteOptions(NamedTuple):
     plain_types: bool = False
 
 
+@explains_methods
 class Dataset(Generic[T_co]):
     """A lazy, immutable collection of elements, created by a source such as ``mr.read_text()`` or ``mr.from_items()``.
 
@@ -141,6 +141,46 @@ class Dataset(Generic[T_co]):
     def __hash__(self) -> int:
         return self._plan.__hash__()
 
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name):
+            raise missing_name(self, "a dataset", name)
+
+        def __bool__(self):
+            return True
+
+        def __len__(self):
+            _refuse("a dataset is lazy, so it has no len(): size() runs a job that counts its elements")
+
+        def __getitem__(self, key):
+            _refuse(
+                "a dataset is lazy, so it has no items: collect() returns them as a list; select('a'), "
+                "filter(mr.col('a') > 1) and slice(0, 10) keep a part, and field('a') the values of a column"
+            )
+
+        def __setitem__(self, key, value):
+            _refuse("a dataset never changes: write dataset = dataset.with_columns(name=mr.col('a') + 1)")
+
+    @property
+    def columns(self) -> list[str]:
+        """The names of the columns. Lines, words, counts and indexes have columns too."""
+        return list(self.schema)
+
+    @property
+    def schema(self) -> dict[str, str]:
+        """The type of each column, such as ``int`` or ``string``; see ``docs/reference/types.md``."""
+        from mrcore.plan.text_rows import implied_columns
+
+        columns = columns_of(self._plan)
+        if columns is None and (columns := implied_columns(self._plan)) is None:
+            raise AttributeError  # __getattr__ explains it
+        return {column.name: column.type for column in columns}
+
+    @property
+    def dtypes(self) -> list[str]:
+        """The types of :attr:`schema` as a list."""
+        return list(self.schema.values())
+
     def __repr__(self) -> str:
         from mrcore.dataflow.preview import show_text
 
@@ -158,9 +198,32 @@ class Dataset(Generic[T_co]):
         """Replaces each element with the result of a user-defined function (UDF), ``function(element)``."""
         return self._apply("map", function)
 
-    def filter(self, function: Callable[[T_co], object]) -> Dataset[T_co]:
-        """Keeps the elements for which ``function(element)`` is true."""
-        return self._apply("filter", function)
+    @overload
+    def filter(self, function: Callable[[T_co], object]) -> Dataset[T_co]: ...
+    @overload
+    def filter(self, *conditions: Expr | Sequence[Expr], **constraints: Any) -> Dataset[dict[str, Any]]: ...
+    def filter(self, function: Any = True, *conditions: Any, **constraints: Any) -> Dataset[Any]:  # type: ignore[misc]
+        """Keeps the rows for which all conditions are true, or the elements for which ``function(element)`` is.
+
+        >>> mr.read_csv("sales.csv").filter(mr.col("amount") > 9, country="DE").collect()
+
+        Args:
+            function: a UDF, or the first condition.
+            conditions: expressions, which can run natively. Null counts as false.
+            constraints: the values that columns must have.
+
+        Raises:
+            UsageError: a column does not exist, or the types do not match.
+        """
+        if callable(function) and not conditions and not constraints:
+            return self._apply("filter", function)
+        from mrcore.dataflow.expressions import all_of, expression_of, is_aggregate
+
+        if function is True and not conditions and not constraints:
+            raise UsageError("filter() needs an expression, such as mr.col('n') > 1, or a function")
+        if not hasattr(function, "unresolved") and not isinstance(function, bool | str | list | tuple):
+            function = expression_of(function) if is_aggregate(function) else function_of("filter", function)
+        return self.where(all_of("filter", (function, *conditions), constraints))
 
     def flat_map(self, function: Callable[[T_co], Iterable[V]]) -> Dataset[V]:
         """Replaces each element with the items that ``function(element)`` yields or returns. Generators are fastest."""
@@ -217,6 +280,18 @@ class Dataset(Generic[T_co]):
         >>> mr.read_csv("sales.csv").sort_by("amount", descending=True).limit(100).write_csv("best.csv", single=True)
         """
         return self._transform(nodes.Limit, whole_number(count, 0, "the count of limit()"))
+
+    def head(self, n: int = 5) -> Dataset[T_co]:
+        """Keeps the first ``n`` elements, as :meth:`limit` does."""
+        return self.limit(whole_number(n, 0, "the count of head()"))
+
+    def lazy(self) -> Dataset[T_co]:
+        """Returns this dataset, which is lazy already."""
+        return self
+
+    def pipe(self, function: Callable[..., V], *arguments: Any, **keywords: Any) -> V:
+        """Returns ``function(self, *arguments, **keywords)``, so that your own steps fit into a chain."""
+        return function_of("pipe", function)(self, *arguments, **keywords)  # type: ignore[no-any-return]
 
     def sample(self, fraction: float, seed: int = 0) -> Dataset[T_co]:
         """Keeps each element independently with probability ``fraction`` (Bernoulli sampling), preserving their order.
@@ -321,21 +396,33 @@ class Dataset(Generic[T_co]):
         return self._tokens("lines", KeyExtraction("lines", bool(lower)))
 
     def sort(
-        self: Dataset[TextT], *keys: str, separator: str | bytes | None = None, reverse: bool = False,
+        self, *keys: Any, by: Any = (), descending: bool | Sequence[bool] = False,
+        nulls_last: bool | Sequence[bool] = False, maintain_order: bool = True,
+        separator: str | bytes | None = None, reverse: bool = False,
         unique: bool = False, stable: bool = False, numeric: bool = False, general_numeric: bool = False,
         human_numeric: bool = False, month: bool = False, version: bool = False, ignore_case: bool = False,
         ignore_leading_blanks: bool = False, dictionary_order: bool = False, ignore_nonprinting: bool = False,
-    ) -> Dataset[TextT]:  # fmt: skip
-        """Sorts the elements, which must be text, as ``mrcore sort`` and ``LC_ALL=C sort`` sort lines.
+    ) -> Dataset[Any]:  # fmt: skip
+        """Sorts rows by columns or expressions, or text as ``mrcore sort`` and ``LC_ALL=C sort`` sort lines.
 
-        The order is total, also across part files. Directly after :func:`mrcore.read_text` the sort is native. After
-        other steps it computes keys in Python, and has one part file. For rows, see :meth:`sort_by`.
+        >>> mr.read_csv("sales.csv").sort("country", "amount", descending=[False, True]).head(10)
+
+        **Rows**: the sort is stable, nulls come first, and NaN is the largest number. With several part files, each
+        file is sorted on its own.
+
+        **Text**: the order is total, also across part files. Directly after :func:`mrcore.read_text` the sort is
+        native. After other steps it computes keys in Python, and has one part file. The arguments from ``separator`` on
+        are for text.
 
         >>> mr.read_text("sales.txt").sort("3,3nr", "1,1", separator=",").write_text("sorted.txt")
 
         Args:
-            keys: as the arguments of ``-k``, most significant first; by default the whole line. A key with letters of
-                its own, such as ``"2,2n"``, ignores ``reverse`` and the arguments from ``numeric`` on.
+            keys: most significant first. For rows, columns or expressions. For text, the arguments of ``-k``, and by
+                default the whole line; a key with letters of its own, such as ``"2,2n"``, ignores ``reverse`` and the
+                arguments from ``numeric`` on.
+            by: the same as ``keys``.
+            descending, nulls_last: one value for all keys, or one for each.
+            maintain_order: has no effect, because rows with equal keys always keep their order.
             separator: the byte between fields (``-t``); by default a field is blanks and the non-blanks after them.
             reverse: descending order (``-r``).
             unique: keep only the first of the elements with equal keys (``-u``).
@@ -351,24 +438,30 @@ class Dataset(Generic[T_co]):
             ignore_nonprinting: compare only printable ASCII characters (``-i``).
 
         Raises:
-            UsageError: a key is invalid, orderings are incompatible, or the dataset is a stream or has no text.
+            UsageError: a key is invalid, orderings are incompatible, or the dataset is a stream.
         """
         from mrcore.formats.sort_options import line_order
 
-        if columns_of(self._plan) is not None:
-            raise UsageError("sort() needs text, got rows: call sort_by() with the names of columns")
-        if element_type(self._plan) == "pairs":
-            raise UsageError("sort() needs text, got pairs: make lines of them with map(), or call top()")
         if not self._plan.is_bounded:
             raise UsageError("a dataset that follows files is unbounded, so it cannot be sorted: remove follow=True")
-        if wrong := [key for key in keys if not isinstance(key, str)]:
-            raise UsageError(f"a key of sort() must be a str such as '2,2n', got {wrong[0]!r}")
-        if not isinstance(separator, str | bytes | None):
-            raise UsageError(f"the separator of sort() must be one character, got {separator!r}")
+        keys = (*keys, *(by if isinstance(by, list | tuple) else [by]))
         flags = {
             "r": reverse, "n": numeric, "g": general_numeric, "h": human_numeric, "M": month, "V": version,
             "f": ignore_case, "b": ignore_leading_blanks, "d": dictionary_order, "i": ignore_nonprinting,
         }  # fmt: skip
+        names = getattr(self, "columns", ())
+        has_columns = any(key in names if isinstance(key, str) else not isinstance(key, int) for key in keys)
+        if has_columns or columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
+            from mrcore.dataflow.row_methods import sorted_rows
+
+            if any(flags.values()) or unique or separator is not None:
+                raise UsageError("sort() of rows takes only descending= and nulls_last=: the others are for text")
+            return sorted_rows(self._rows(), keys, descending, nulls_last)
+        if wrong := [key for key in keys if not isinstance(key, str)]:
+            raise UsageError(f"a key of sort() must be a str such as '2,2n', got {wrong[0]!r}")
+        if not isinstance(separator, str | bytes | None):
+            raise UsageError(f"the separator of sort() must be one character, got {separator!r}")
+        flags["r"] = reverse or descending in (True, [True])
         letters = "".join([letter for letter, is_set in flags.items() if is_set])
         order = line_order(keys, letters, separator=separator, stable=bool(stable), unique=bool(unique))
         return self._transform(nodes.SortLines, order)
@@ -414,7 +507,8 @@ class Dataset(Generic[T_co]):
         if isinstance(self._plan, nodes.Distinct) and (self._plan.approx or executor is not None) and min_count == 1:
             return self.size(executor)
         if executor is not None:
-            raise TypeError("count() is a transformation and takes no executor: pass it to collect() or size()")
+            _refuse("count() is a transformation and takes no executor: pass it to collect() or size()")
+        self._refuse_rows("count", "size() is their number, and group_by('column').len() counts by value")
         return self._transform(nodes.Group, nodes.Counting(whole_number(min_count, 1, "min_count")))
 
     @overload
@@ -428,6 +522,7 @@ class Dataset(Generic[T_co]):
         other elements are counted first: ``words().top(3)`` is ``words().count().top(3)``.
         """
         limit = whole_number(count, 1, "the count of top()")
+        self._refuse_rows("top", f"write top_k({limit}, by='column')")
         numbers = self if has_numbers(self._plan) else self._transform(nodes.Group, nodes.Counting(1))
         return numbers._transform(nodes.Sort, limit)
 
@@ -584,41 +679,41 @@ class Dataset(Generic[T_co]):
         from mrcore.dataflow import grouped
         from mrcore.plan.functions.row_functions import ColumnOf
 
-        self._refuse_estimate()
-        known = fields_of(self._plan)
+        rows = self._rows()
+        known = fields_of(rows.plan)
         grouped.check_column(name, None if known is None else grouped.types_of(known), is_key=True)
-        return self._transform(nodes.Apply, "flat_map", ColumnOf(name))
+        return rows._transform(nodes.Apply, "flat_map", ColumnOf(name))
 
     def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[T_co]:
-        """Keeps the rows for which a predicate is true, and not null.
-
-        >>> mr.read_csv("sales.csv").where(mr.col("amount") > 9).group_by("country").agg(n=mr.count()).collect()
-
-        Args:
-            condition: an expression such as ``mr.col("amount") > 9``, which can run natively; or a UDF of the row.
-
-        Raises:
-            UsageError: a column does not exist, or the types do not match.
-        """
+        """The same as :meth:`filter` with one condition or UDF."""
         from mrcore.dataflow.expressions import Expr
+        from mrcore.dataflow.placeholders import placeholders_in
         from mrcore.plan.text_numbers import fit_expression
 
         if isinstance(condition, str):
             raise UsageError(f"where() needs an expression, such as mr.col('n') > 1, or a function, got {condition!r}")
         if not isinstance(condition, Expr):
             return self._transform(nodes.Apply, "filter", function_of("where", condition))
-        made = fit_expression(self._plan, condition.made)
-        if (known := schema_of(self._plan)) is not None:
-            check_condition(made, TypesOf(known))
-        return self._transform(nodes.Where, made)
+        rows = self._rows()
+        if placeholders_in(condition.unresolved):
+            from mrcore.dataflow.aggregation import where_aggregated
 
-    def select(self, *columns: str, **computed: Any) -> Dataset[dict[str, Any]]:
+            return where_aggregated(rows, condition)
+        made = fit_expression(rows.plan, condition.made)
+        if (known := schema_of(rows.plan)) is not None:
+            check_condition(made, TypesOf(known))
+        return rows._transform(nodes.Where, made)
+
+    def select(self, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
         """Projects each row to the given columns and computed columns.
 
         >>> mr.read_csv("sales.csv").select("country", cents=mr.col("amount") * 100).take(3)
 
+        If all columns are aggregates, such as ``mr.col("amount").sum()``, the result is one row. Beside other columns,
+        an aggregate has the same value in each row, at the cost of a join and a sort.
+
         Args:
-            columns: the columns to keep.
+            columns: names, expressions, or lists of both.
             computed: new columns by name, as expressions or as UDFs of the row. A UDF needs a return annotation, as in
                 ``def domain(row) -> str``; it may also return None.
 
@@ -626,16 +721,95 @@ class Dataset(Generic[T_co]):
             UsageError: a column does not exist, a name occurs twice, the types do not match, or a UDF has no return
                 annotation.
         """
-        if any(not isinstance(name, str) for name in columns):
-            raise UsageError("select() needs column names or keywords, as in select('a', 'b', c=mr.col('d') + 1)")
-        if len({**dict.fromkeys(columns), **computed}) < len(columns) + len(computed):
-            raise UsageError("select() got a duplicate column name: name each column once")
-        made = [(name, Col(name)) for name in columns]
-        return self._select((*made, *_projections(computed)), keeps=False)
+        return self._rows()._select(columns, computed, keeps=False)
 
-    def with_columns(self, **computed: Any) -> Dataset[dict[str, Any]]:
+    def with_columns(self, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
         """Adds or replaces columns. Arguments and errors are those of :meth:`select`."""
-        return self._select(_projections(computed), keeps=True)
+        return self._rows()._select(columns, computed, keeps=True)
+
+    def rename(
+        self, mapping: Mapping[str, str] | Callable[[str], str], *, strict: bool = True
+    ) -> Dataset[dict[str, Any]]:
+        """Renames columns by a dict of old and new names, or by a function. Unless ``strict``, a name may be absent."""
+        from mrcore.dataflow.row_methods import renamed
+
+        return renamed(self._rows(), mapping, strict=strict)
+
+    def drop(self, *columns: str | Expr | Iterable[str | Expr], strict: bool = True) -> Dataset[dict[str, Any]]:
+        """Removes columns. Unless ``strict``, a name may be absent."""
+        from mrcore.dataflow.row_methods import with_only
+        from mrcore.dataflow.selection import existing_names
+
+        rows = self._rows()
+        dropped = existing_names("drop", rows.plan, columns, strict=strict)
+        return with_only("drop", rows, {name: name for name in rows.columns if name not in dropped})
+
+    def cast(self, dtypes: Mapping[str, Any]) -> Dataset[dict[str, Any]]:
+        """Converts columns as :meth:`mrcore.Expr.cast` does, given their new types by name."""
+        from mrcore.dataflow.expressions import col
+
+        kinds = dtypes if hasattr(dtypes, "items") and not isinstance(dtypes, type) else {"*": dtypes}
+        return self.with_columns([col(name).cast(kind) for name, kind in kinds.items()])
+
+    def drop_nulls(self, subset: str | Iterable[str] | None = None) -> Dataset[dict[str, Any]]:
+        """Removes the rows that have a null in one of the columns ``subset``; by default in any column."""
+        from mrcore.dataflow.expressions import Expr
+        from mrcore.dataflow.selection import expressions_of
+
+        rows = self._rows()
+        values = expressions_of("drop_nulls", rows.plan, ["*" if subset is None else subset])
+        return rows.filter([Expr(one).is_not_null() for one in values])
+
+    def fill_null(self, value: bool | float | str) -> Dataset[dict[str, Any]]:
+        """Replaces null with a value in the columns of its kind: numbers, strings or bools."""
+        from mrcore.dataflow.row_methods import filled
+
+        return filled(self._rows(), value)
+
+    def unique(
+        self, subset: str | Iterable[str] | None = None, *, keep: str = "any", maintain_order: bool = False
+    ) -> Dataset[Any]:
+        """Keeps one of the rows that have the same values. Null equals null.
+
+        >>> mr.read_csv("sales.csv").unique("country", keep="last").collect()
+
+        For a stream, continue with :meth:`changes`, or use :meth:`distinct` with ``within``, whose state is bounded.
+
+        Args:
+            subset: the columns to compare; by default all.
+            keep: the ``first`` row (also for ``any``) or the ``last``; ``none`` keeps only rows without a duplicate.
+            maintain_order: keep the input order, which takes a sort. Otherwise the rows are sorted by ``subset``.
+        """
+        from mrcore.dataflow.row_methods import unique_rows
+
+        if subset is None and keep != "none" and not maintain_order and columns_of(self._plan) is None:
+            return self.distinct()
+        return unique_rows(self._rows(), subset, keep, maintain_order=maintain_order)
+
+    def slice(self, offset: int, length: int | None = None) -> Dataset[dict[str, Any]]:
+        """Keeps ``length`` rows from position ``offset`` on, counted from 0, or from the end if it is negative."""
+        from mrcore.dataflow.row_methods import sliced
+
+        return sliced(self._rows(), offset, length)
+
+    def tail(self, n: int = 5) -> Dataset[dict[str, Any]]:
+        """Keeps the last ``n`` rows. The job reads all of them."""
+        return self.slice(-whole_number(n, 0, "the count of tail()"), n)
+
+    def top_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
+        """Keeps the ``k`` rows with the largest values of ``by``, largest first; with ``reverse``, the smallest."""
+        descending = not reverse if isinstance(reverse, bool) else [not one for one in reverse]
+        return self._rows().sort(by=by, descending=descending, nulls_last=True).limit(k)
+
+    def bottom_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
+        """The opposite of :meth:`top_k`. Nulls come last in both."""
+        return self._rows().sort(by=by, descending=reverse, nulls_last=True).limit(k)
+
+    def null_count(self) -> Dataset[dict[str, Any]]:
+        """Returns one row with the number of nulls in each column."""
+        from mrcore.dataflow.expressions import col
+
+        return self.select(col("*").null_count())
 
     def with_row_index(self, name: str = "index", offset: int = 0) -> Dataset[dict[str, Any]]:
         """Adds a first column that numbers the rows in the order of :meth:`collect`, beginning with ``offset``.
@@ -649,15 +823,10 @@ class Dataset(Generic[T_co]):
         """
         from mrcore.plan.row_index import with_row_index
 
-        return self._transform(with_row_index, name, offset)
+        return self._rows()._transform(with_row_index, name, offset)
 
     def sort_by(self, *columns: str, descending: bool | Sequence[bool] = False) -> Dataset[T_co]:
-        """Sorts rows by columns, for :meth:`collect`, :meth:`take` and output to one file (``single``).
-
-        The sort is stable. Null is less than all values, and NaN is the largest number. With several part files, each
-        file is sorted on its own.
-
-        >>> mr.read_csv("sales.csv").sort_by("amount", descending=True).take(10)
+        """Sorts rows by columns as :meth:`sort` does, except that null is the smallest value in both directions.
 
         Args:
             columns: the sort key, most significant first.
@@ -669,11 +838,13 @@ class Dataset(Generic[T_co]):
         from mrcore.dataflow.grouped import order_of
         from mrcore.plan.text_numbers import fit_order
 
-        return self._transform(fit_order, order_of("sort_by", self._plan, columns, descending), nodes.Order)
+        rows = self._rows()
+        return rows._transform(fit_order, order_of("sort_by", rows.plan, columns, descending), nodes.Order)
 
     def join(
         self, other: Dataset[Any], on: str | Sequence[str] | None = None, how: str = "inner", *,
         left_on: str | Sequence[str] = (), right_on: str | Sequence[str] = (), suffix: str = "_right",
+        coalesce: bool | None = None,
     ) -> Dataset[dict[str, Any]]:  # fmt: skip
         """Joins two datasets of rows on equal keys. A null in a key matches nothing.
 
@@ -687,27 +858,36 @@ class Dataset(Generic[T_co]):
             on: the key columns, if both sides use the same names; otherwise pass ``left_on`` and ``right_on``.
             how: ``inner``; ``left``, ``right`` or ``outer``, which also keep unmatched rows, padded with nulls; or
                 ``semi`` or ``anti``, which return the rows of this dataset that have a match, or that have none.
+                ``full`` is ``outer`` with the key columns of both sides, and ``cross`` pairs each row with each.
             suffix: appended to the columns of ``other`` whose names are taken.
+            coalesce: True makes ``full`` the same as ``outer``.
 
         Raises:
             UsageError: a column does not exist, the key types differ, or two output columns have the same name.
         """
-        from mrcore.dataflow.expressions import Expr
         from mrcore.dataflow.grouped import check_keys_of
+        from mrcore.dataflow.selection import join_keys
         from mrcore.plan import joins
         from mrcore.plan.text_numbers import NO_COLUMNS, fit_columns, tell_of_keys
 
-        if how not in joins.HOWS:
-            raise UsageError(f"unknown join type {how!r}: use one of {', '.join(joins.HOWS)}")
+        if how not in (hows := (*joins.HOWS, "full", "cross")):
+            raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
+        if coalesce is False and how != "full":
+            raise UsageError("join(coalesce=False) needs how='full': otherwise copy the key with with_columns() first")
         if not isinstance(other, Dataset):
             raise UsageError(f"join() needs a dataset, such as mr.read_parquet(path), got {other!r}")
-        if computed := [one for one in (on, left_on, right_on) if isinstance(one, Expr)]:
-            raise UsageError(f"join() needs column names, got {computed[0]!r}: compute a key with with_columns() first")
-        keys = [(one,) if isinstance(one, str) else tuple(one) for one in ((on, on) if on else (left_on, right_on))]
-        if not keys[0] or len(keys[0]) != len(keys[1]):
-            raise UsageError("join() needs a key: pass on='column', or left_on and right_on of equal length")
-        sides = []
-        for rows, names, partner, partners in zip((self, other), keys, (other, self), keys[::-1], strict=True):
+        both = self._rows(), other._rows()
+        keys = [join_keys(on) or join_keys(own) for own in (left_on, right_on)]
+        if bool(keys[0]) == (how == "cross") or len(keys[0]) != len(keys[1]):
+            raise UsageError(
+                "join() needs a key: pass on='column', or left_on and right_on of equal length; how='cross' takes none"
+            )
+        if how == "cross" or (how == "full" and not coalesce):
+            from mrcore.dataflow.row_methods import join_apart
+
+            return join_apart(*both, keys, suffix)
+        how, sides = "outer" if how == "full" else how, []
+        for rows, names, partner, partners in zip(both, keys, both[::-1], keys[::-1], strict=True):
             schema = schema_of(partner.plan) or NO_COLUMNS
             met = {name: schema[one] for name, one in zip(names, partners, strict=True) if one in schema}
             tell_of_keys(rows.plan, names, meets_others=True)
@@ -727,51 +907,56 @@ class Dataset(Generic[T_co]):
             raise UsageError(f"join() needs rows whose columns are known: {remedy}")
         return Dataset(made)
 
-    def group_by(self, *columns: str, **computed: Any) -> Grouped[Any]:
+    def group_by(self, *columns: Any, **computed: Any) -> Grouped[Any]:
         """Groups rows by key columns. :meth:`Grouped.agg` then returns one row per group, sorted by key.
 
-        >>> mr.read_csv("sales.csv").group_by("country").agg(n=mr.count(), total=mr.sum("amount")).collect()
-        >>> mr.read_jsonl("events.jsonl").group_by(day=mr.col("ts").date()).agg(n=mr.count()).collect()
+        >>> mr.read_csv("sales.csv").group_by("country").agg(mr.len(), mr.col("amount").sum()).collect()
+        >>> mr.read_jsonl("events.jsonl").group_by(day=mr.col("ts").dt.date()).len().collect()
 
         Args:
-            columns: the key columns.
-            computed: computed key columns by name, as for :meth:`with_columns`; they follow the others.
+            columns: the keys: names, expressions, or lists of both.
+            computed: further keys by name, as for :meth:`with_columns`. ``maintain_order=True`` is not a key: it sorts
+                the groups by their first rows instead.
 
         Raises:
             UsageError: a column does not exist, or none is given.
         """
-        from mrcore.dataflow.grouped import Grouped, check_keys_of
+        from mrcore.dataflow.grouped import Grouped, OrderedGroups, keyed
 
-        self._refuse_estimate()
-        if computed:
-            return self.with_columns(**computed).group_by(*columns, *computed)
-        if any(not isinstance(column, str) for column in columns):
-            raise UsageError(f"group_by() needs one str per column, as in group_by('a', 'b'), got {columns!r}")
-        if not columns or len(set(columns)) < len(columns):
-            raise UsageError(f"group_by() needs at least one column, and each only once, got {columns!r}")
-        check_keys_of(self._plan, columns)
-        return Grouped(self._plan, columns, Dataset)
+        is_ordered = isinstance(computed.get("maintain_order"), bool) and computed.pop("maintain_order")
+        plan, keys = keyed(self._rows(), columns, computed)
+        if not keys:
+            raise UsageError("group_by() needs at least one column: agg() of a dataset aggregates all rows")
+        return (OrderedGroups if is_ordered else Grouped)(plan, keys, Dataset)
 
-    def agg(self, **results: Any) -> Dataset[dict[str, Any]]:
+    def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Aggregates all rows into one. For empty input, counts are 0 and sums are null, as in SQL.
 
         >>> mr.read_csv("sales.csv").agg(n=mr.count(), total=mr.sum("amount")).collect()
 
         Args:
-            results: as for :meth:`Grouped.agg`.
+            aggregates, results: as for :meth:`Grouped.agg`.
 
         Raises:
             UsageError: as for :meth:`Grouped.agg`; or no aggregate is given, or the dataset is unbounded.
         """
-        from mrcore.dataflow.grouped import aggregates_of
+        from mrcore.dataflow.grouped import aggregates_of, are_plain
         from mrcore.plan.whole_rows import aggregate_all
 
-        self._refuse_estimate()
-        if not results:
+        def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
+            return Dataset(aggregate_all(*aggregates_of(rows.plan, objects)))
+
+        rows = self._rows()
+        if not aggregates and not results:
             raise UsageError("agg() needs at least one aggregate, as in agg(n=mr.count())")
         if not self._plan.is_bounded:
             raise UsageError("agg() of a stream needs groups: call window() or group_by(all=mr.lit(1)) first")
-        return Dataset(aggregate_all(*aggregates_of(self._plan, results)))
+        if not aggregates and are_plain(results):
+            return group(rows, results)
+        from mrcore.dataflow.aggregation import aggregate
+        from mrcore.dataflow.selection import named_columns
+
+        return aggregate(rows, (), named_columns("agg", rows.plan, aggregates, results), group)
 
     # ---- transformations: event time and streams -------------------------------------------------
 
@@ -884,7 +1069,14 @@ class Dataset(Generic[T_co]):
         """
         from mrcore.windowing.times import parse_duration
 
-        return self._transform(nodes.Changes, parse_duration(every, "every", least=1))
+        groups, steps = self._plan, []
+        while isinstance(groups, nodes.Select):  # agg() of expressions ends in one
+            steps.append(groups)
+            groups = groups.input
+        interval = parse_duration(every, "every", least=1)
+        if isinstance(groups, nodes.GroupBy):
+            return Dataset(nodes.on_top_of(nodes.Changes(groups, interval), steps))
+        return self._transform(nodes.Changes, interval)
 
     def upto(self, cut: Cut) -> Dataset[T_co]:
         """Returns the same query as a batch job over the input that a stream had read at the end of an epoch.
@@ -1033,6 +1225,25 @@ class Dataset(Generic[T_co]):
         assert found.number is not None
         return found.number
 
+    def describe(
+        self, percentiles: float | Sequence[float] | None = (0.25, 0.5, 0.75), *, executor: Executor | None = None
+    ) -> Dataset[dict[str, Any]]:
+        """Runs a job, and returns a row for each statistic of the columns, such as ``count``, ``mean`` and ``50%``.
+
+        >>> mr.read_csv("sales.csv").describe().show()
+
+        The statistics of numbers and bools are floats, and those of other columns strings. Percentiles are exact, so
+        the job sorts each column of numbers; ``percentiles=None`` reads the input once and sorts nothing.
+        """
+        from mrcore.dataflow.summary import described
+
+        parts = [percentiles] if isinstance(percentiles, int | float) else percentiles or ()
+        return described(self._rows(), parts, executor)
+
+    def to_dicts(self, executor: Executor | None = None) -> list[dict[str, Any]]:
+        """Runs the job and returns a dict for each row. Unlike :meth:`collect`, it does so for pairs and text too."""
+        return self._rows().collect(executor)
+
     def to_arrow(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
         """Runs the job and returns its rows as an in-memory ``pyarrow.Table``, which pandas, Polars and DuckDB accept.
 
@@ -1051,6 +1262,8 @@ class Dataset(Generic[T_co]):
         from mrcore.formats.arrow_library import import_pyarrow
 
         import_pyarrow()  # before the job runs
+        if (table := self._rows()).plan is not self._plan:
+            return table.to_arrow(executor, plain_types=plain_types)
         columns = columns_of(self._plan)
         if columns is None:
             return table_of(self.collect(executor), columns)  # type: ignore[arg-type]  # of rows
@@ -1404,16 +1617,34 @@ class Dataset(Generic[T_co]):
 
     def _tokens(self, name: str, keys: KeyExtraction) -> Dataset[Any]:
         check_keys(keys)
+        self._refuse_rows(name, f"write field('column').{name}()")
         if element_type(self._plan) == "pairs":
             raise UsageError(f"{name}() needs text, got pairs: select the key or the value with map() first")
         return self._transform(nodes.Tokens, keys)
 
-    def _select(self, columns: tuple[tuple[str, Any], ...], *, keeps: bool) -> Dataset[Any]:
+    def _rows(self) -> Dataset[Any]:
+        """Returns lines, words and pairs as rows of their columns; other elements stay."""
+        self._refuse_estimate()
+        if schema_of(self._plan) is not None:
+            return self
+        from mrcore.plan.text_rows import as_rows
+
+        return Dataset(as_rows(self._plan))
+
+    def _select(self, unnamed: Sequence[Any], named: Mapping[str, Any], *, keeps: bool) -> Dataset[Any]:
+        from mrcore.dataflow.placeholders import placeholders_in
+        from mrcore.dataflow.selection import named_columns
         from mrcore.plan.text_numbers import fit_expression
 
-        if not columns:
-            raise UsageError(f"{'with_columns' if keeps else 'select'}() needs at least one column")
-        columns = tuple([(name, one if callable(one) else fit_expression(self._plan, one)) for name, one in columns])
+        method = "with_columns" if keeps else "select"
+        found = named_columns(method, self._plan, unnamed, named)
+        if not found:
+            raise UsageError(f"{method}() needs at least one column")
+        if any(placeholders_in(one) for one in found.values()):
+            from mrcore.dataflow.aggregation import select_aggregated
+
+            return select_aggregated(self, found, keeps=keeps)
+        columns = tuple([(key, one if callable(one) else fit_expression(self._plan, one)) for key, one in found.items()])
         if any(callable(made) for _, made in columns):
             from mrcore.dataflow.returned_types import function_returning
             from mrcore.plan.functions.function_columns import with_functions
@@ -1457,18 +1688,15 @@ class Dataset(Generic[T_co]):
         if isinstance(self._plan, nodes.Distinct) and self._plan.approx:
             raise UsageError("distinct(approx=True) only estimates the number of elements: call size() on it")
 
+    def _refuse_rows(self, name: str, remedy: str) -> None:
+        if schema_of(self._plan) is not None:
+            raise UsageError(f"{name}() does not take rows: {remedy}")
+
     def _require_pairs(self, name: str) -> None:
+        if name.endswith("_by_key") or name == "partition_by":
+            self._refuse_rows(name, "write group_by('column').agg(...), or call key_by() first")
         if (kind := element_type(self._plan)) in ("bytes", "str"):
             raise UsageError(f"{name}() needs (key, value) pairs, got {kind}: call key_by() or map() first")
-
-    def _no_columns(self, name: str) -> UsageError:
-        from mrcore.plan.unions import difference
-
-        if reason := difference(self._plan):
-            return UsageError(f"{name}() needs rows with one schema: {reason}")
-        return UsageError(
-            f"{name}() needs rows whose columns are known: call it before map(), or declare the columns with named()"
-        )
 
     # ---- running plans ---------------------------------------------------------------------------
 
@@ -1533,7 +1761,11 @@ class Dataset(Generic[T_co]):
         if form in ("", "tsv"):
             self._require_pairs(name)
         elif columns is None and (by or form not in ("text", "jsonl")):
-            raise self._no_columns(name)
+            from mrcore.dataflow.selection import no_columns
+
+            if (rows := self._rows()).plan is self._plan:
+                raise no_columns(name, self._plan)
+            return rows._sink(name, form, path, how)
         if how.reducers not in (None, 1) and not how.single and _is_python_sort(self._plan):
             remedy = "remove reducers, or write the lines to files and sort those"
             raise UsageError(f"sort() has one part file unless it directly follows read_text(): {remedy}")
@@ -1569,6 +1801,23 @@ class Dataset(Generic[T_co]):
             return with_options(sink, stream)
         note_unused([] if split is None else ["split"])
         return stream_to(sink, executor, stream).wait()
+
+
+def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
+    """Appends datasets to each other, as :meth:`Dataset.union` does.
+
+    Args:
+        how: ``diagonal`` also takes rows with different columns, which are null where they are missing.
+    """
+    from mrcore.dataflow.row_methods import concatenated
+
+    return concatenated(items, how)
+
+
+def _refuse(message: str) -> NoReturn:
+    from mrcore.dataflow.guesses import CallError
+
+    raise CallError(message)
 
 
 def _check_bounded(plan: nodes.Node) -> None:
@@ -1685,9 +1934,3 @@ def _time_unit(column: str, unit: str | None, kind: str | None) -> tuple[int, in
     if unit not in ((None, "iso") if kind in ("string", None) else (None,)):
         raise UsageError(f"unit={unit!r} does not apply to the {kind} column {column!r}: remove the unit")
     return (DAY, 1) if kind == "date" else UNITS["us"]
-
-
-def _projections(computed: dict[str, Any]) -> tuple[tuple[str, Any], ...]:
-    from mrcore.dataflow.expressions import expression_of
-
-    return tuple([(name, one if callable(one) else expression_of(one).made) for name, one in computed.items()])

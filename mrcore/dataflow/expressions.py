@@ -9,6 +9,20 @@ import operator
 from decimal import Decimal
 from typing import Any, NoReturn
 
+import msgspec
+
+from mrcore.dataflow.arguments import explains_calls, explains_methods, missing_name, warn, whole_number
+from mrcore.dataflow.placeholders import (
+    EACH,
+    Aggregated,
+    Columns,
+    Filtered,
+    aggregated,
+    is_pattern,
+    misplaced,
+    placeholders_in,
+    with_leaves,
+)
 from mrcore.engine.expr.expressions import (
     INT_MAX,
     IS_IN,
@@ -27,7 +41,7 @@ from mrcore.formats.time_formats import checked_format
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from mrcore.dataflow.namespaces.lists import ListMethods
     from mrcore.dataflow.namespaces.strings import StringMethods
@@ -39,26 +53,55 @@ VALUES_MAX, VALUES_BYTES_MAX = 1_000_000, 32 << 20  # of is_in(); each task gets
 _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
 
 
+@explains_methods
 class Expr:
     """A column expression, evaluated for each row. Create one with :func:`col`, :func:`lit` or :func:`when`.
 
     It takes ``+ - * / // %``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
-    comparisons. ``docs/reference/expressions.md`` says what each does with nulls, zeros and NaN.
+    comparisons. ``docs/reference/expressions.md`` says what each does with nulls, zeros and NaN. Methods such as
+    :meth:`sum` aggregate it. Its column is named after its leftmost one, unless it has an :meth:`alias`.
     """
 
-    __slots__ = ("_calls",)
+    __slots__ = ("_calls", "_name")
     __hash__ = None  # type: ignore[assignment]  # because == makes an expression
 
-    def __init__(self, made: Expression) -> None:
+    def __init__(self, made: Expression, name: str | None = None) -> None:
         self._calls = made
+        while name is None and isinstance(made, Call):
+            made = made.arguments[0]
+        self._name = name if name is not None else made.name if isinstance(made, Col) else "literal"
 
     @property
     def made(self) -> Expression:
         """The expression as a plan holds it."""
+        made = self.unresolved
+        for found in placeholders_in(made):
+            raise misplaced(found)
+        return made
+
+    @property
+    def unresolved(self) -> Expression:
+        """The same, but it may have the leaves of :mod:`mrcore.dataflow.placeholders`."""
         return compact(self._calls)
 
-    def __reduce__(self) -> tuple[type[Expr], tuple[Expression]]:
-        return Expr, (self.made,)
+    @property
+    def output_name(self) -> str:
+        """The name of the column that it makes."""
+        return self._name
+
+    def __reduce__(self) -> tuple[type[Expr], tuple[Expression, str]]:
+        return Expr, (self.unresolved, self._name)
+
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name):
+            raise missing_name(self, "an expression", name)
+
+    def __getitem__(self, index: Any) -> NoReturn:
+        from mrcore.dataflow.guesses import CallError
+
+        remedy = "use str.slice(), str.contains() or is_in(), or list.get() for an element of a list"
+        raise CallError(f"{show(self._calls)} has no items before the job runs: {remedy}")
 
     def __repr__(self) -> str:
         return f"<Expr {show(self._calls)}>"
@@ -109,20 +152,27 @@ class Expr:
     def __abs__(self) -> Expr:
         return call("absolute", self)
 
+    def __round__(self, places: int = 0) -> Expr:
+        return self.round(places)
+
     def __eq__(self, other: object) -> Expr:  # type: ignore[override]
+        if other is None:
+            warn(f"{show(self._calls)} == None is null for every row: write is_null()")
         return call("equal", self, other)
 
     def __ne__(self, other: object) -> Expr:  # type: ignore[override]
+        if other is None:
+            warn(f"{show(self._calls)} != None is null for every row: write is_not_null()")
         return ~call("equal", self, other)
 
     def __lt__(self, other: Any) -> Expr:
         return call("less", self, other)
 
     def __gt__(self, other: Any) -> Expr:
-        return call("less", other, self)
+        return call("less", other, self).alias(self._name)
 
     def __le__(self, other: Any) -> Expr:
-        return ~call("less", other, self)
+        return ~(self > other)
 
     def __ge__(self, other: Any) -> Expr:
         return ~call("less", self, other)
@@ -142,6 +192,26 @@ class Expr:
     def __invert__(self) -> Expr:
         return call("not", self)
 
+    def alias(self, name: str) -> Expr:
+        """Names the column that the expression makes."""
+        if not isinstance(name, str):
+            raise UsageError(f"alias({name!r}): a column name must be a str")
+        return Expr(self._calls, name)
+
+    @property
+    def name(self) -> NameMethods:
+        """Derives the name of each column from its own, as in ``mr.all().sum().name.suffix("_sum")``."""
+        return NameMethods(self)
+
+    def exclude(self, *columns: str | Iterable[str]) -> Expr:
+        """Leaves some columns out of several, as in ``mr.all().exclude("id")``."""
+        names = _names("exclude", columns)
+
+        def change(leaf: Col | Lit) -> Expression:
+            return Columns(leaf.name, leaf.wanted, leaf.unwanted + names) if isinstance(leaf, Columns) else leaf
+
+        return Expr(with_leaves(self._calls, change), self._name)
+
     def abs(self) -> Expr:
         """The absolute value."""
         return call("absolute", self)
@@ -150,26 +220,54 @@ class Expr:
         """Whether the value is null."""
         return call("is_null", self)
 
+    def is_not_null(self) -> Expr:
+        """Whether the value is not null."""
+        return ~self.is_null()
+
+    def not_(self) -> Expr:
+        """The same as ``~``."""
+        return ~self
+
+    def fill_null(self, value: Any = None, strategy: str | None = None) -> Expr:
+        """Replaces null with a value; or by a strategy: ``zero``, ``one``, or the ``min``, ``max`` or ``mean``."""
+        if strategy in ("forward", "backward"):
+            raise UsageError(f"fill_null(strategy={strategy!r}): mrcore has no fill from other rows: pass a value")
+        if (value is None) == (strategy is None) or strategy not in (None, "zero", "one", "min", "max", "mean"):
+            raise UsageError("fill_null() needs a value, or the strategy 'zero', 'one', 'min', 'max' or 'mean'")
+        if strategy is not None:
+            value = int(strategy == "one") if strategy in ("zero", "one") else self._aggregate(strategy)
+        return call("choose", self.is_not_null(), self, value)
+
     def is_in(self, values: Iterable[Any]) -> Expr:
         """Whether the value is one of these. As in SQL, it is null instead of false if one of them is None.
 
         Raises:
             UsageError: there are more than 1,000,000, or they take more than 32 MiB.
         """
-        taken = list(itertools.islice(values, VALUES_MAX + 1))
         remedy = "read them as rows, and use join(those, on=..., how='semi')"
+        if isinstance(values, Expr) or hasattr(values, "plan") or not hasattr(values, "__iter__"):
+            raise UsageError(f"is_in() needs a list of values: for those of a column, {remedy}")
+        taken = list(itertools.islice(values, VALUES_MAX + 1))
         if len(taken) > VALUES_MAX:
             raise UsageError(f"is_in() has more than {VALUES_MAX:,} values: {remedy}")
         if len(taken) < 2 or isinstance(self._calls, Lit) or Expr in map(type, taken):
-            return functools.reduce(operator.or_, [self == one for one in taken]) if taken else lit(False)
+            tests = [call("equal", self, one) for one in taken]
+            return functools.reduce(operator.or_, tests) if tests else lit(False).alias(self._name)
         made = set_of([one if type(one) is str else _entry_of(one) for one in taken])
         if len(str(made.value)) > VALUES_BYTES_MAX:
             raise UsageError(f"the values of is_in() take more than {VALUES_BYTES_MAX >> 20} MiB: {remedy}")
-        return Expr(Call(IS_IN, (self._calls, made)))
+        return Expr(Call(IS_IN, (self._calls, made)), self._name)
 
     def between(self, least: Any, most: Any) -> Expr:
         """Whether the value is between ``least`` and ``most``, inclusive."""
         return call("and", self >= least, self <= most)
+
+    def is_between(self, lower_bound: Any, upper_bound: Any, closed: str = "both") -> Expr:
+        """Whether the value is in an interval that has ``both`` bounds, the ``left``, the ``right`` or ``none``."""
+        if closed not in ("both", "left", "right", "none"):
+            raise UsageError(f"is_between(closed={closed!r}): use 'both', 'left', 'right' or 'none'")
+        above = self >= lower_bound if closed in ("both", "left") else self > lower_bound
+        return call("and", above, self <= upper_bound if closed in ("both", "right") else self < upper_bound)
 
     def contains(self, text: Any) -> Expr:
         """Whether the string contains a substring."""
@@ -248,8 +346,15 @@ class Expr:
         """The string in upper case, with the same number of characters."""
         return call("upper", self)
 
-    def replace(self, old: Any, new: Any) -> Expr:
-        """The string with each ``old`` replaced by ``new``."""
+    def replace(self, old: Any, new: Any = ...) -> Expr:
+        """The string with each ``old`` in it replaced by ``new``. A dict instead maps whole values, of any type."""
+        if isinstance(old, dict) and new is ...:
+            made = self
+            for key, value in old.items():
+                made = call("choose", self.is_null() if key is None else self == key, value, made)
+            return made
+        if new is ... or isinstance(old, list | int | float):
+            raise UsageError(f"replace({old!r}, ...) needs two strings, or a dict of values such as {{1: 2}}")
         return call("replace", self, old, new)
 
     def round(self, places: int = 0) -> Expr:
@@ -284,6 +389,110 @@ class Expr:
             raise UsageError(f"extract({pattern!r}, {group!r}): the pattern has no such group")
         return call("extract", self, pattern, number)
 
+    # ---- aggregates ------------------------------------------------------------------------------
+
+    def len(self) -> Expr:
+        """The number of values, with nulls."""
+        return self._aggregate("len")
+
+    def count(self) -> Expr:
+        """The number of non-null values."""
+        return self._aggregate("count")
+
+    def null_count(self) -> Expr:
+        """The number of nulls."""
+        return self._aggregate("null_count")
+
+    def n_unique(self) -> Expr:
+        """The number of distinct values; null counts as one."""
+        return self._aggregate("n_unique")
+
+    def approx_n_unique(self) -> Expr:
+        """An estimate of :meth:`n_unique` by a HyperLogLog sketch."""
+        return self._aggregate("approx_n_unique")
+
+    def sum(self) -> Expr:
+        """The sum of the non-null values; 0 if there are none. True counts as 1."""
+        return self._aggregate("sum")
+
+    def mean(self) -> Expr:
+        """The mean of the non-null values."""
+        return self._aggregate("mean")
+
+    def min(self) -> Expr:
+        """The smallest non-null value; NaN only if there is no other."""
+        return self._aggregate("min")
+
+    def max(self) -> Expr:
+        """The largest non-null value; NaN only if there is no other."""
+        return self._aggregate("max")
+
+    def median(self) -> Expr:
+        """The median of the non-null values."""
+        return self._aggregate("median")
+
+    def quantile(self, quantile: float, interpolation: str = "nearest") -> Expr:
+        """A quantile from 0 to 1, as a float: the ``nearest`` value, or a ``linear`` interpolation between two."""
+        if interpolation not in _QUANTILES:
+            remedy = "use 'nearest' or 'linear'; mr.quantile('column', 0.95) is SQL's percentile_disc"
+            raise UsageError(f"quantile(interpolation={interpolation!r}): {remedy}")
+        if type(quantile) not in (int, float) or not 0 <= quantile <= 1:
+            raise UsageError(f"quantile({quantile!r}): write a number from 0 to 1, such as 0.95")
+        return self._aggregate("quantile", (_QUANTILES[interpolation], repr(float(quantile))))
+
+    def std(self, ddof: int = 1) -> Expr:
+        """The standard deviation: of a sample, or with ``ddof=0`` of a population."""
+        return self._aggregate("std", whole_number(ddof, 0, "ddof"))
+
+    def var(self, ddof: int = 1) -> Expr:
+        """The variance: of a sample, or with ``ddof=0`` of a population."""
+        return self._aggregate("var", whole_number(ddof, 0, "ddof"))
+
+    def first(self, *, ignore_nulls: bool = False) -> Expr:
+        """The first value in input order."""
+        return (self.drop_nulls() if ignore_nulls else self)._aggregate("first")
+
+    def last(self, *, ignore_nulls: bool = False) -> Expr:
+        """The last value in input order."""
+        return (self.drop_nulls() if ignore_nulls else self)._aggregate("last")
+
+    def any(self) -> Expr:
+        """Whether any value is true."""
+        return self._aggregate("any")
+
+    def all(self) -> Expr:
+        """Whether no value is false."""
+        return self._aggregate("all")
+
+    def filter(self, condition: Expr) -> Expr:
+        """Restricts the values of the aggregate that follows, as in ``col("v").filter(col("v") > 0).mean()``."""
+        values, *earlier = self._calls.arguments if isinstance(self._calls, Filtered) else (self.unresolved,)
+        condition = functools.reduce(operator.and_, map(Expr, earlier), expression_of(condition))
+        return Expr(Filtered(f"{show(values)}.filter()", (values, condition.unresolved)), self._name)
+
+    def drop_nulls(self) -> Expr:
+        """Leaves nulls out of the aggregate that follows."""
+        values = self._calls.arguments[0] if isinstance(self._calls, Filtered) else self._calls
+        return self.filter(Expr(values).is_not_null())
+
+    def over(self, *partition_by: str | Expr | Iterable[str | Expr]) -> Expr:
+        """Gives each row the aggregate of the rows with the same keys, as in ``col("v").sum().over("k")``.
+
+        The job joins the rows with their groups, and sorts them back into their order.
+        """
+        keys = _names("over", partition_by)
+
+        def change(leaf: Col | Lit) -> Expression:
+            is_open = isinstance(leaf, Aggregated) and not leaf.keys
+            return msgspec.structs.replace(leaf, keys=keys) if is_open else leaf
+
+        return Expr(with_leaves(self._calls, change), self._name)
+
+    def _aggregate(self, method: str, option: Any = None) -> Expr:
+        return Expr(aggregated(method, self._calls, option), self._name)
+
+    # ---- namespaces ------------------------------------------------------------------------------
+
     @property
     def dt(self) -> TimeMethods:
         """The methods of dates and timestamps, such as ``col("ts").dt.truncate("1h")``."""
@@ -306,19 +515,79 @@ class Expr:
         return StringMethods(self)
 
 
+class NameMethods:
+    """``col("a").name``: methods that derive the name of a column."""
+
+    __slots__ = ("_values",)
+
+    def __init__(self, values: Expr) -> None:
+        self._values = values
+
+    def prefix(self, prefix: str) -> Expr:
+        """Puts a text before the name."""
+        return self._values.alias(f"{prefix}{self._values.output_name}")
+
+    def suffix(self, suffix: str) -> Expr:
+        """Appends a text to the name."""
+        return self._values.alias(f"{self._values.output_name}{suffix}")
+
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name):
+            raise missing_name(self, ".name", name)
+
+
+_QUANTILES = {"nearest": "quantile_nearest", "linear": "quantile_cont"}
 _CASTS: dict[Any, str] = {
     int: "to_int", "int": "to_int", float: "to_float", "float": "to_float", str: "to_text", "string": "to_text",
     bytes: "to_binary", "binary": "to_binary",
 }  # fmt: skip
 
 
-def col(name: str) -> Expr:
-    """Returns the value of a column. In JSON, ``user.name`` names a value inside an object."""
-    if not isinstance(name, str):
-        raise UsageError(f"col({name!r}): a column name must be a str")
-    return Expr(Col(name))
+@explains_calls()
+def col(name: str | Iterable[str], *more_names: str) -> Expr:
+    """Returns the value of a column. In JSON, ``user.name`` names a value inside an object.
+
+    Several names, ``"*"``, or a regular expression such as ``"^price_.*$"`` repeat the expression for each column.
+    """
+    if isinstance(name, str) and not more_names and not is_pattern(name):
+        return Expr(Col(name))
+    names = _names("col", (name, *more_names))
+    return Expr(Columns(", ".join(names), names), EACH)
 
 
+@explains_calls()
+def all_columns() -> Expr:
+    """``mr.all()``: each column, as in ``select(mr.all().n_unique())``; in ``agg()``, each but the keys."""
+    return col("*")
+
+
+def exclude(*columns: str | Iterable[str]) -> Expr:
+    """Returns each column but these."""
+    return col("*").exclude(*columns)
+
+
+@explains_calls()
+def row_count() -> Expr:
+    """``mr.len()``: the number of rows, as an aggregate whose column is named ``len``."""
+    return Expr(aggregated("len", Lit(1)), "len")
+
+
+def n_unique(*columns: str) -> Expr:
+    """Returns ``col(*columns).n_unique()``."""
+    return col(*columns).n_unique()
+
+
+def _names(method: str, given: Iterable[Any]) -> tuple[str, ...]:
+    """Returns the names among arguments, which may be lists and plain columns."""
+    found = [each for one in given for each in (one if isinstance(one, list | tuple | set) else [one])]
+    found = [one._calls.name if isinstance(one, Expr) and type(one._calls) is Col else one for one in found]
+    if not found or not all(isinstance(one, str) for one in found):
+        raise UsageError(f"{method}({', '.join(map(repr, given))}): a column name must be a str")
+    return tuple(found)
+
+
+@explains_calls(dtype="write lit(value).cast(type)")
 def lit(value: bool | int | float | str | bytes | datetime.date | Decimal | None) -> Expr:
     """Returns a literal: the same value for each row. Next to an expression, plain values need no ``lit``.
 
@@ -337,6 +606,8 @@ def _literal(value: Any) -> Lit:
         if found is None:
             raise UsageError(f"{value!r} in an expression: {_DIGITS}")
         return found
+    if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0:
+        return _literal(value.item())
     if type(value) not in (bool, int, float, str, type(None)):
         raise UsageError(f"{value!r} in an expression: write a number, a str, bytes, a date, True, False or None")
     if type(value) is int and not -INT_MAX - 1 <= value <= INT_MAX:
@@ -356,12 +627,17 @@ def coalesce(*values: Any) -> Expr:
     """Returns the first non-null argument."""
     if not values:
         raise UsageError("coalesce() needs at least one column or value")
+    if len(values) == 1 and isinstance(values[0], list | tuple):
+        return coalesce(*[col(one) if isinstance(one, str) else one for one in values[0]])
     made = expression_of(values[-1])
     for value in reversed(values[:-1]):
-        made = when(~expression_of(value).is_null()).then(value).otherwise(made)
+        if isinstance(value, str):
+            warn(f"coalesce({value!r}, ...) is always that text: write mr.col({value!r}) for the column")
+        made = expression_of(value).fill_null(made)
     return made
 
 
+@explains_methods
 class When:
     """The beginning of ``mr.when(condition).then(value).otherwise(other)``."""
 
@@ -374,38 +650,81 @@ class When:
         """Sets the value for rows where the condition is true."""
         return Then((self._cases, self._condition, expression_of(value)))
 
+    if not TYPE_CHECKING:
 
-class Then:
-    """A conditional expression up to its last ``then``."""
+        def __getattr__(self, name):
+            raise missing_name(self, "when()", name)
+
+
+@explains_methods
+class Then(Expr):
+    """A conditional expression up to its last ``then``. Without :meth:`otherwise`, it is null for all other rows."""
 
     __slots__ = ("_cases",)
 
     def __init__(self, cases: _Cases) -> None:
         self._cases = cases
 
-    def when(self, condition: Any) -> When:
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name):
+            if name not in Expr.__slots__:
+                return super().__getattr__(name)
+            made = self.otherwise(None)  # only on use, so that a long chain takes linear time
+            self._calls, self._name = made._calls, made._name
+            return getattr(self, name)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Then, (self._cases,)
+
+    def when(self, condition: Any = True, *more: Any, **constraints: Any) -> When:
         """Adds a condition, for rows where no earlier one is true."""
-        return When(self._cases, condition)
+        return When(self._cases, all_of("when", (condition, *more), constraints))
 
     def otherwise(self, value: Any) -> Expr:
         """Sets the value for all other rows, and returns the expression."""
         made, cases = expression_of(value), self._cases
         while cases:
             cases, condition, then = cases
-            made = call("choose", condition, then, made)
+            made = call("choose", condition, then, made).alias(then._name)
         return made
 
 
-def when(condition: Any) -> When:
-    """Starts a conditional expression: ``mr.when(mr.col("n") > 9).then("many").otherwise("few")``."""
-    return When(None, condition)
+def when(condition: Any = True, *more: Any, **constraints: Any) -> When:
+    """Starts a conditional expression: ``mr.when(mr.col("n") > 9).then("many").otherwise("few")``.
+
+    With several conditions, or with ``column=value``, all must hold.
+    """
+    return When(None, all_of("when", (condition, *more), constraints))
+
+
+def all_of(method: str, conditions: Iterable[Any], constraints: Mapping[str, Any]) -> Expr:
+    """Returns the conjunction of conditions, and of ``column == value`` for each constraint."""
+    found = [each for one in conditions for each in (one if isinstance(one, list | tuple) else [one])]
+    for text in [one for one in found if isinstance(one, str)]:
+        raise UsageError(f"{method}() needs an expression, such as mr.col('n') > 1, got {text!r}")
+    found += [Expr(Col(name)) == value for name, value in constraints.items()]
+    return functools.reduce(operator.and_, map(expression_of, [one for one in found if one is not True] or [True]))
 
 
 def expression_of(value: Any) -> Expr:
-    """Returns a value as an expression, unless it is one."""
-    return value if isinstance(value, Expr) else lit(value)
+    """Returns a value or an object such as ``mr.sum("v")`` as an expression, unless it is one."""
+    if isinstance(value, Expr):
+        return value
+    if not is_aggregate(value):
+        return Expr(_literal(value))
+    given = [one for one in (getattr(value, name, None) for name in ("column", "other")) if one is not None]
+    columns = [Expr(Col(one)) if isinstance(one, str) else expression_of(one) for one in given]
+    made = Aggregated(repr(value), "of", tuple([one.unresolved for one in columns]), value)
+    return Expr(made, columns[0]._name if columns else "count")
+
+
+def is_aggregate(value: Any) -> bool:
+    """Whether a value is an object such as ``mr.sum("v")``."""
+    return hasattr(type(value), "fold") and not isinstance(value, datetime.datetime | datetime.time)
 
 
 def call(operation: str, *arguments: Any) -> Expr:
     """Returns the expression of an operation; see :data:`mrcore.engine.expr.expressions.OPERATIONS`."""
-    return Expr(Call(operation, tuple([expression_of(one)._calls for one in arguments])))
+    given = [expression_of(one) for one in arguments]
+    return Expr(Call(operation, tuple([one._calls for one in given])), given[0]._name)

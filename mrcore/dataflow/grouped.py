@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any, Generic, TypeVar
+import copy
+from typing import Any, Generic, NoReturn, TypeVar
 
+from mrcore.dataflow.arguments import explains_methods, missing_name, whole_number
+from mrcore.engine.aggregates import Count, Min
 from mrcore.engine.aggregates.registry import identify
+from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import HIDDEN, RowAggregate
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
@@ -27,6 +31,7 @@ UNSEEN = "unseen"
 _NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 
 
+@explains_methods
 class Grouped(Generic[DatasetT]):
     """The result of :meth:`mrcore.Dataset.group_by`. :meth:`agg` or :meth:`top` turns it into a dataset."""
 
@@ -35,24 +40,118 @@ class Grouped(Generic[DatasetT]):
     def __init__(self, plan: Node, by: tuple[str, ...], make: Callable[[Node], Dataset[Any]]) -> None:
         self._plan, self._by, self._make = plan, by, make
 
-    def agg(self, **results: Any) -> Dataset[dict[str, Any]]:
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name):
+            raise missing_name(self, "a grouped dataset", name)
+
+    def __getitem__(self, column: Any) -> NoReturn:
+        from mrcore.dataflow.guesses import CallError
+
+        name = column if isinstance(column, str) else "column"
+        raise CallError(f"a grouped dataset has no items: write agg(mr.col({name!r}).sum())")
+
+    def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Returns one row per group: the key columns, then one column for each aggregate.
 
-        Aggregates ignore nulls: ``mr.count()`` is the number of rows, and ``mr.count("v")`` the number of non-null
-        values of ``v``. The sum of no values is null. A sum or mean of floats is the float nearest to the exact result.
+        >>> sales.group_by("country").agg(mr.len(), mr.col("amount").sum(), top=mr.col("amount").max())
+
+        Objects such as ``mr.sum("v")`` follow SQL instead of Polars: all of them ignore nulls, and the sum of no values
+        is null. A sum or mean of floats is the float nearest to the exact result.
 
         Args:
-            results: the aggregates by output column: ``agg(n=mr.count(), total=mr.sum("v"))``.
+            aggregates: expressions with aggregates, or lists of them.
+            results: the same by output column.
 
         Raises:
             UsageError: an argument is not a column aggregate, or a column does not exist or has the wrong type.
         """
+        is_plain = not aggregates and are_plain(results)
+        if not is_plain:
+            from mrcore.dataflow.selection import named_columns
+
+            results = named_columns("agg", self._plan, aggregates, results, self._by)
         for name in results:
             if name in self._by:
-                raise UsageError(f"duplicate column name: {name!r} is a key column: rename the aggregate")
+                raise UsageError(f"duplicate column name: {name!r} is a key column: rename the aggregate with alias()")
+        return self._grouped(results) if is_plain else self._of_expressions(results)
+
+    def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        from mrcore.dataflow.aggregation import aggregate
+
+        def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
+            groups = copy.copy(self)
+            groups._plan = rows.plan
+            return groups._grouped(objects)
+
+        return aggregate(self._make(self._plan), self._by, results, group)
+
+    def _grouped(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        """Returns the groups with a column for each of some objects such as ``mr.sum("v")``."""
         tell_of_keys(self._plan, self._by)
         rows, aggregates = aggregates_of(self._plan, results)
         return self._make(GroupBy(rows, self._by, aggregates))
+
+    def len(self, name: str = "len") -> Dataset[dict[str, Any]]:
+        """Returns the number of rows of each group."""
+        return self.agg(**{name: Count()})
+
+    def count(self) -> Dataset[dict[str, Any]]:
+        """The same as ``len("count")``."""
+        return self.len("count")
+
+    def sum(self) -> Dataset[dict[str, Any]]:
+        """Returns the sum of each other column; null for columns that are not numbers."""
+        return self._of_each("sum")
+
+    def mean(self) -> Dataset[dict[str, Any]]:
+        """Returns the mean of each other column; null for columns that are not numbers."""
+        return self._of_each("mean")
+
+    def median(self) -> Dataset[dict[str, Any]]:
+        """Returns the median of each other column; null for columns that are not numbers."""
+        return self._of_each("median")
+
+    def min(self) -> Dataset[dict[str, Any]]:
+        """Returns the minimum of each other column."""
+        return self._of_each("min")
+
+    def max(self) -> Dataset[dict[str, Any]]:
+        """Returns the maximum of each other column."""
+        return self._of_each("max")
+
+    def first(self) -> Dataset[dict[str, Any]]:
+        """Returns the first row of each group."""
+        return self._of_each("first")
+
+    def last(self) -> Dataset[dict[str, Any]]:
+        """Returns the last row of each group."""
+        return self._of_each("last")
+
+    def n_unique(self) -> Dataset[dict[str, Any]]:
+        """Returns the number of distinct values of each other column."""
+        return self._of_each("n_unique")
+
+    def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
+        from mrcore.dataflow.row_methods import column, null_of
+        from mrcore.dataflow.selection import column_names
+
+        schema, made = schema_of(self._plan) or NO_COLUMNS, []
+        for name in [name for name in column_names(method, self._plan) if name not in self._by]:
+            is_number = schema[name].numbers or schema[name].type in (*_NUMERIC, "bool")
+            if is_number or method not in ("sum", "mean", "median"):
+                made.append(getattr(column(name), method)())
+            else:
+                made.append(null_of(schema[name]).alias(name).min())
+        return self.agg(made)
+
+    def head(self, n: int = 5) -> Dataset[dict[str, Any]]:
+        """Returns the first ``n`` rows of each group, with the keys as the first columns."""
+        from mrcore.dataflow.row_methods import restored
+        from mrcore.dataflow.selection import column_names
+
+        others = [name for name in column_names("head", self._plan) if name not in self._by]
+        return restored(self.top(n, self._by[0]), [*self._by, *others])
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> Dataset[dict[str, Any]]:
         """Returns the top-N rows of each group, largest first. Groups are sorted by key.
@@ -70,12 +169,49 @@ class Grouped(Generic[DatasetT]):
         Raises:
             UsageError: a column does not exist, or has values of several types.
         """
-        from mrcore.dataflow.arguments import whole_number
         from mrcore.plan.nodes import Best
 
         order = order_of("top", self._plan, columns, descending)
         count = whole_number(count, 1, "the count of top()")
         return self._make(fit_order(self._plan, order, lambda rows, by: Best(rows, self._by, by, count)))
+
+
+class OrderedGroups(Grouped[Any]):
+    """Groups in the order of their first rows: ``group_by(..., maintain_order=True)``."""
+
+    __slots__ = ()
+
+    def _grouped(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        from mrcore.dataflow.row_methods import column, numbered
+
+        rows, number = numbered(self._make(self._plan))
+        groups = Grouped[Any](rows.plan, self._by, self._make)._grouped({**results, number: Min(number)})
+        return groups.sort_by(number).drop(column(number))
+
+    def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> NoReturn:
+        """Raises an error."""
+        raise UsageError("top() and head() sort the groups by key: remove maintain_order=True")
+
+
+def keyed(rows: Dataset[Any], columns: Sequence[Any], computed: dict[str, Any]) -> tuple[Node, tuple[str, ...]]:
+    """Returns rows with a column for each argument of ``group_by()``, and the names of these."""
+    keys = tuple(columns)
+    if computed or not all(isinstance(one, str) for one in keys) or len(set(keys)) < len(keys):
+        from mrcore.dataflow.expressions import Expr
+        from mrcore.dataflow.selection import named_columns
+
+        found = named_columns("group_by", rows.plan, columns, computed)
+        new = {name: one for name, one in found.items() if name in computed or one != Col(name)}
+        keys, made = tuple(found), {name: one if callable(one) else Expr(one) for name, one in new.items()}
+        rows = rows.with_columns(**made) if made else rows
+    check_keys_of(rows.plan, keys)
+    return rows.plan, keys
+
+
+def are_plain(results: dict[str, Any]) -> bool:
+    """Whether all results are objects such as ``mr.sum("v")``, of columns that exist already."""
+    columns = [getattr(one, name, None) for one in results.values() if identify(one) for name in ("column", "other")]
+    return len(columns) == 2 * len(results) and all(isinstance(one, str | None) for one in columns)
 
 
 def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
@@ -101,10 +237,7 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
 def _checked(name: str, aggregate: Any) -> RowAggregate:
     found = identify(aggregate)
     if found is None:
-        raise UsageError(f"{name}={aggregate!r} is not a column aggregate, such as mr.count() or mr.sum('column')")
-    if aggregate.column is not None and not isinstance(aggregate.column, str):
-        remedy = f"to aggregate an expression, call with_columns({name}=...) before group_by()"
-        raise UsageError(f"the aggregate {name} needs a column name, got {aggregate.column!r}: {remedy}")
+        raise UsageError(f"{name}={aggregate!r} is not a column aggregate, such as mr.len() or mr.col('v').sum()")
     made = RowAggregate(name, found[0], aggregate.column or "", found[1])
     if not made.column and made.function != "count":
         remedy = made.definition.usage or f"mr.{made.function}('column')"

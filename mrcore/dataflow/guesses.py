@@ -3,17 +3,48 @@
 from __future__ import annotations
 
 import inspect
+import re
 from typing import Any
 
+from mrcore.dataflow.remedies import ARGUMENTS, NAMES
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
 
 class CallError(UsageError, TypeError):
-    """A call has arguments that its function does not take."""
+    """A call has arguments that its function does not take, or an operator does not apply."""
+
+
+class UnknownNameError(UsageError, AttributeError):
+    """An object has no such attribute."""
+
+
+def unknown_name(kind: str, name: str, known: Iterable[str]) -> UnknownNameError:
+    """Returns the error for a name that an object lacks.
+
+    Args:
+        kind: what the message calls the object, and its key in :data:`mrcore.dataflow.remedies.NAMES`.
+        known: the names that it has.
+    """
+    public = [one for one in known if not one.startswith("_")]
+    remedy = _looked_up(NAMES.get(kind, {}), name)
+    snake = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+    if remedy is None and (same := [one for one in public if one.replace("_", "") == snake.replace("_", "")]):
+        remedy = f"write {same[0]}"
+    if remedy is None:
+        remedy = _looked_up(NAMES.get(kind, {}), snake)
+    ending = f": {remedy}" if remedy else did_you_mean(name, public) or f": {_looked_up(NAMES.get(kind, {}), '*')}"
+    error = UnknownNameError(f"{kind} has no {name!r}{ending}")
+    error.obj = kind  # or Python adds a suggestion of its own
+    return error
+
+
+def _looked_up(remedies: Mapping[str, str], name: str) -> str | None:
+    """Returns the remedy for a name from a table whose keys are lists of names."""
+    return next((remedy.replace("NAME", name) for names, remedy in remedies.items() if name in names.split()), None)
 
 
 def wrong_call(
@@ -23,9 +54,14 @@ def wrong_call(
     parameters = [one for one in inspect.signature(function).parameters.values() if one.name != "self"]
     names = [one.name for one in parameters if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
     takes_any = any(one.kind == one.VAR_KEYWORD for one in parameters)
-    bare = inspect.Signature([one.replace(annotation=one.empty) for one in parameters])
-    usage = f"the call is {function.__name__}{bare}"
+    usage = f"the call is {function.__name__}{inspect.Signature([p.replace(annotation=p.empty) for p in parameters])}"
     for name in [] if takes_any else [name for name in keywords if name not in names]:
-        remedy = f": {remedies[name]}" if name in remedies else did_you_mean(name, names) or f": {usage}"
-        return CallError(f"{function.__name__}() has no argument {name!r}{remedy}")
+        remedy = remedies.get(name) or argument_remedy(function.__name__, name)
+        ending = f": {remedy}" if remedy else did_you_mean(name, names) or f": {usage}"
+        return CallError(f"{function.__name__}() has no argument {name!r}{ending}")
     return CallError(f"{error}: {usage}")
+
+
+def argument_remedy(function: str, name: str) -> str | None:
+    """Returns what to write instead of a well-known keyword that a function lacks."""
+    return _looked_up(ARGUMENTS, f"{function}.{name}") or _looked_up(ARGUMENTS, name)

@@ -19,7 +19,7 @@ from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
     from mrcore.kernels.codec import ValueCodec
     from mrcore.kernels.fold import Folder
@@ -64,6 +64,17 @@ class Aggregation(Protocol):
         ...
 
 
+def _as_expression(method: str) -> Callable[..., Any]:
+    """Returns a method that calls that of :class:`mrcore.Expr`, so that ``mr.sum("v") / 2`` is an expression."""
+
+    def call(self: object, *arguments: Any) -> Any:
+        import mrcore
+
+        return getattr(mrcore.coalesce(self), method)(*arguments)  # of one argument, that as an expression
+
+    return call
+
+
 class Folded:
     """An aggregate whose state is a single value, which is stored as it is.
 
@@ -74,6 +85,10 @@ class Folded:
     native: str | None = None
     ones = False
     commutative = idempotent = False  # merging promises neither, unless a class or the user says so
+
+    alias, cast, fill_null, over, round = map(_as_expression, ("alias", "cast", "fill_null", "over", "round"))
+    __add__, __sub__, __mul__, __truediv__ = map(_as_expression, ("__add__", "__sub__", "__mul__", "__truediv__"))
+    __rmul__, __rtruediv__, __lt__, __gt__ = map(_as_expression, ("__rmul__", "__rtruediv__", "__lt__", "__gt__"))
 
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)

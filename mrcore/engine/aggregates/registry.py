@@ -129,6 +129,9 @@ AGGREGATES: dict[str, Definition] = {
     "quantile_cont": Definition(
         Quantile, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"interpolate": True},
         usage="mr.quantile('column', 0.95, interpolate=True)"),
+    "quantile_nearest": Definition(
+        Quantile, "numbers", "float", Native("between", series="sorted"), "numbers", FRACTION, {"nearest": True},
+        usage="mr.col('column').quantile(0.95)"),
     "approx_quantile": Definition(
         Quantile, "numbers", "float", Native("at", series="sorted"), "floats", FRACTION, {"approx": True},
         usage="mr.quantile('column', 0.95, approx=True)"),

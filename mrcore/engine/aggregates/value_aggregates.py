@@ -61,16 +61,18 @@ class Quantile(Several):
         quantile: from 0 (the minimum) to 1 (the maximum).
         approx: estimate the quantile of numbers, as a float with a relative error of at most 1/128. Each key then keeps
             only a histogram, whose buckets :func:`bucket_of` defines.
+        nearest: instead of interpolating between two numbers, take the nearer one as a float; of equals, the larger.
 
     Raises:
         UsageError: ``quantile`` is out of range, or both ``approx`` and ``interpolate`` are set.
     """
 
     column: str | None = None
+    nearest = False
 
     def __init__(
         self, column: str | float | None = None, quantile: float | None = None, *, interpolate: bool = False,
-        approx: bool = False,
+        approx: bool = False, nearest: bool = False,
     ) -> None:  # fmt: skip
         if quantile is None and not isinstance(column, str):
             column, quantile = None, column
@@ -78,7 +80,10 @@ class Quantile(Several):
             raise UsageError(f"Quantile at {quantile!r}: write a number from 0 to 1, such as 0.95")
         if interpolate and approx:
             raise UsageError("Quantile(interpolate=True, approx=True): an estimate cannot be interpolated: remove one")
-        assert column is None or isinstance(column, str)
+        if nearest and (interpolate or approx):
+            raise UsageError("Quantile(nearest=True) cannot be combined with interpolate or approx: remove one")
+        if nearest:  # other objects pickle as they always did, by which a stream knows its steps
+            self.nearest = True
         self.column, self.quantile, self.interpolate, self.approx = column, quantile, interpolate, approx
 
     def fold(self, values: Iterable[Any], /) -> list[Any]:
@@ -97,6 +102,8 @@ class Quantile(Several):
         values = sorted(stored, key=rank)
         if not values:
             return None
+        if self.nearest:
+            return float(values[(2 * part * (len(values) - 1) + 1) // 2])
         if not self.interpolate:
             return plain(values[max(0, math.ceil(part * len(values)) - 1)])
         place = part * (len(values) - 1)
@@ -105,7 +112,7 @@ class Quantile(Several):
 
     def __repr__(self) -> str:
         column = "" if self.column is None else f"{self.column!r}, "
-        how = ", interpolate=True" * self.interpolate + ", approx=True" * self.approx
+        how = ", interpolate=True" * self.interpolate + ", approx=True" * self.approx + ", nearest=True" * self.nearest
         return f"mr.Quantile({column}{self.quantile}{how})"
 
 

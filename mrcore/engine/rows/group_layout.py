@@ -111,7 +111,8 @@ class _Planner:
             return self._of_pairs(native.result, column, self._grouping.index_of(argument))
         if native.result in ("at", "between"):
             at = fraction_of(argument or "0.5")
-            return self._from_series(native.result, native.series, column, at.numerator, at.denominator)
+            found = self._from_series(native.result, native.series, column, at.numerator, at.denominator)
+            return found._replace(more=(1,)) if "nearest" in aggregate.definition.options else found
         if _is_long(aggregate):
             return self._from_series("largest", "sorted", column, int(argument))
         if native.series:

@@ -1,0 +1,213 @@
+"""Plans expressions with aggregates in them: columns to aggregate, a grouping, and expressions of its results."""
+
+from __future__ import annotations
+
+import copy
+from typing import Any
+
+from mrcore.dataflow.expressions import Expr, when
+from mrcore.dataflow.placeholders import Aggregated, misplaced, placeholders_in, with_leaves
+from mrcore.dataflow.row_methods import in_input_order, join_equal, new_name, restored
+from mrcore.dataflow.selection import column_names, expressions_of
+from mrcore.engine.aggregates.registry import AGGREGATES
+from mrcore.engine.expr.expression_types import type_of
+from mrcore.engine.expr.expressions import Col, Lit, columns_in
+from mrcore.engine.row_spec import TypesOf
+from mrcore.errors import UsageError
+from mrcore.plan.functions.other_keys import unused_name
+from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.text_numbers import fit_expression
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.engine.expr.expressions import Expression
+
+    Rows = Dataset[Any]
+
+
+def aggregates_in(expression: Any) -> list[Aggregated]:
+    """Returns the aggregates of an expression; a UDF has none."""
+    return [one for one in placeholders_in(expression) if isinstance(one, Aggregated)]
+
+
+def aggregate(
+    rows: Rows, keys: Sequence[str], results: Mapping[str, Any], group: Callable[[Rows, dict[str, Any]], Rows]
+) -> Rows:
+    """Returns a row for each group, with its keys and a column for each result.
+
+    Args:
+        results: expressions of aggregates and keys.
+        group: groups rows, given objects such as ``mr.sum("v")`` by name.
+    """
+    parts = _Parts(rows, [*keys, *results])
+    for name, result in results.items():
+        if callable(result) or not (placeholders_in(result) or columns_in(result)):
+            given = result if callable(result) else result.object if isinstance(result, Lit) else Expr(result)
+            raise UsageError(f"{name}={given!r} is not a column aggregate, such as mr.len() or mr.col('v').sum()")
+        if loose := [one for one in columns_in(result) if one not in keys or not aggregates_in(result)]:
+            raise UsageError(
+                f"{name}: column {loose[0]!r} needs an aggregate, as in mr.col({loose[0]!r}).sum(); "
+                f"mr.collect({loose[0]!r}) lists its non-null values"
+            )
+        for one in [one for one in placeholders_in(result) if not isinstance(one, Aggregated)]:
+            raise misplaced(one)
+        if any(one.keys for one in aggregates_in(result)):
+            raise UsageError(f"{name}: over() cannot be used in agg(): compute it with with_columns() first")
+    made = {name: parts.result_of(name, result) for name, result in results.items()}
+    groups = group(rows.with_columns(**parts.inputs) if parts.inputs else rows, parts.aggregates)
+    if list(parts.aggregates) == list(made) and all(one == Col(name) for name, one in made.items()):
+        return groups
+    shown = [one.name for one in columns_of(groups.plan) or () if one.name not in parts.aggregates] or keys
+    return groups.select(*[Expr(Col(name)) for name in shown], **{name: Expr(one) for name, one in made.items()})
+
+
+def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) -> Rows:
+    """Implements ``select()`` and ``with_columns()`` for expressions with aggregates."""
+    for one in [one for each in columns.values() for one in placeholders_in(each) if not isinstance(one, Aggregated)]:
+        raise misplaced(one)
+    if not keeps and all(map(_is_of_all_rows, columns.values())):
+        results = {name: Expr(one) for name, one in columns.items() if placeholders_in(one)}
+        constants = {name: Expr(one) for name, one in columns.items() if name not in results}
+        row = rows.agg(**results)
+        return restored(row.with_columns(**constants), [*columns]) if constants else row
+    rows, made, before = _beside_rows(rows, columns)
+    return restored(rows.with_columns(**made), [*dict.fromkeys(before) | made]) if keeps else rows.select(**made)
+
+
+def where_aggregated(rows: Rows, condition: Expr) -> Rows:
+    """Implements ``filter()`` for a condition with aggregates, or of several columns."""
+    parts = expressions_of("filter", rows.plan, [condition])
+    if not any(map(aggregates_in, parts)):
+        return rows.filter([Expr(Expr(one).made) for one in parts])  # which refuses other placeholders
+    rows, made, before = _beside_rows(rows, {str(at): one for at, one in enumerate(parts)})
+    return restored(rows.filter([*made.values()]), before)
+
+
+def _is_of_all_rows(expression: Any) -> bool:
+    """Whether an expression has the same value for all rows."""
+    return not (callable(expression) or columns_in(expression) or any(one.keys for one in aggregates_in(expression)))
+
+
+def _beside_rows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict[str, Any], list[str]]:
+    """Joins each row with the aggregates that expressions have: those of all rows, or of its group in ``over()``.
+
+    Returns:
+        The rows in their order, the expressions without aggregates, and the names that the columns had.
+    """
+    found = list(dict.fromkeys([one for each in expressions.values() for one in aggregates_in(each)]))
+    if not rows.plan.is_bounded:
+        raise UsageError(f"{found[0].name} needs all rows, and a stream has no end: use group_by().agg().changes()")
+    before = column_names(found[0].method, rows.plan)
+    names = {one: new_name(rows, f"aggregate {at}", *expressions) for at, one in enumerate(found, 1)}
+
+    def joined(left: Rows) -> Rows:
+        for keys in dict.fromkeys([one.keys for one in found]):
+            results = {
+                names[one]: Expr(Aggregated(one.name, one.method, one.arguments, one.option))
+                for one in found if one.keys == keys
+            }  # fmt: skip
+            left = join_equal(left, rows.group_by(*keys).agg(**results) if keys else rows.agg(**results), keys)
+        return left
+
+    def change(leaf: Col | Lit) -> Expression:
+        return Col(names[leaf]) if isinstance(leaf, Aggregated) else leaf
+
+    made = {name: one if callable(one) else Expr(with_leaves(one, change)) for name, one in expressions.items()}
+    return in_input_order(rows, joined), made, before
+
+
+class _Parts:
+    """Collects what a grouping needs for some results.
+
+    Attributes:
+        inputs: the columns to compute before it.
+        aggregates: objects such as ``mr.sum("v")``, by the name of their column.
+    """
+
+    def __init__(self, rows: Rows, taken: Sequence[str]) -> None:
+        self._plan, self._schema = rows.plan, schema_of(rows.plan)
+        self._taken = (*taken, *(self._schema or ()))
+        self.inputs: dict[str, Expr] = {}
+        self.aggregates: dict[str, Any] = {}
+        self._names: dict[Any, str] = {}  # of the inputs and the aggregates so far
+        self._free = ""  # the name of the current result, until an aggregate has it
+
+    def result_of(self, name: str, result: Expression) -> Expression:
+        """Returns a result as an expression of the grouping's columns."""
+        self._free = name
+        return with_leaves(result, lambda leaf: self._lowered(leaf).made if isinstance(leaf, Aggregated) else leaf)
+
+    def _lowered(self, found: Aggregated) -> Expr:
+        """Returns what Polars computes, of aggregates that ignore nulls."""
+        if found.method == "of":
+            return self._given(found)
+        if inner := [one for argument in found.arguments for one in aggregates_in(argument)]:
+            raise UsageError(f"{found.name} has an aggregate inside: compute {inner[0].name} with with_columns() first")
+        method, values = found.method, Expr(found.arguments[0])
+        is_null = values.is_null()
+        for condition in map(Expr, found.arguments[1:]):
+            values, is_null = when(condition).then(values), when(condition).then(is_null)
+        kind = self._type_of(values)
+        if kind == "bool" and method in ("sum", "mean", "median", "quantile", "std", "var"):
+            values = values.cast(int)
+        match method:
+            case "len":
+                return self._of("count", is_null.cast(int) if found.arguments[1:] else None)
+            case "sum":
+                return self._of("sum", values).fill_null(0)
+            case "max" if kind == "float":  # NaN exceeds all numbers, but is the result only if there are no others
+                return -self._of("min", -values)
+            case "first" | "last":
+                return when(self._of(method, is_null.cast(int)) == 0).then(self._of(method, values))
+            case "null_count":
+                return self._of("sum", is_null.cast(int)).fill_null(0)
+            case "n_unique" | "approx_n_unique":
+                function = "distinct" if method == "n_unique" else "approx_distinct"
+                return self._of(function, values) + self._of("max", is_null.cast(int)).fill_null(0)
+            case "any":
+                return self._of("max", (values & True).cast(int)).fill_null(0) == 1
+            case "all":
+                return self._of("min", (values & True).cast(int)).fill_null(1) == 1
+            case "quantile":
+                return self._of(found.option[0], values, found.option[1])
+            case "std" | "var" if found.option != 1:
+                count = self._of("count", values)
+                share = when(count > found.option).then((count - 1) / (count - found.option))
+                return self._of(method, values).fill_null(0.0) * (share if method == "var" else share.sqrt())
+        return self._of(method, values)
+
+    def _given(self, found: Aggregated) -> Expr:
+        """Returns the column of an object such as ``mr.sum("v")``, which may have expressions for its columns."""
+        made = copy.copy(found.option)
+        for attribute, argument in zip(("column", "other"), found.arguments, strict=False):
+            setattr(made, attribute, self._column_of(Expr(argument)))
+        return Expr(Col(self._add(made)))
+
+    def _of(self, function: str, values: Expr | None, argument: str = "") -> Expr:
+        key = function, None if values is None else self._column_of(values), argument
+        if key not in self._names:
+            self._names[key] = self._add(AGGREGATES[function].build(key[1], argument))
+        return Expr(Col(self._names[key]))
+
+    def _add(self, made: Any) -> str:
+        name, self._free = self._free or unused_name(f"aggregate {len(self.aggregates) + 1}", self._taken), ""
+        self.aggregates[name] = made
+        return name
+
+    def _column_of(self, values: Expr) -> str:
+        made = values.made
+        if isinstance(made, Col):
+            return made.name
+        key = repr(made)  # in which 1, 1.0 and True differ
+        if key not in self._names:
+            self._names[key] = name = unused_name(f"value {len(self.inputs) + 1}", self._taken)
+            self.inputs[name] = values
+        return self._names[key]
+
+    def _type_of(self, values: Expr) -> str | None:
+        if self._schema is None:
+            return None
+        return type_of(fit_expression(self._plan, values.made), TypesOf(self._schema))

@@ -1,0 +1,163 @@
+"""Turns the arguments of ``select()``, ``group_by()``, ``agg()`` and the like into named expressions."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import msgspec
+
+from mrcore.dataflow.arguments import warn
+from mrcore.dataflow.expressions import Expr, col, expression_of, is_aggregate
+from mrcore.dataflow.placeholders import EACH, Aggregated, Columns, Filtered, is_pattern, placeholders_in, with_leaves
+from mrcore.engine.expr.expressions import Call, Col, Lit
+from mrcore.engine.row_spec import HIDDEN
+from mrcore.errors import UsageError, did_you_mean
+from mrcore.plan.properties import columns_of, schema_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Sequence
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.nodes import Node
+
+
+def flattened(arguments: Iterable[Any]) -> Iterator[Any]:
+    """Yields arguments, and in place of a list or another iterable its items."""
+    for one in arguments:
+        if isinstance(one, Iterable) and not isinstance(one, str | bytes | Mapping):
+            yield from one
+        else:
+            yield one
+
+
+def column_names(method: str, rows: Node) -> list[str]:
+    """Returns the names of all columns.
+
+    Raises:
+        UsageError: they are unknown.
+    """
+    if (columns := columns_of(rows)) is None:
+        raise no_columns(method, rows)
+    return [column.name for column in columns if not column.name.startswith(HIDDEN)]
+
+
+def no_columns(method: str, rows: Node) -> UsageError:
+    """Returns the error of a method that needs to know the columns."""
+    from mrcore.plan.unions import difference
+
+    if reason := difference(rows):
+        return UsageError(f"{method}() needs rows with one schema: {reason}")
+    return UsageError(
+        f"{method}() needs rows whose columns are known: call it before map(), or declare the columns with named()"
+    )
+
+
+def named_columns(
+    method: str, rows: Node, unnamed: Sequence[Any], named: Mapping[str, Any] = {}, keys: Collection[str] = ()
+) -> dict[str, Any]:
+    """Returns the expression of each output column, or its UDF. An expression may still have aggregates.
+
+    Args:
+        unnamed: names of columns, expressions, and lists of both.
+        named: expressions, UDFs and literals.
+        keys: the columns that ``mr.all()`` leaves out.
+
+    Raises:
+        UsageError: an argument is none of these, or two columns have the same name.
+    """
+    schema, given = schema_of(rows) or {}, list[Expr]()
+    for one in flattened(unnamed):
+        if not isinstance(one, str | Expr) and not is_aggregate(one):
+            keywords = ", ".join([f"{name}=..." for name in one]) if isinstance(one, Mapping) else "name=..."
+            remedy = f"pass anything else by the name of its column, as in {method}({keywords})"
+            raise UsageError(f"{method}() needs column names or expressions, got {one!r}: {remedy}")
+        given.append(col(one) if isinstance(one, str) else expression_of(one))
+    made = [pair for one in given for pair in _expanded(method, rows, one, keys)]
+    for name, one in named.items():
+        if isinstance(one, str) and one in schema:
+            warn(f"{name}={one!r} is that text, not the column: write mr.col({one!r}), or mr.lit({one!r}) for the text")
+        made += [(name, one)] if callable(one) else _expanded(method, rows, expression_of(one).alias(name), keys)
+    if len(found := dict(made)) < len(made):
+        names = [name for name, _ in made]
+        twice = next(name for name in names if names.count(name) > 1)
+        raise UsageError(f"{method}() got a duplicate column name, {twice!r}: name each column once, with alias()")
+    return found
+
+
+def expressions_of(method: str, rows: Node, arguments: Sequence[Any]) -> list[Expression]:
+    """Returns the expressions of arguments whose names do not matter; see :func:`named_columns`."""
+    return [made for one in flattened(arguments) for made in named_columns(method, rows, [one]).values()]
+
+
+def existing_names(method: str, rows: Node, arguments: Sequence[Any], *, strict: bool = True) -> list[str]:
+    """Returns the names of columns that are given by name or as ``col()``.
+
+    Raises:
+        UsageError: one is another expression; or it does not exist, and ``strict`` is set.
+    """
+    names, known = list[str](), column_names(method, rows)
+    for one in expressions_of(method, rows, arguments):
+        if type(one) is not Col:
+            raise UsageError(f"{method}() needs column names, got {Expr(one)!r}: compute a column with with_columns()")
+        if strict and one.name not in known:
+            raise UsageError(
+                f"no column {one.name!r}{did_you_mean(one.name, known)}: the columns are {', '.join(known)}"
+            )
+        names.append(one.name)
+    return list(dict.fromkeys(names))
+
+
+def join_keys(given: Any) -> tuple[str, ...]:
+    """Returns the names in ``on``, ``left_on`` or ``right_on`` of a join."""
+    keys = [one.unresolved if isinstance(one, Expr) else one for one in flattened([] if given is None else [given])]
+    for key in [key for key in keys if type(key) is not Col and not isinstance(key, str)]:
+        shown = Expr(key) if isinstance(key, Call | Col | Lit) else key
+        raise UsageError(f"join() needs column names, got {shown!r}: compute a key with with_columns() first")
+    return tuple([key if isinstance(key, str) else key.name for key in keys])
+
+
+def _expanded(method: str, rows: Node, given: Expr, keys: Collection[str]) -> list[tuple[str, Expression]]:
+    """Returns an expression once for each column that it stands for."""
+    expression, name = given.unresolved, given.output_name
+    selectors = _selectors_in(expression)
+    if not selectors:
+        return [(name, expression)]
+    if len(set(selectors)) > 1:
+        raise UsageError(f"{given!r} has different sets of columns: write one expression for each column")
+    return [
+        (name.replace(EACH, one), _for_column(expression, one)) for one in _matching(method, rows, selectors[0], keys)
+    ]
+
+
+def _selectors_in(expression: Expression) -> list[Columns]:
+    found = []
+    for one in placeholders_in(expression):
+        inside = one.arguments if isinstance(one, Aggregated | Filtered) else ()
+        found += [one] if isinstance(one, Columns) else [each for part in inside for each in _selectors_in(part)]
+    return found
+
+
+def _for_column(expression: Expression, name: str) -> Expression:
+    def change(leaf: Col | Lit) -> Expression:
+        if isinstance(leaf, Aggregated | Filtered):
+            return msgspec.structs.replace(leaf, arguments=tuple([_for_column(one, name) for one in leaf.arguments]))
+        return Col(name) if isinstance(leaf, Columns) else leaf
+
+    return with_leaves(expression, change)
+
+
+def _matching(method: str, rows: Node, selector: Columns, keys: Collection[str]) -> list[str]:
+    def names_of(pattern: str) -> list[str]:
+        if not is_pattern(pattern) or pattern in (schema_of(rows) or {}):
+            return [pattern]
+        try:
+            matches = re.compile("" if pattern == "*" else pattern).search
+        except re.error as error:
+            raise UsageError(f"col({pattern!r}): not a column, and not a regular expression: {error}") from None
+        return [name for name in column_names(method, rows) if matches(name) and name not in keys]
+
+    unwanted = {name for pattern in selector.unwanted for name in names_of(pattern)}
+    return [name for pattern in selector.wanted for name in names_of(pattern) if name not in unwanted]

@@ -1,0 +1,56 @@
+"""The statistics of ``describe()``."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.dataflow.dataset import Dataset
+from mrcore.dataflow.row_methods import column, new_name
+from mrcore.dataflow.selection import column_names
+from mrcore.dataflow.sources import from_items
+from mrcore.plan.properties import columns_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.dataflow.executors import Executor
+    from mrcore.dataflow.expressions import Expr
+    from mrcore.formats.row_form import Column
+
+_NUMBERS = ("int", "uint", "float", "decimal")  # begin the names of types
+
+
+def described(rows: Dataset[Any], percentiles: Sequence[float], executor: Executor | None) -> Dataset[Any]:
+    """Implements :meth:`mrcore.Dataset.describe`."""
+    column_names("describe", rows.plan)
+    columns, parts = columns_of(rows.plan) or (), {f"{100 * one:g}%": one for one in sorted(percentiles)}
+    wanted = {(one.name, name): made for one in columns for name, made in _statistics(one, parts).items()}
+    (row,) = rows.agg(**{f"{name} of {of}": made for (of, name), made in wanted.items()}).collect(executor)
+    types = {one.name: float if _is_number(one) or one.type in ("bool", "json") else str for one in columns}
+
+    def cell(of: str, name: str) -> Any:
+        value = row.get(f"{name} of {of}")
+        return None if value is None else types[of](value)
+
+    names = ("count", "null_count", "mean", "std", "min", *parts, "max")
+    lines = [(name, *[cell(of, name) for of in types]) for name in names]
+    return from_items(lines).named(**{new_name(rows, "statistic"): str}, **types)
+
+
+def _is_number(of: Column) -> bool:
+    return bool(of.numbers) or of.type.startswith(_NUMBERS)
+
+
+def _statistics(of: Column, parts: dict[str, float]) -> dict[str, Expr]:
+    values = column(of.name)
+    if _is_number(of):
+        values = values * 1.0  # which also reads a text column of numbers
+    made = {"count": values.count(), "null_count": values.null_count()}
+    if of.type != "json" or of.numbers:
+        made |= {"min": values.min(), "max": values.max()}
+    if _is_number(of) or of.type == "bool":
+        made["mean"] = values.mean()
+    if _is_number(of):
+        made |= {"std": values.std(), **{name: values.quantile(part) for name, part in parts.items()}}
+    return made

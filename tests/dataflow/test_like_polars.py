@@ -1,0 +1,138 @@
+"""The methods on rows that have Polars' names give Polars' results: each line is run by both, on the same files."""
+
+import datetime
+import math
+import random
+
+import pytest
+
+import mrcore as mr
+
+polars = pytest.importorskip("polars")
+WORDS = ["a", "b", "B", "é", "日本", "", " a", "😀"]
+
+IN_ORDER = """
+df.filter(c("i") > 0)
+df.filter(c("i") > 0, c("s").is_not_null(), k="a")
+df.filter([c("b"), c("f").is_between(-1, 2, closed="left")])
+df.filter(c("i") > c("i").mean())
+df.filter(c("i") == c("i").max().over("k"))
+df.filter(pl.len().over("k", "b") > 12)
+df.head()
+df.head(0)
+df.tail(7)
+df.slice(5, 3)
+df.slice(190)
+df.slice(-7, 2)
+df.sort("i", maintain_order=True)
+df.sort("s", "n", descending=True)
+df.sort(["k", "f", "n"], descending=[True, False, True], nulls_last=[False, True, False])
+df.sort(by=c("i") % 3, descending=True, nulls_last=True, maintain_order=True)
+df.sort("d", "n", descending=True).head(9)
+df.top_k(4, by="n").sort("n")
+df.bottom_k(4, by=["i", "n"]).sort("n")
+df.unique("k", keep="first", maintain_order=True)
+df.unique(["k", "b"], keep="last", maintain_order=True)
+df.unique(["s", "i"], keep="none", maintain_order=True)
+df.select("k", "b").unique(maintain_order=True)
+df.rename({"i": "s", "s": "i"})
+df.rename(str.upper)
+df.drop("i", "s")
+df.drop(["i", "nothing"], strict=False)
+df.drop_nulls()
+df.drop_nulls(["i", "s"])
+df.fill_null(0)
+df.fill_null("none")
+df.null_count()
+df.with_row_index().filter(c("index") % 50 == 0)
+df.lazy().pipe(lambda rows, name: rows.select(name), "k")
+df.select(["k", c("i") + 1, (c("f") > 0).alias("up"), 1 - c("n")])
+df.select(c("i", "n") * 2, pl.exclude("i", "n", "f"))
+df.select(c("^[ik]$").name.suffix("_x"), pl.all().is_null().name.prefix("no "))
+df.with_columns(c("i").fill_null(c("n")), c("s").fill_null("?"), z=c("f").fill_null(strategy="zero"))
+df.with_columns(c("i").fill_null(strategy="max"))
+df.with_columns(pl.when(c("i") > 0, k="a").then(c("f")), w=pl.when(c("b")).then(1).when(c("i") < 0).then(2) + 1)
+df.with_columns(c("k").replace({"a": "b", "b": "a"}))
+df.with_columns(share=c("i") / c("n").sum(), of_k=c("i").sum().over("k"), of_d=c("n").min().over("d"))
+df.select("n", c("i").mean())
+df.select(pl.len(), c("i").sum(), c("f").max(), one=pl.lit(1))
+df.select(pl.all().n_unique())
+df.select(pl.sum("n"), pl.mean("i").alias("m"), r=pl.max("n") / pl.count("i"))
+df.filter(c("n") < 0).select(pl.len(), c("i").sum(), c("f").mean(), c("s").n_unique(), c("b").all())
+df.group_by("k", maintain_order=True).agg(c("i").sum())
+pl.concat([df.head(2), df.head(1)])
+pl.concat([df.select("k", "i").head(2), df.select("s", "k").head(2)], how="diagonal")
+"""
+IN_ANY_ORDER = """
+df.select("k", "b").unique()
+df.unique("k", keep="first")
+df.unique(subset="s", keep="last")
+df.group_by("k").len()
+df.group_by(["k", "b"]).len("rows")
+df.group_by(c("i") % 2, up=c("f") > 0).agg(pl.len())
+df.group_by("k", "s").agg([c("i").sum(), c("f").mean()], c("b").sum(), n=c("i").count(), rows=c("i").len())
+df.group_by("k", "s").agg(pl.all().first())
+df.group_by("k", "s").agg(pl.all().last())
+df.group_by("k", "s").agg(pl.all().min())
+df.group_by("k", "s").agg(pl.all().max())
+df.group_by("k", "s").agg(pl.all().n_unique(), pl.all().null_count().name.prefix("no "))
+df.group_by("k", "s").agg(c("i").first(ignore_nulls=True), c("f").drop_nulls().last())
+df.group_by("k", "s").agg(c("b").any(), every=c("b").all(), share=c("b").mean())
+df.group_by("k", "s").agg(c("i").std(), c("n").var(), a=c("i").std(ddof=0), b=c("i").var(ddof=2))
+df.group_by("k", "s").agg(c("i").median(), a=c("i").quantile(0.5), b=c("n").quantile(0.9, "linear"))
+df.group_by("k").agg((c("i") * c("n")).sum() / c("n").sum(), spread=c("i").max() - c("i").min())
+df.group_by("k").agg(c("i").filter(c("b")).sum(), a=c("s").filter(c("b")).n_unique(), b=c("i").filter(c("b")).len())
+df.group_by("k").agg(c("s").filter(c("i") > 3).first(), c("n").mean().round(1))
+df.select("k", "i", "n", "b").group_by("k").sum()
+df.select("k", "i", "s").group_by("k").mean()
+df.group_by("k").first()
+df.group_by("s").head(2)
+df.head(9).join(df.tail(9).select("k", "i"), on="k", how="full")
+df.head(9).join(df.tail(9).select("k", "i"), on=c("k"), how="full", coalesce=True)
+df.head(3).join(df.tail(2).select("k"), how="cross")
+"""
+CASES = [(line, lines is IN_ORDER) for lines in (IN_ORDER, IN_ANY_ORDER) for line in lines.strip().split("\n")]
+
+
+@pytest.fixture(scope="module")
+def path(tmp_path_factory):
+    rng, made = random.Random(38), tmp_path_factory.mktemp("rows") / "rows.parquet"
+
+    def values(choices):
+        return [None if rng.random() < 0.2 else rng.choice(choices) for _ in range(200)]
+
+    columns = {
+        "k": values(WORDS[:4]), "s": values(WORDS), "i": values(range(-5, 9)), "b": values([True, False]),
+        "f": values([-1.0, 0.25, 2.0, 1e9, math.nan]), "n": rng.sample(range(1000), 200),
+        "d": values([datetime.date(2026, 1, day) for day in (1, 9, 31)]),
+    }  # fmt: skip
+    polars.DataFrame(columns).write_parquet(made, row_group_size=64)
+    return str(made)
+
+
+def plain(rows):
+    """With the order of the columns, and with floats to 12 digits, so that NaN equals NaN."""
+    return [[(name, f"{one + 0.0:.12g}" if type(one) is float else one) for name, one in row.items()] for row in rows]
+
+
+@pytest.mark.parametrize(("line", "is_ordered"), CASES)
+@pytest.mark.parametrize("by_function", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_a_line_gives_what_polars_gives(path, line, is_ordered, by_function):
+    rows = mr.read_parquet(path)
+    rows = rows.filter(lambda row: True) if by_function else rows  # so that Python computes what follows
+    found = plain(eval(line, {"pl": mr, "c": mr.col, "df": rows}).collect(mr.Inline()))
+    frame = eval(line, {"pl": polars, "c": polars.col, "df": polars.read_parquet(path)})
+    wanted = plain(frame.lazy().collect().to_dicts())
+    assert found == wanted if is_ordered else sorted(found, key=repr) == sorted(wanted, key=repr)
+
+
+def test_describe_has_the_statistics_of_polars(path):
+    found = mr.read_parquet(path).drop("d", "f").describe([0.1, 0.5], executor=mr.Inline()).collect(mr.Inline())
+    assert plain(found) == plain(polars.read_parquet(path).drop("d", "f").describe([0.1, 0.5]).to_dicts())
+
+
+def test_columns_and_schema_are_known_without_a_job(path):
+    rows = mr.read_parquet(path).with_columns(mr.col("i") / 2)
+    assert rows.columns == polars.read_parquet(path).columns
+    assert rows.dtypes == [mr.String, mr.String, mr.Float64, mr.Boolean, mr.Float64, mr.Int64, mr.Date]
+    assert rows.schema == dict(zip(rows.columns, rows.dtypes, strict=True))
