@@ -29,6 +29,9 @@ _HOMES = {
     "JobHandle": "mrcore.runtime.handle",
     "Client": "mrcore.client.client",
     "from_items": "mrcore.dataflow.sources",
+    **dict.fromkeys(
+        ("DataFrame", "from_arrow", "from_dict", "from_dicts", "from_pandas", "from_polars"), "mrcore.dataflow.frames"
+    ),
     "data_file": "mrcore.storage.attachments",
     **dict.fromkeys(("ObjectInfo", "Store", "StoreSettings"), "mrcore.storage.stores.base"),
     **dict.fromkeys(("configure_store", "register_store"), "mrcore.storage.stores.settings"),
@@ -37,6 +40,9 @@ _HOMES = {
     "serve": "mrcore.dataflow.view_ends",
     **dict.fromkeys(("read_csv", "read_files", "read_ipc", "read_jsonl", "read_parquet"), "mrcore.dataflow.sources"),
     **dict.fromkeys(("Expr", "coalesce", "col", "exclude", "lit", "n_unique", "when"), "mrcore.dataflow.expressions"),
+    **dict.fromkeys(
+        ("read_json", "read_ndjson", "scan_csv", "scan_ipc", "scan_ndjson", "scan_parquet"), "mrcore.dataflow.sources"
+    ),
     **dict.fromkeys(("Sessions", "Sliding", "Tumbling"), "mrcore.windowing.windows"),
     "Aggregate": "mrcore.engine.aggregates.function_aggregates",
     **dict.fromkeys(("Count", "First", "Last", "Max", "Mean", "Min", "Sum"), "mrcore.engine.aggregates"),
@@ -88,6 +94,12 @@ if TYPE_CHECKING:
     from mrcore.dataflow.expressions import n_unique as n_unique
     from mrcore.dataflow.expressions import row_count as len  # noqa: A004, F401
     from mrcore.dataflow.expressions import when as when
+    from mrcore.dataflow.frames import DataFrame as DataFrame
+    from mrcore.dataflow.frames import from_arrow as from_arrow
+    from mrcore.dataflow.frames import from_dict as from_dict
+    from mrcore.dataflow.frames import from_dicts as from_dicts
+    from mrcore.dataflow.frames import from_pandas as from_pandas
+    from mrcore.dataflow.frames import from_polars as from_polars
     from mrcore.dataflow.listening import listen as listen
     from mrcore.dataflow.mapreduce import MapReduce as MapReduce
     from mrcore.dataflow.running import run as run
@@ -97,9 +109,15 @@ if TYPE_CHECKING:
     from mrcore.dataflow.sources import read_csv as read_csv
     from mrcore.dataflow.sources import read_files as read_files
     from mrcore.dataflow.sources import read_ipc as read_ipc
+    from mrcore.dataflow.sources import read_json as read_json
     from mrcore.dataflow.sources import read_jsonl as read_jsonl
+    from mrcore.dataflow.sources import read_ndjson as read_ndjson
     from mrcore.dataflow.sources import read_parquet as read_parquet
     from mrcore.dataflow.sources import read_text as read_text
+    from mrcore.dataflow.sources import scan_csv as scan_csv
+    from mrcore.dataflow.sources import scan_ipc as scan_ipc
+    from mrcore.dataflow.sources import scan_ndjson as scan_ndjson
+    from mrcore.dataflow.sources import scan_parquet as scan_parquet
     from mrcore.dataflow.stream_ends import ForEachEpoch as ForEachEpoch
     from mrcore.dataflow.stream_ends import View as View
     from mrcore.dataflow.stream_ends import open_view as open_view

@@ -6,11 +6,18 @@ Its ``exit_code`` is the exit status of the ``mrcore`` command when it fails wit
 
 from __future__ import annotations
 
+import os
+import sys
+
 from mrcore.terminal import escape_controls
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
+    from types import FrameType
+    from typing import Any, TypeVar
+
+    F = TypeVar("F", bound=Callable[..., Any])
 
 
 class MrcoreError(Exception):
@@ -20,6 +27,12 @@ class MrcoreError(Exception):
 
     def __str__(self) -> str:
         return escape_controls(super().__str__())  # it may quote data, and a traceback goes to a terminal
+
+    def _render_traceback_(self) -> list[str]:
+        """The traceback that IPython and Jupyter show."""
+        from mrcore.tracebacks import render
+
+        return render(self)
 
 
 class UsageError(MrcoreError, ValueError):
@@ -109,6 +122,62 @@ class AuthenticationError(MrcoreError):
     _is_transient = False  # the handshake was interrupted, so a retry may succeed
 
 
+def short_tracebacks(public: F) -> F:
+    """Decorates a function, or all public methods of a class: errors reach the user without the frames of mrcore."""
+    import functools
+
+    if isinstance(public, type):
+        for name, method in list(vars(public).items()):
+            if not name.startswith("_") and isinstance(method, type(short_tracebacks)):
+                setattr(public, name, short_tracebacks(method))
+        return public
+
+    @functools.wraps(public)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        try:
+            return public(*arguments, **keywords)
+        except (MrcoreError, KeyboardInterrupt) as error:
+            shorten_traceback(error)
+            raise  # unlike `raise error`, this does not add the present frame again
+
+    return call  # type: ignore[return-value]
+
+
+def shorten_traceback(error: BaseException) -> None:
+    """Keeps only the user's frames in an error and its causes, if the function that has caught it is the outermost."""
+    caller = sys._getframe(1).f_back
+    if wants_all_frames() or (caller is not None and _package_of(caller) == "mrcore"):
+        return
+    if getattr(error, "exit_code", 1) != 1 and hasattr(error, "__notes__"):  # no defect: a worker's frames say nothing
+        error.__notes__ = [note for note in error.__notes__ if note and not note.startswith("Traceback (")]
+    link: BaseException | None = error
+    field = BaseException.__dict__["__traceback__"]  # a user's exception may override the attribute
+    while link is not None and (entry := field.__get__(link)) and _package_of(entry.tb_frame) == "mrcore":
+        entries, kept = [], None
+        while entry is not None:
+            entries.append(entry)
+            entry = entry.tb_next
+        for one in reversed(entries):
+            if is_users(one.tb_frame):
+                kept = type(one)(kept, one.tb_frame, one.tb_lasti, one.tb_lineno)
+        field.__set__(link, kept)
+        link = link.__cause__
+
+
+def is_users(frame: FrameType) -> bool:
+    """Whether a frame belongs neither to mrcore nor to the standard library."""
+    return _package_of(frame) != "mrcore" and _package_of(frame) not in sys.stdlib_module_names
+
+
+def _package_of(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__")).partition(".")[0]
+
+
+def wants_all_frames() -> bool:
+    """Whether ``MRCORE_TRACEBACK=full`` asks for the frames of mrcore, too."""
+    return os.environ.get("MRCORE_TRACEBACK") == "full"
+
+
 def shown(path: bytes | str) -> str:
     """Returns a path as one printable line, with control characters and invalid UTF-8 escaped."""
     text = path.decode("utf-8", "backslashreplace") if isinstance(path, bytes) else path
@@ -127,10 +196,16 @@ def reason(error: OSError) -> str:
     return (error.strerror or str(error)).lower() if error.errno else str(error)
 
 
-def did_you_mean(name: str, known: Iterable[str]) -> str:
-    """Returns ``: did you mean 'this'?`` for a message about a mistyped name; empty if no known name is similar."""
+def did_you_mean(name: str, known: Iterable[str], then: str = "") -> str:
+    """Returns ``: did you mean 'this'?`` for a message about a mistyped name; empty if no known name is similar.
+
+    Args:
+        then: the rest of the message, which follows as a sentence of its own, or else after a colon.
+    """
     import difflib
 
     folded = {word.casefold(): word for word in known}
     near = difflib.get_close_matches(name.casefold(), folded, 1)
-    return f": did you mean {folded[near[0]]!r}?" if near else ""
+    if not near:
+        return then and f": {then}"
+    return f": did you mean {folded[near[0]]!r}? {then[:1].upper()}{then[1:]}".rstrip()

@@ -8,7 +8,7 @@ import os
 import sys
 from typing import Any, TypeVar
 
-from mrcore.errors import UsageError
+from mrcore.errors import MrcoreError, UsageError, shorten_traceback
 from mrcore.storage.remote_files import host_and_place
 from mrcore.urls import refuse_url, unfolded
 
@@ -24,6 +24,8 @@ FunctionT = TypeVar("FunctionT", bound="Callable[..., Any]")
 def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
     """Returns a decorator. With it, arguments that do not fit a function are a ``UsageError`` that says what does.
 
+    It also does what :func:`mrcore.errors.short_tracebacks` does.
+
     Args:
         remedies: what to write instead of keywords that the function lacks.
     """
@@ -32,13 +34,17 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
         @functools.wraps(function)
         def checked(*arguments: Any, **keywords: Any) -> Any:
             try:
-                return function(*arguments, **keywords)
-            except TypeError as error:
-                if error.__traceback__ is None or error.__traceback__.tb_next is not None:  # the function had begun
-                    raise
-                from mrcore.dataflow.guesses import wrong_call
+                try:
+                    return function(*arguments, **keywords)
+                except TypeError as error:
+                    if error.__traceback__ is None or error.__traceback__.tb_next is not None:  # it had begun
+                        raise
+                    from mrcore.dataflow.guesses import wrong_call
 
-                raise wrong_call(function, keywords, remedies, error) from None
+                    raise wrong_call(function, keywords, remedies, error) from None
+            except (MrcoreError, KeyboardInterrupt) as error:
+                shorten_traceback(error)
+                raise
 
         return checked
 

@@ -15,7 +15,7 @@ from typing import Any, Generic, Literal, NoReturn, TypeVar, overload
 
 import msgspec
 
-from mrcore.dataflow.arguments import Path, explains_methods, function_of, missing_name, types_of, whole_number
+from mrcore.dataflow.arguments import Path, explains_methods, function_of, missing_name, types_of, warn, whole_number
 from mrcore.dataflow.executors import Executor, options_of
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
 from mrcore.engine.row_spec import Clock, TypesOf, check_condition, columns_made
@@ -25,7 +25,7 @@ from mrcore.executors.local.early import start_for_plan
 from mrcore.formats.row_form import Column, Columnar, check_type, file_format
 from mrcore.gc_pause import PausedGC
 from mrcore.plan import nodes
-from mrcore.plan.key_checks import check_keys, check_words
+from mrcore.plan.key_checks import check_across_lines, check_keys, word_keys
 from mrcore.plan.options import parse_split
 from mrcore.plan.properties import (
     columns_of,
@@ -71,6 +71,7 @@ if TYPE_CHECKING:
     from mrcore.windowing.windows import Sessions, Sliding, Tumbling
 
     Names = str | Sequence[str]
+    Words = Iterable[str | bytes]
 
     class Written(TypedDict, total=False):
         """The arguments of a ``write_*()`` method that is called with ``run=False``."""
@@ -186,8 +187,8 @@ class Dataset(Generic[T_co]):
 
         return show_text(self._plan)
 
-    def _repr_html_(self) -> str | None:
-        """Shows the columns and first rows in a notebook, without running a job."""
+    def _repr_html_(self) -> str:
+        """Shows the columns and first rows in a notebook. It runs a job only if that is cheap."""
         from mrcore.dataflow.preview import show_html
 
         return show_html(self._plan)
@@ -216,6 +217,11 @@ class Dataset(Generic[T_co]):
             UsageError: a column does not exist, or the types do not match.
         """
         if callable(function) and not conditions and not constraints:
+            if element_type(self._plan) in ("bytes", "pairs"):
+                from mrcore.dataflow.str_comparisons import warning_of
+
+                if text := warning_of(self._plan, function):
+                    warn(text)
             return self._apply("filter", function)
         from mrcore.dataflow.expressions import all_of, expression_of, is_aggregate
 
@@ -323,15 +329,13 @@ class Dataset(Generic[T_co]):
         """
         from mrcore.plan.unions import union_of
 
-        for each in (self, *others):
-            if not isinstance(each, Dataset):
-                raise UsageError(f"union() needs datasets, got {each!r}")
-            each._refuse_estimate()
-        return Dataset(union_of([each.plan for each in (self, *others)]))
+        return Dataset(union_of([_dataset_of("union", each).plan for each in (self, *others)]))
 
     # ---- transformations: text -------------------------------------------------------------------
 
-    def words(self: Dataset[TextT], *, tokenizer: str = "whitespace", lower: bool = False) -> Dataset[TextT]:
+    def words(
+        self: Dataset[TextT], *, tokenizer: str = "whitespace", lower: bool = False, stop_words: Words | None = None
+    ) -> Dataset[TextT]:
         """Tokenizes each element, which must be text. The words of a str are str, and those of bytes are bytes.
 
         Args:
@@ -341,48 +345,53 @@ class Dataset(Generic[T_co]):
                 - ``ascii``: a maximal run of ``[A-Za-z0-9_]``.
                 - ``unicode``: a maximal run of letters, marks and numbers of Unicode 16.0; bytes that are not UTF-8
                   separate words.
-                - ``regex:PATTERN``: what ``re.findall`` finds in a line, as bytes: the match, or the pattern's only
-                  group. Empty matches are dropped.
-            lower: fold ``A-Z`` to ``a-z``; with ``unicode``, fold all letters (simple case folding).
+                - ``regex:PATTERN``: what ``re.findall`` finds in a line: the match, or the pattern's only group. Empty
+                  matches are dropped. In a str, ``\\w``, ``\\d``, ``\\s`` and ``\\b`` know Unicode. A pattern that
+                  begins with ``(?a)``, or has an escape such as ``\\xc3``, matches the bytes instead.
+            lower: fold ``A-Z`` to ``a-z``; with ``unicode``, and with a pattern that matches str, fold all letters.
+            stop_words: words to drop, as str or bytes; or ``"english"`` for a short list of function words. With
+                ``lower`` they are folded like the text; without it, case matters.
 
         Raises:
-            UsageError: the tokenizer is unknown, its pattern is invalid or has several groups, or the elements are
-                pairs.
+            UsageError: the tokenizer is unknown, its pattern is invalid or has several groups, the stop words are no
+                list of text, or the elements are pairs.
         """
-        check_words(tokenizer)
-        return self._tokens("words", KeyExtraction(tokenizer, bool(lower)))
+        keys = word_keys(tokenizer, lower, stop_words, is_bytes=element_type(self._plan) == "bytes")
+        return self._tokens("words", keys)
 
     def ngrams(
         self: Dataset[TextT], n: int, n_max: int | None = None, *, tokenizer: str = "whitespace", lower: bool = False,
-        cross_lines: bool = False,
+        stop_words: Words | None = None, cross_lines: bool = False,
     ) -> Dataset[TextT]:  # fmt: skip
         """Produces n-grams: sequences of ``n`` words of a line, joined by one space.
 
         Args:
             n: the number of words, 1 to 64.
             n_max: if given, produce all n-grams of ``n`` to ``n_max`` words.
-            tokenizer, lower: as for :meth:`words`. After ``words()``, pass them there instead.
+            tokenizer, lower, stop_words: as for :meth:`words`. After ``words()``, pass them there instead. Stop words
+                are dropped first, so an n-gram spans them.
             cross_lines: let n-grams span lines, but not files or elements.
 
         Raises:
             UsageError: the elements are n-grams or pairs, ``n`` is out of range, ``tokenizer`` or ``lower`` is given
                 after ``words()``, or ``cross_lines`` is given after ``checkpoint()`` or ``cache()`` of text.
         """
-        text, plan, keys = self, self.plan, KeyExtraction(tokenizer, bool(lower))
+        text, plan = self, self.plan
+        keys = word_keys(tokenizer, lower, stop_words, is_bytes=element_type(plan) == "bytes")
         if isinstance(plan, nodes.Tokens) and plan.keys.tokenizer != "lines":
             if keys != KeyExtraction():
-                raise UsageError("ngrams() after words() takes no tokenizer or lower: pass them to words()")
+                raise UsageError("ngrams() after words() takes no tokenizer, lower or stop_words: pass them to words()")
             text, keys = Dataset(plan.input), plan.keys
-        else:
-            check_words(tokenizer)
-            if isinstance(plan, nodes.Tokens) and self._is_text() and plan.keys == nodes.LINES:
-                text = Dataset(plan.input)
+        elif isinstance(plan, nodes.Tokens) and self._is_text() and plan.keys == nodes.LINES:
+            text = Dataset(plan.input)
         if cross_lines and was_text(text.plan):
             raise UsageError("cross_lines=True needs the files: call ngrams() before checkpoint() or cache()")
         if keys.ngrams:
             raise UsageError("ngrams() cannot take n-grams as input: call ngrams() once, on words")
         n_max = n if n_max is None else n_max
         keys = msgspec.structs.replace(keys, n_min=n, n_max=n_max, cross_lines=bool(cross_lines))
+        if isinstance(text.plan, nodes.Scan):
+            check_across_lines(keys, text.plan.encoding)
         return text._tokens("ngrams", keys)
 
     def lines(self: Dataset[TextT], *, lower: bool = False) -> Dataset[TextT]:
@@ -693,7 +702,7 @@ class Dataset(Generic[T_co]):
         if isinstance(condition, str):
             raise UsageError(f"where() needs an expression, such as mr.col('n') > 1, or a function, got {condition!r}")
         if not isinstance(condition, Expr):
-            return self._transform(nodes.Apply, "filter", function_of("where", condition))
+            return self.filter(function_of("where", condition))
         rows = self._rows()
         if placeholders_in(condition.unresolved):
             from mrcore.dataflow.aggregation import where_aggregated
@@ -874,9 +883,7 @@ class Dataset(Generic[T_co]):
             raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
         if coalesce is False and how != "full":
             raise UsageError("join(coalesce=False) needs how='full': otherwise copy the key with with_columns() first")
-        if not isinstance(other, Dataset):
-            raise UsageError(f"join() needs a dataset, such as mr.read_parquet(path), got {other!r}")
-        both = self._rows(), other._rows()
+        both = self._rows(), _dataset_of("join", other)._rows()
         keys = [join_keys(on) or join_keys(own) for own in (left_on, right_on)]
         if bool(keys[0]) == (how == "cross") or len(keys[0]) != len(keys[1]):
             raise UsageError(
@@ -1289,6 +1296,18 @@ class Dataset(Generic[T_co]):
         polars = import_polars()  # before the job runs
         return polars.from_arrow(self.to_arrow(executor, plain_types=plain_types))
 
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """Lets DuckDB, Polars and pyarrow read the rows. The job runs when they ask for the first batch."""
+        from mrcore.dataflow.arrow_stream import reader_of
+
+        return reader_of(self).__arrow_c_stream__(requested_schema)
+
+    def __arrow_c_schema__(self) -> object:
+        """Returns the schema of :meth:`__arrow_c_stream__`."""
+        from mrcore.dataflow.arrow_stream import reader_of
+
+        return reader_of(self).schema.__arrow_c_schema__()
+
     def explain(self, executor: Executor | None = None) -> str:
         """Returns the plan of :meth:`collect` as text: the logical plan, the stages, the workers and the budgets.
 
@@ -1566,15 +1585,21 @@ class Dataset(Generic[T_co]):
         return self._write(self._sink("write_ipc", "arrow", path, how), executor, split, stream, run=run)
 
     def write_files(
-        self, path: Path, *, format: str, reducers: int | None = None, split: int | str | None = None,  # noqa: A002
-        single: bool = False, partition_by: Names = (), overwrite: bool = False, resume: bool = False,
-        executor: Executor | None = None, run: bool = True, compression: str = "auto", **stream: Any,
+        self, path: Path, *, format: str | None = None, reducers: int | None = None,  # noqa: A002
+        split: int | str | None = None, single: bool = False, partition_by: Names = (), overwrite: bool = False,
+        resume: bool = False, executor: Executor | None = None, run: bool = True, compression: str = "auto",
+        **stream: Any,
     ) -> Any:  # fmt: skip
-        """Writes rows in any format of :func:`mrcore.read_files`. Everything else is as in :meth:`write_csv`."""
-        from mrcore.formats.table_formats import check_format
+        """Writes rows in any format of :func:`mrcore.read_files`. Everything else is as in :meth:`write_csv`.
+
+        Args:
+            format: such as ``"parquet"``. None: the one that the name of the file tells.
+        """
+        from mrcore.formats.table_formats import output_format
 
         how = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
-        return self._write(self._sink("write_files", check_format(format), path, how), executor, split, stream, run=run)
+        sink = self._sink("write_files", output_format(format, path), path, how)
+        return self._write(sink, executor, split, stream, run=run)
 
     def write_view(
         self, path: Path, *, name: str | None = None, key: str | Sequence[str] = (), overwrite: bool = False,
@@ -1812,6 +1837,17 @@ def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
     from mrcore.dataflow.row_methods import concatenated
 
     return concatenated(items, how)
+
+
+def _dataset_of(method: str, given: Any) -> Dataset[Any]:
+    """Returns an argument that is a dataset or a data frame as a dataset."""
+    if not isinstance(found := given, Dataset):
+        from mrcore.dataflow.frames import as_dataset
+
+        if (found := as_dataset(given)) is None:
+            raise UsageError(f"{method}() needs a dataset, such as mr.read_parquet(path), got {given!r}")
+    found._refuse_estimate()
+    return found
 
 
 def _refuse(message: str) -> NoReturn:

@@ -40,6 +40,12 @@ class Grouped(Generic[DatasetT]):
     def __init__(self, plan: Node, by: tuple[str, ...], make: Callable[[Node], Dataset[Any]]) -> None:
         self._plan, self._by, self._make = plan, by, make
 
+    def __repr__(self) -> str:
+        from mrcore.plan.explain import show_chain
+
+        calls = f"{show_chain(self._plan)}.group_by({', '.join(map(repr, self._by))})"
+        return f"<{calls}: call len() or agg() to get a dataset>"
+
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
@@ -101,15 +107,15 @@ class Grouped(Generic[DatasetT]):
         return self.len("count")
 
     def sum(self) -> Dataset[dict[str, Any]]:
-        """Returns the sum of each other column; null for columns that are not numbers."""
+        """Returns the sum of each other column."""
         return self._of_each("sum")
 
     def mean(self) -> Dataset[dict[str, Any]]:
-        """Returns the mean of each other column; null for columns that are not numbers."""
+        """Returns the mean of each other column."""
         return self._of_each("mean")
 
     def median(self) -> Dataset[dict[str, Any]]:
-        """Returns the median of each other column; null for columns that are not numbers."""
+        """Returns the median of each other column."""
         return self._of_each("median")
 
     def min(self) -> Dataset[dict[str, Any]]:
@@ -133,17 +139,9 @@ class Grouped(Generic[DatasetT]):
         return self._of_each("n_unique")
 
     def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
-        from mrcore.dataflow.row_methods import column, null_of
-        from mrcore.dataflow.selection import column_names
+        from mrcore.dataflow.expressions import col
 
-        schema, made = schema_of(self._plan) or NO_COLUMNS, []
-        for name in [name for name in column_names(method, self._plan) if name not in self._by]:
-            is_number = schema[name].numbers or schema[name].type in (*_NUMERIC, "bool")
-            if is_number or method not in ("sum", "mean", "median"):
-                made.append(getattr(column(name), method)())
-            else:
-                made.append(null_of(schema[name]).alias(name).min())
-        return self.agg(made)
+        return self.agg(getattr(col("*"), method)())
 
     def head(self, n: int = 5) -> Dataset[dict[str, Any]]:
         """Returns the first ``n`` rows of each group, with the keys as the first columns."""
@@ -272,7 +270,7 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
         return
     if name not in types:
         known = f"the columns are {', '.join(types)}" if types else "the input has no rows: declare the column types"
-        raise UsageError(f"no column {name!r}{did_you_mean(name, types)}: {known}")
+        raise UsageError(f"no column {name!r}{did_you_mean(name, types, known)}")
     if types[name] == "json" and not is_counted:
         inner = next((f"use a field, such as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
         if is_key and not inner:

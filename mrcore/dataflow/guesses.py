@@ -30,13 +30,13 @@ def unknown_name(kind: str, name: str, known: Iterable[str]) -> UnknownNameError
         known: the names that it has.
     """
     public = [one for one in known if not one.startswith("_")]
-    remedy = _looked_up(NAMES.get(kind, {}), name)
+    remedy = _looked_up(NAMES[kind], name)
     snake = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
     if remedy is None and (same := [one for one in public if one.replace("_", "") == snake.replace("_", "")]):
         remedy = f"write {same[0]}"
     if remedy is None:
-        remedy = _looked_up(NAMES.get(kind, {}), snake)
-    ending = f": {remedy}" if remedy else did_you_mean(name, public) or f": {_looked_up(NAMES.get(kind, {}), '*')}"
+        remedy = _looked_up(NAMES[kind], snake)
+    ending = f": {remedy}" if remedy else did_you_mean(name, public) or f": {NAMES[kind]['*']}"
     error = UnknownNameError(f"{kind} has no {name!r}{ending}")
     error.obj = kind  # or Python adds a suggestion of its own
     return error

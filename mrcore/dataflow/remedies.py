@@ -128,7 +128,6 @@ _MODULE = {
     "parallelize from_records": "write mr.from_items([...])",
     "range int_range arange date_range datetime_range": "write mr.from_items(range(10)).named(i=int)",
     "text_file read_lines scan_lines": "write mr.read_text(path)",
-    "read_json": "mr.read_jsonl() reads an object on each line; for an array, use mr.from_polars(pl.read_json(path))",
     "read_table read_tsv": "write mr.read_csv(path), which detects the delimiter",
     "read_feather": "write mr.read_ipc(path)",
     "read_excel read_database read_database_uri read_sql read_avro read_delta": "write mr.from_polars(pl.NAME(...))",

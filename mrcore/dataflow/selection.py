@@ -99,13 +99,12 @@ def existing_names(method: str, rows: Node, arguments: Sequence[Any], *, strict:
         UsageError: one is another expression; or it does not exist, and ``strict`` is set.
     """
     names, known = list[str](), column_names(method, rows)
+    listed = f"the columns are {', '.join(known)}"
     for one in expressions_of(method, rows, arguments):
         if type(one) is not Col:
             raise UsageError(f"{method}() needs column names, got {Expr(one)!r}: compute a column with with_columns()")
         if strict and one.name not in known:
-            raise UsageError(
-                f"no column {one.name!r}{did_you_mean(one.name, known)}: the columns are {', '.join(known)}"
-            )
+            raise UsageError(f"no column {one.name!r}{did_you_mean(one.name, known, listed)}")
         names.append(one.name)
     return list(dict.fromkeys(names))
 

@@ -155,6 +155,8 @@ def has_all_columns(node: Node) -> bool:
         return not isinstance(node.form, JsonLines) or bool(node.steps)
     if isinstance(node, nodes.GroupBy) or (isinstance(node, nodes.Select) and not node.keeps):
         return True
+    if isinstance(node, nodes.Apply) and getattr(node.code, "is_implied", False):  # see mrcore.plan.text_rows
+        return can_be_left(columns_of(node) or ())
     return (_leaves_alone(node) or isinstance(node, _OF_ROWS)) and all(map(has_all_columns, node.inputs))
 
 
