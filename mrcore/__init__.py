@@ -43,6 +43,8 @@ _HOMES = {
     **dict.fromkeys(
         ("read_json", "read_ndjson", "scan_csv", "scan_ipc", "scan_ndjson", "scan_parquet"), "mrcore.dataflow.sources"
     ),
+    "from_epoch": "mrcore.dataflow.namespaces.times",
+    **dict.fromkeys(("concat_str", "max_horizontal", "min_horizontal", "sum_horizontal"), "mrcore.dataflow.horizontal"),
     **dict.fromkeys(("Sessions", "Sliding", "Tumbling"), "mrcore.windowing.windows"),
     "Aggregate": "mrcore.engine.aggregates.function_aggregates",
     **dict.fromkeys(("Count", "First", "Last", "Max", "Mean", "Min", "Sum"), "mrcore.engine.aggregates"),
@@ -100,8 +102,13 @@ if TYPE_CHECKING:
     from mrcore.dataflow.frames import from_dicts as from_dicts
     from mrcore.dataflow.frames import from_pandas as from_pandas
     from mrcore.dataflow.frames import from_polars as from_polars
+    from mrcore.dataflow.horizontal import concat_str as concat_str
+    from mrcore.dataflow.horizontal import max_horizontal as max_horizontal
+    from mrcore.dataflow.horizontal import min_horizontal as min_horizontal
+    from mrcore.dataflow.horizontal import sum_horizontal as sum_horizontal
     from mrcore.dataflow.listening import listen as listen
     from mrcore.dataflow.mapreduce import MapReduce as MapReduce
+    from mrcore.dataflow.namespaces.times import from_epoch as from_epoch
     from mrcore.dataflow.running import run as run
     from mrcore.dataflow.running import submit as submit
     from mrcore.dataflow.sink import Sink as Sink

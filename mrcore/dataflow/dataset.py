@@ -153,10 +153,13 @@ class Dataset(Generic[T_co]):
         def __len__(self):
             _refuse("a dataset is lazy, so it has no len(): size() runs a job that counts its elements")
 
+        def __iter__(self):
+            _refuse("a dataset is lazy, so it is not iterable: collect() runs a job and returns its elements as a list")
+
         def __getitem__(self, key):
             _refuse(
-                "a dataset is lazy, so it has no items: collect() returns them as a list; select('a'), "
-                "filter(mr.col('a') > 1) and slice(0, 10) keep a part, and field('a') the values of a column"
+                "a dataset is lazy, so it has no items: select('a'), filter(mr.col('a') > 1) and slice(0, 10) keep a "
+                "part, and field('a').collect() lists the values of a column"
             )
 
         def __setitem__(self, key, value):
@@ -1056,7 +1059,9 @@ class Dataset(Generic[T_co]):
         if not isinstance(windows, Tumbling | Sliding | Sessions):
             raise UsageError(f"window() needs mr.Tumbling('10s'), mr.Sliding(...) or mr.Sessions(...), got {windows!r}")
         if isinstance(windows, Tumbling) and windows.zone is not None:
-            _check_zone(windows.zone)
+            from mrcore.engine.expr.time_zones import check_zone
+
+            check_zone(windows.zone)
         often = 0 if early is None else parse_duration(early, "early", least=1)
         return Windowed(clocked(self._plan), windows, (parse_duration(grace, "grace"), often), Dataset)
 
@@ -1945,15 +1950,6 @@ def _clock_at_cut(clock: Clock, plan: nodes.Node) -> Clock:
     from mrcore.streaming.planner.up_to_cut import with_horizons
 
     return with_horizons(clock, Cut.decode(data))
-
-
-def _check_zone(name: str) -> None:
-    import zoneinfo
-
-    try:
-        zoneinfo.ZoneInfo(name)
-    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError, TypeError) as error:
-        raise UsageError(f"unknown time zone {name!r}: use an installed IANA zone, such as 'Europe/Berlin'") from error
 
 
 def _time_unit(column: str, unit: str | None, kind: str | None) -> tuple[int, int]:

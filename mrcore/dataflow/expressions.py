@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 import msgspec
 
 from mrcore.dataflow.arguments import explains_calls, explains_methods, missing_name, warn, whole_number
+from mrcore.dataflow.numbers import NumberMethods
 from mrcore.dataflow.placeholders import (
     EACH,
     Aggregated,
@@ -54,10 +55,10 @@ _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare w
 
 
 @explains_methods
-class Expr:
+class Expr(NumberMethods):
     """A column expression, evaluated for each row. Create one with :func:`col`, :func:`lit` or :func:`when`.
 
-    It takes ``+ - * / // %``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
+    It takes ``+ - * / // % **``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
     comparisons. ``docs/reference/expressions.md`` says what each does with nulls, zeros and NaN. Methods such as
     :meth:`sum` aggregate it. Its column is named after its leftmost one, unless it has an :meth:`alias`.
     """
@@ -363,20 +364,10 @@ class Expr:
             raise UsageError(f"round({places!r}): use an integer from -{PLACES_MAX} to {PLACES_MAX}")
         return call("round", self, places)
 
-    def cast(self, kind: type | str) -> Expr:
-        """Converts the value to ``int`` (dropping the fraction), ``float`` or ``str``, or a string to ``bytes``.
-
-        The result is null for a string that is not a number, and for bytes that are not UTF-8.
-        """
-        if kind not in _CASTS:
-            remedy = "use int, float, str or bytes; for times use date() or timestamp()"
-            raise UsageError(f"cast({getattr(kind, '__name__', kind)}): {remedy}")
-        return call(_CASTS[kind], self)
-
     def extract(self, pattern: str, group: int | str | None = None) -> Expr:
         """The match of a regular expression, or null: by default its first group, or else the whole match.
 
-        It is evaluated in Python, so it is slower than other expressions.
+        The pattern has the syntax of ``re``. With look-around or backreferences, Python evaluates it, which is slower.
 
         Raises:
             UsageError: the pattern does not parse, or has no such group.
@@ -538,10 +529,6 @@ class NameMethods:
 
 
 _QUANTILES = {"nearest": "quantile_nearest", "linear": "quantile_cont"}
-_CASTS: dict[Any, str] = {
-    int: "to_int", "int": "to_int", float: "to_float", "float": "to_float", str: "to_text", "string": "to_text",
-    bytes: "to_binary", "binary": "to_binary",
-}  # fmt: skip
 
 
 @explains_calls()
@@ -726,5 +713,9 @@ def is_aggregate(value: Any) -> bool:
 
 def call(operation: str, *arguments: Any) -> Expr:
     """Returns the expression of an operation; see :data:`mrcore.engine.expr.expressions.OPERATIONS`."""
+    if any(isinstance(one, datetime.timedelta) for one in arguments):
+        from mrcore.dataflow.namespaces.times import with_timedelta
+
+        return with_timedelta(operation, arguments)
     given = [expression_of(one) for one in arguments]
     return Expr(Call(operation, tuple([one._calls for one in given])), given[0]._name)

@@ -195,6 +195,9 @@ NAMES = {
         "dayofweek day_of_week": "write weekday(), which counts from 1 for Monday",
         "dayofyear day_of_year": "write ordinal_day()",
         "day_name month_name": "write strftime('%A'), or '%B' for the month",
+        "time": "mrcore has no type for the time of day: write strftime('%T')",
+        "replace normalize": "use truncate('1d'), month_start() or offset_by()",
+        "tz_convert": "write convert_time_zone()",
         **_OTHER_METHOD,
     },
     ".list": {

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.connectors.listen.listener import Listener
+    from mrcore.engine import row_spec
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.row_spec import Clock, RowAggregate, RowStep, Sampling, TooLate, Windows
     from mrcore.engine.udf.program import BatchFunction
@@ -232,6 +233,13 @@ class Select(Step, frozen=True, eq=False):
 
     columns: tuple[tuple[str, Expression], ...]
     keeps: bool = False
+
+
+class Explode(Step, frozen=True, eq=False):
+    """A row for each element of the lists in some columns; see :mod:`mrcore.plan.lists`."""
+
+    step: row_spec.Explode
+    inner: tuple[Column, ...] = ()  # the fields of elements that are objects
 
 
 class Order(Step, frozen=True, eq=False):

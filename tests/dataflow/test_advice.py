@@ -85,7 +85,7 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
     "use a float, or a str": (lambda: values(n < 2**64), lambda: values(n < 2.0**64), [True, True]),
     "at most 18 digits": (lambda: values(n < Decimal("1E+2")), lambda: values(n < Decimal(100)), [True, True]),
     "use date() or timestamp()": (
-        lambda: values(day.cast(datetime.datetime)), lambda: values(day.timestamp().day()), [31, 1],
+        lambda: values(day.cast(datetime.time)), lambda: values(day.timestamp().day()), [31, 1],
     ),
     "use a comparison": (lambda: rows().where(n - 1), lambda: values(n).where(mr.col("v") - 1 != 0), [2]),
     "state the type of the column where it is read": (
