@@ -17,14 +17,14 @@ _REWRITE: contextvars.ContextVar[Callable[[str], str]] = contextvars.ContextVar(
 
 def note(text: str) -> None:
     """Prints one line on standard error, with control characters escaped. Only the user's own process calls this."""
-    if sys.stderr is not None:
+    if sys.stderr is not None and (text := _REWRITE.get()(text)):
         with contextlib.suppress(OSError, ValueError):  # nobody reads standard error: the job continues
-            print(f"mrcore: note: {shown(_REWRITE.get()(text))}", file=sys.stderr, flush=True)
+            print(f"mrcore: note: {shown(text)}", file=sys.stderr, flush=True)
 
 
 @contextlib.contextmanager
 def rewritten_notes(rewrite: Callable[[str], str]) -> Iterator[None]:
-    """Passes the notes that this thread prints in a block through a function."""
+    """Passes the notes that this thread prints in a block through a function. An empty result is not printed."""
     token = _REWRITE.set(rewrite)
     try:
         yield

@@ -6,40 +6,78 @@ Where workers start early, they do so before this process loads what makes a dat
 from __future__ import annotations
 
 import functools
+import os
 from collections.abc import Mapping
-from typing import Any, TypeVar, overload
+from typing import Any, Literal, TypeVar, overload
 
-from mrcore.dataflow.arguments import Path, paths_of, types_of
-from mrcore.errors import UsageError
+from mrcore.dataflow.arguments import Path, paths_of
+from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors.job_modules import COLUMNAR, ROWS
 from mrcore.executors.local.early import start_for_native, start_for_objects
-from mrcore.formats.paths import table_paths, text_paths
+from mrcore.formats.paths import Paths, table_paths, text_paths
 from mrcore.gc_pause import PausedGC
+from mrcore.notes import rewritten_notes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.formats.paths import Paths
+    from mrcore.formats.paths import Reader
     from mrcore.plan.nodes import Node, Table
 
 Schema = Path | Mapping[str, str | type]
 T = TypeVar("T")
+ReaderT = TypeVar("ReaderT", bound="Callable[..., Any]")
+
+
+def _reader(function: ReaderT) -> ReaderT:
+    """Lets a reader take the arguments of Polars, and name its own arguments in messages instead of flags."""
+    own = {"paths", *function.__kwdefaults__}  # type: ignore[misc]
+
+    @functools.wraps(function)
+    def read(*arguments: Any, **keywords: Any) -> Any:
+        try:
+            with rewritten_notes(_as_arguments):
+                if len(arguments) == 1 and own.issuperset(keywords) and keywords.get("encoding") != "utf8-lossy":
+                    return function(*arguments, **keywords)
+                from mrcore.dataflow.reader_arguments import read_translated
+
+                return read_translated(function, arguments, keywords)
+        except MrcoreError as error:
+            from mrcore.plan.reader_flags import name_arguments
+
+            name_arguments(error)
+            raise
+
+    return read  # type: ignore[return-value]
+
+
+def _as_arguments(text: str) -> str:
+    from mrcore.plan.reader_flags import as_arguments
+
+    return as_arguments(text)
 
 
 @overload
 def read_text(
-    paths: Path | Iterable[Path], *, encoding: None = None, compression: str = "auto", follow: bool = False,
-    all_files: bool = False,
+    paths: Path | Iterable[Path], *, encoding: None = None, errors: Literal["strict"] = "strict",
+    compression: str = "auto", follow: bool = False, all_files: bool = False,
 ) -> Dataset[bytes]: ...
 @overload
 def read_text(
-    paths: Path | Iterable[Path], *, encoding: str, compression: str = "auto", all_files: bool = False
+    paths: Path | Iterable[Path], *, encoding: str, errors: str = "strict", compression: str = "auto",
+    follow: bool = False, all_files: bool = False,
 ) -> Dataset[str]: ...
+@overload
 def read_text(
-    paths: Path | Iterable[Path], *, encoding: str | None = None, compression: str = "auto", follow: bool = False,
-    all_files: bool = False,
+    paths: Path | Iterable[Path], *, errors: Literal["replace", "ignore"], compression: str = "auto",
+    follow: bool = False, all_files: bool = False,
+) -> Dataset[str]: ...
+@_reader
+def read_text(
+    paths: Path | Iterable[Path], *, encoding: str | None = None, errors: str = "strict", compression: str = "auto",
+    follow: bool = False, all_files: bool = False,
 ) -> Dataset[Any]:
     """Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
 
@@ -47,6 +85,8 @@ def read_text(
         paths: a file, a folder with its subfolders, a glob pattern, ``-`` for standard input, or a list of these.
         encoding: of the text. With it, lines, words and n-grams are str; without it, they are bytes, which need not be
             valid UTF-8.
+        errors: what becomes of bytes that are not in the encoding, as for ``bytes.decode``: ``"strict"`` fails the job,
+            ``"replace"`` reads U+FFFD, and ``"ignore"`` drops them. The last two imply UTF-8 if no encoding is given.
         compression: ``"auto"`` decompresses files, reads text with a byte order mark of UTF-16 or UTF-32 as
             UTF-8, and refuses formats such as Parquet and PDF; ``"none"`` reads all bytes as they are.
         follow: follow growing files and new ones: ``words().count().changes()`` emits the updates.
@@ -56,26 +96,33 @@ def read_text(
         UsageError: a path or ``compression`` is invalid, or the encoding is unknown or does not end lines with the byte
             0A.
     """
-    if encoding is not None:
-        from mrcore.formats.encodings import check_encoding
+    decoding = ""
+    if encoding is not None or errors != "strict":
+        from mrcore.formats.encodings import check_encoding, decoding_of, is_signed
 
+        encoding = "utf-8" if encoding is None else encoding
         check_encoding(encoding)
+        if (decoding := decoding_of(encoding, errors)) and not is_signed(encoding):
+            encoding = "utf-8"  # which tasks make of the text before they find its keys
     with PausedGC():
         from mrcore.formats.compressed import is_raw
         from mrcore.plan.nodes import Scan
 
     if follow:
         from mrcore.plan.nodes import FollowedScan as Scan
-    return _dataset(Scan(text_paths(paths_of(paths), all_files=all_files), encoding, is_raw(compression)))
+    found = _held(paths, "text", follow=follow) or text_paths(paths_of(paths), all_files=all_files)
+    found.decoding = decoding
+    return _dataset(Scan(found, encoding, is_raw(compression)))
 
 
+@_reader
 def read_csv(
     paths: Path | Iterable[Path], *, header: bool | Sequence[str] | None = None, delimiter: str | None = None,
     quote: str | None = None, nulls: Sequence[str] = (), types: Mapping[str, str | type] | None = None,
     schema: Schema | None = None, encoding: str = "utf-8", fill: bool = False, skip_lines: int | None = None,
     escape: str | None = None, comment: str | None = None, lazy_quotes: bool | None = None,
     skip_spaces: bool | None = None, decimal: str | None = None, thousands: str | None = None,
-    drop_empty_rows: bool = False, detect: bool = True,
+    drop_empty_rows: bool = False, detect: bool = True, errors: str = "strict",
     compression: str = "auto", follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None,
 ) -> Dataset[dict[str, Any]]:  # fmt: skip
@@ -87,7 +134,8 @@ def read_csv(
     an error that says what to do.
 
     Args:
-        paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns.
+        paths: a file, a folder with its subfolders, a glob pattern, or a list. All files have the same columns. An open
+            file, such as an ``io.StringIO``, is copied to ``$TMPDIR``.
         header: whether the first line holds the column names; or the names, for files without a header. None: a header
             is assumed, with a note if it looks like data.
         delimiter: a single ASCII character. A comma, a semicolon, TAB and ``|`` are detected.
@@ -99,6 +147,7 @@ def read_csv(
             as ``{"id": int}``; a file that ``mrcore schema`` has printed; or text, such as ``"id int, amount float"``.
             Rows have only these columns.
         encoding: of the files, such as ``cp1252`` or ``utf-16``.
+        errors: as for :func:`read_text`, but not with ``follow``.
         fill: pad rows that have too few fields with nulls, instead of failing.
         skip_lines: the number of lines to skip at the start of each file, before the header.
         escape: the character that escapes a quote in a quoted field, such as a backslash; empty: quotes are doubled.
@@ -120,25 +169,32 @@ def read_csv(
         UsageError: an argument is invalid.
         InputError: a file cannot be read, is empty, or has other columns.
     """
-    found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_native(found)
     with PausedGC():
         from mrcore.formats.compressed import is_raw
         from mrcore.formats.csv_dialect import CsvOptions
         from mrcore.plan.tables import csv_table
 
-    if isinstance(header, str) or isinstance(nulls, str):
+    if type(header) is int:
+        remedy = f"header=True, skip_lines={header}" if header else "header=True"
+        raise UsageError(f"header={header}: write {remedy}, or header=False for files without a header line")
+    if not _is_list(nulls) or not (isinstance(header, bool | None) or _is_list(header)):
         raise UsageError("header and nulls must be lists of str, such as header=['a', 'b'] and nulls=['NA']")
+    if follow and errors != "strict":
+        raise UsageError(f"errors={errors!r} cannot be combined with follow=True for CSV: skip bad rows with skip_bad=")
     options = CsvOptions(
         header if header is None or isinstance(header, bool) else tuple(header), delimiter, quote, escape, comment,
         decimal, thousands, lazy_quotes, skip_spaces, skip_lines, tuple(nulls), encoding, fill, drop_empty_rows, detect,
+        errors,
     )  # fmt: skip
-    stated, raw = types_of(types), is_raw(compression)
+    stated, raw = _types(types), is_raw(compression)
     infer = functools.partial(csv_table, found, options, stated, raw, _given(schema), may_grow=follow)
     said = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
     return _table(found, infer, "csv", stated, said, is_stated=schema is not None, raw=raw)
 
 
+@_reader
 def read_jsonl(
     paths: Path | Iterable[Path], *, types: Mapping[str, str | type] | None = None, schema: Schema | None = None,
     duplicates: str = "error", compression: str = "auto", follow: bool = False,
@@ -170,13 +226,13 @@ def read_jsonl(
         UsageError: an argument is invalid.
         InputError: a file cannot be read.
     """
-    found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     start_for_native(found)
     with PausedGC():
         from mrcore.formats.compressed import is_raw
         from mrcore.plan.tables import json_table
 
-    stated, raw, nulls = types_of(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
+    stated, raw, nulls = _types(types), is_raw(compression), (nulls,) if isinstance(nulls, str) else tuple(nulls)
     infer = functools.partial(
         json_table, found, stated, raw, _given(schema), may_grow=follow, duplicates=duplicates, nulls=nulls
     )
@@ -184,6 +240,7 @@ def read_jsonl(
     return _table(found, infer, "jsonl", stated, said, is_stated=schema is not None, raw=raw)
 
 
+@_reader
 def read_parquet(
     paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None,
@@ -204,10 +261,11 @@ def read_parquet(
         UsageError: the files need pyarrow, which is missing.
         InputError: a file cannot be read, is damaged, or has a type that conflicts with another file's.
     """
-    found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     return _columnar(found, "parquet", schema)
 
 
+@_reader
 def read_ipc(
     paths: Path | Iterable[Path], *, schema: Schema | None = None, follow: bool = False,
     all_files: bool = False, hive_partitioning: bool | None = None,
@@ -216,10 +274,11 @@ def read_ipc(
 
     Large files are mapped into memory. Arguments and errors are those of :func:`read_parquet`.
     """
-    found = table_paths(paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
     return _columnar(found, "arrow", schema)
 
 
+@_reader
 def read_files(
     paths: Path | Iterable[Path], *, format: str | None = None, schema: Schema | None = None,  # noqa: A002  as --format
     follow: bool = False, all_files: bool = False, hive_partitioning: bool | None = None,
@@ -234,18 +293,42 @@ def read_files(
     from mrcore.formats.table_formats import check_format, format_of
 
     how: dict[str, Any] = {"all_files": all_files, "hive_partitioning": hive_partitioning, "follow": follow}
-    found = table_paths(paths_of(paths), **how)
+    found = _table_paths(paths, **how)
     found.is_quiet = True
     start_for_objects(found, ROWS)
     name = format_of(found, raw=False) if format is None else check_format(format)
+    found.is_quiet = False
     if name in ("csv", "jsonl"):
         return read_csv(found, schema=schema, **how) if name == "csv" else read_jsonl(found, schema=schema, **how)
-    return _columnar(table_paths(found, **how), name, schema)
+    return _columnar(_table_paths(found, **how), name, schema)
 
 
 # The names that Polars has. All readers are lazy.
 scan_csv, scan_ipc, scan_parquet = read_csv, read_ipc, read_parquet
 read_json = read_ndjson = scan_ndjson = read_jsonl
+
+
+def _is_list(value: object) -> bool:
+    return hasattr(value, "__iter__") and not isinstance(value, str | bytes)
+
+
+def _table_paths(paths: Any, *, all_files: bool, hive_partitioning: bool | None, follow: bool) -> Paths:
+    return _held(paths, "table", follow=follow) or table_paths(
+        paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow
+    )
+
+
+def _held(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
+    """Returns the path of a copy of an open file; None if the source is paths."""
+    if hasattr(source, "folder") and isinstance(source, Paths):  # one reader has called another
+        return source
+    if not hasattr(source, "read") or isinstance(source, os.PathLike):
+        return None
+    if follow:
+        raise UsageError("follow=True needs paths, got an open file: pass its name")
+    from mrcore.formats.held_files import copy_of
+
+    return copy_of(source, reader)
 
 
 def _columnar(paths: Paths, name: str, schema: Schema | None) -> Dataset[Any]:
@@ -277,7 +360,15 @@ def _table(
 
 
 def _given(schema: Schema | None) -> Any:
-    return types_of(schema) if isinstance(schema, Mapping) else schema
+    return schema if isinstance(schema, str | bytes | os.PathLike | None) else _types(schema)
+
+
+def _types(types: Any) -> dict[str, str]:
+    if types is None:
+        return {}
+    from mrcore.dataflow.reader_arguments import types_translated
+
+    return types_translated(types)
 
 
 def from_items(items: Iterable[T]) -> Dataset[T]:

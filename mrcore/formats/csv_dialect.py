@@ -49,6 +49,7 @@ class CsvOptions(NamedTuple):
     fill: bool = False
     drop_empty_rows: bool = False
     detect: bool = True
+    errors: str = "strict"
 
 
 class Text(NamedTuple):
@@ -86,9 +87,9 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
     if names is not None and (len(set(names)) < len(names) or not all(isinstance(name, str) for name in names)):
         raise UsageError(f"column names must be distinct strings: {names!r}")
     return Csv(
-        names=names, nulls=options.nulls, encoding=_checked(options.encoding), fills=bool(options.fill),
-        skip_lines=skip_lines, lazy_quotes=bool(options.lazy_quotes), skip_spaces=bool(options.skip_spaces),
-        drop_empty_rows=bool(options.drop_empty_rows), **chosen,
+        names=names, nulls=options.nulls, encoding=_checked(options.encoding, options.errors),
+        fills=bool(options.fill), skip_lines=skip_lines, lazy_quotes=bool(options.lazy_quotes),
+        skip_spaces=bool(options.skip_spaces), drop_empty_rows=bool(options.drop_empty_rows), **chosen,
     )  # fmt: skip
 
 
@@ -98,13 +99,17 @@ def _delimiter_by_name(names: Sequence[bytes]) -> str:
     return "\t" if plain and all(name.lower().endswith(b".tsv") for name in plain) else ","
 
 
-def _checked(encoding: str) -> str:
-    """Returns the name of an encoding; empty if it is UTF-8, with or without a mark at the beginning."""
+def _checked(encoding: str, errors: str) -> str:
+    """Returns the name of an encoding with its handler of errors; empty for strict UTF-8, with or without a mark."""
     try:
         b"a".decode(encoding, "ignore")
         name = codecs.lookup(encoding).name
     except (LookupError, TypeError, ValueError) as error:
         raise UsageError(f"not a text encoding: {encoding!r}: use one such as 'cp1252'") from error
+    if errors != "strict":
+        from mrcore.formats.encodings import decoding_of
+
+        return decoding_of(name, errors)
     return "" if name in ("utf-8", "utf-8-sig", "ascii") else name
 
 

@@ -48,6 +48,7 @@ _THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}([,.' ])\d{3}(?:\1\d{3})*(?:(?!\1)[.,
 _QUOTED_NUMBER = re.compile(rb'"[-+]?[\d.]+,[\d,.]+"')
 _JSON = rb'(?:\[\s*)?\{\s*"(?:[^"\\\n]|\\.)*"\s*:'
 _HTTP_ERROR = rb"(?i)(?:[45]\d\d:? )?(?:(?:entry |page )?not found|forbidden|unauthorized|access denied|bad gateway)\.?"
+_SPACED_BYTES = 16 << 10
 _TOTAL = re.compile(rb'(?i)[,;\t]*"?(?:grand total|totals?|sum|summe|gesamt):?"?[,;\t].*\d')
 _LIKE_NUMBER = re.compile(r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?")
 
@@ -113,10 +114,22 @@ def _find_dialect(
         note(f"{place}: line {lines + 1} looks like a header, and counts as a row: if it is, write {option}")
     if layout.hash_row and options.comment is None and not is_own:
         note(f"{place}: a line may be a comment, and counts as a row: {layout.hash_row[:60]!r}: --comment '#' drops it")
+    if options.skip_spaces is None and not (form.skip_spaces or is_own) and (spaced := _spaced_row(texts[0], form)):
+        note(f"{place}: spaces after a delimiter are part of the values: {spaced[:60]!r}: --skip-spaces drops them")
     if texts[0].is_whole and (total := _TOTAL.match(texts[0].head.rstrip(b",;\t\r\n").rpartition(b"\n")[2])):
         line = total.string[:80].decode(errors="replace")
         note(f"{_name_of(texts[0].path)}: the last row looks like a total, and counts as a row: {line!r}")
     return form
+
+
+def _spaced_row(text: Text, form: Csv) -> str:
+    """Returns a row, without quoted fields, that has a space after a delimiter, if most first rows have one."""
+    unquoted = re.sub(rb'"[^"]*"', b"x", text.head[:_SPACED_BYTES]).splitlines()
+    rows = unquoted[form.skip_lines + form.title_lines + (form.names is None) :]
+    delimiter = re.escape(form.delimiter.encode())
+    spaced = [row for row in rows if re.search(rb"%s +(?!%s)\S" % (delimiter, delimiter), row)]
+    is_usual = form.delimiter != " " and 2 * len(spaced) > len(rows)
+    return spaced[0].decode(errors="replace") if is_usual else ""
 
 
 def _check_is_csv(text: Text) -> None:

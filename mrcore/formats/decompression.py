@@ -64,6 +64,8 @@ _PIECE = 128 << 10  # compressed bytes read at a time
 _CHECKS = {"gzip": "gzip -t", "bzip2": "bzip2 -t", "zstd": "zstd -t", "lz4": "lz4 -t", "xz": "xz -t", "lzma": "xz -t"}
 CR_LINES = " with CR line ends"
 """Ends the encoding of CSV as Excel for Mac saves it."""
+ERRORS = ":"
+"""Stands between an encoding and a handler of errors other than ``strict``, as in ``utf-8:replace``."""
 DOCUMENTS = "json"
 """In the place of an encoding: the text has arrays of JSON or objects over several lines, which become lines."""
 
@@ -242,9 +244,10 @@ class _Recoder:
     def __init__(
         self, read: Reading, encoding: str, path: bytes, *, may_grow: bool = False, is_marked: bool = False
     ) -> None:
+        encoding, _, errors = encoding.partition(ERRORS)
         self._read, self._encoding, self._path = read, encoding, path
         self._may_grow, self._is_marked = may_grow, is_marked
-        self._decoder = codecs.getincrementaldecoder(encoding)()
+        self._decoder = codecs.getincrementaldecoder(encoding)(errors or "strict")
         self._buffer, self._left, self._at = bytearray(_PIECE), memoryview(b""), 0
 
     @property
@@ -280,7 +283,7 @@ class _Recoder:
         elif self._encoding in UNICODE and not (has_mark and at):
             remedy = f"use {self._encoding}-le"
         else:
-            remedy = "give another encoding"
+            remedy = "give another encoding, or add --errors replace"
         return BadRecordError(f"not {self._encoding}: {shown(shown_name(self._path))}, byte {at}: {remedy}")
 
 
@@ -299,7 +302,7 @@ def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "", *,
 
 
 def _text_reader(read: Reading, packing: str, path: bytes, encoding: str, *, may_grow: bool) -> Reading:
-    is_stated = encoding not in ("", DOCUMENTS)
+    is_stated = encoding.partition(ERRORS)[0] not in ("", "utf-8", DOCUMENTS)
     if kind_of(packing) in READABLE or (packing in UNICODE and not is_stated):
         read = Decompressor(read, packing, path, may_grow=may_grow, looks=not is_stated).readinto
     if encoding == DOCUMENTS:

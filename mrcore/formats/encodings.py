@@ -11,7 +11,7 @@ from __future__ import annotations
 import codecs
 
 from mrcore.errors import UsageError
-from mrcore.formats.decompression import open_text
+from mrcore.formats.decompression import ERRORS, open_text
 from mrcore.storage.files import reading
 
 TYPE_CHECKING = False
@@ -49,6 +49,26 @@ def check_encoding(name: object) -> None:
             "decoded: convert the text to UTF-8 first, as iconv does; UTF-16 and UTF-32 with a byte order mark are "
             "converted as they are read, so write encoding='utf-8' for these"
         )
+
+
+def decoding_of(encoding: str, errors: object) -> str:
+    """Returns ``ENCODING:ERRORS``, which says how to read bytes that are no text; empty if they are an error.
+
+    Raises:
+        UsageError: ``errors`` is invalid.
+    """
+    if errors not in ("strict", "replace", "ignore"):
+        raise UsageError(f"errors must be 'strict', 'replace' or 'ignore', got {errors!r}")
+    return "" if errors == "strict" else f"{codecs.lookup(encoding).name.removesuffix('-sig')}{ERRORS}{errors}"
+
+
+def decoded_lines(data: bytes, decoding: str) -> bytes:
+    """Returns lines, or a part of one that white space follows, as UTF-8."""
+    encoding, _, errors = decoding.rpartition(ERRORS)
+    if encoding in _PLAIN:
+        return data if data.isascii() else data.decode(encoding, errors).encode()
+    # At the end of the bytes, a codec takes all that may be the start of a character for one error, even a line end.
+    return (data + b"\n" * 8).decode(encoding, errors)[:-8].encode()
 
 
 def is_signed(name: str) -> bool:

@@ -6,6 +6,7 @@ import contextlib
 import os
 from typing import Any
 
+from mrcore.errors import InputError
 from mrcore.formats.paths import HELD, AllFiles
 from mrcore.storage.files import writing
 from mrcore.storage.owned_folder import OwnedFolder
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
 
     from mrcore.formats.paths import Reader
 
+NAME_BYTES, PIECE = 200, 1 << 20
+
 
 class HeldPaths(AllFiles):
     """The path of such a file, which is removed with this object."""
@@ -29,7 +32,7 @@ class HeldPaths(AllFiles):
         """Pickles the contents, because the process that loads them may be on another machine, or run later."""
         path = os.fsencode(self[0])
         with open(path, "rb") as file:
-            return _restored, (path.rpartition(HELD)[2], self.reader, self.origin, file.read())
+            return _restored, (path.rpartition(HELD)[2], self.reader, self.origin, self.decoding, file.read())
 
 
 @contextlib.contextmanager
@@ -51,8 +54,26 @@ def held_file(name: bytes, reader: Reader) -> Iterator[tuple[HeldPaths, BinaryIO
         raise
 
 
-def _restored(name: bytes, reader: Reader, origin: str, contents: bytes) -> HeldPaths:
+def copy_of(source: Any, reader: Reader) -> HeldPaths:
+    """Copies the rest of an open file; text becomes UTF-8. The copy has its name, which may tell its format."""
+    name = getattr(source, "name", None)
+    name = os.path.basename(os.fsencode(name))[-NAME_BYTES:] if isinstance(name, str | bytes) else b"buffer"
+    with held_file(name, reader) as (paths, file):
+        while piece := _read(source):
+            file.write(piece)
+    return paths
+
+
+def _read(source: Any) -> bytes:
+    try:
+        piece: str | bytes = source.read(PIECE)
+        return piece.encode(errors="surrogateescape") if isinstance(piece, str) else piece
+    except (OSError, TypeError, ValueError) as error:  # it is closed or not for reading, or its text does not decode
+        raise InputError(f"cannot read: {source!r}: {error}: pass the path of the file") from error
+
+
+def _restored(name: bytes, reader: Reader, origin: str, decoding: str, contents: bytes) -> HeldPaths:
     with held_file(name, reader) as (paths, file):
         file.write(contents)
-    paths.origin = origin
+    paths.origin, paths.decoding = origin, decoding
     return paths

@@ -40,6 +40,7 @@ class Paths(tuple[str | bytes, ...]):
         listing: a list for the listing of their URLs, if all later looks are to use the first one.
         schemas: the :func:`mrcore.formats.schema_check.digest_of_names` of each set of columns in a sample of their
             objects, if tasks have to check the others.
+        decoding: how text is made UTF-8 before it is cut into keys; see :func:`mrcore.formats.encodings.decoding_of`.
         origin: the call that has copied a frame into the file, which plans show instead of the path.
     """
 
@@ -51,7 +52,7 @@ class Paths(tuple[str | bytes, ...]):
     is_quiet = False
     listing: list[ObjectListing] | None = None
     schemas: tuple[int, ...] = ()
-    origin = ""
+    decoding = origin = ""
 
     def __new__(cls, paths: Iterable[str | bytes] = ()) -> Self:
         return super().__new__(cls, [_accepted(path) if is_url(path) else path for path in paths])

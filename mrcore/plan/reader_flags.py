@@ -17,10 +17,12 @@ if TYPE_CHECKING:
 
 _SWITCHES = {
     "fill": "fill=True", "lazy-quotes": "lazy_quotes=True", "drop-empty-rows": "drop_empty_rows=True",
-    "no-detect": "detect=False", "no-header": "header=False",
+    "no-detect": "detect=False", "no-header": "header=False", "skip-spaces": "skip_spaces=True",
+    "all-files": "all_files=True",
 }  # fmt: skip
 _RENAMED = {"type": "types", "null": "nulls", "skip-lines": "skip_lines"}
 _WITH_VALUE = "type|null|skip-lines|header|schema|encoding|delimiter|quote|escape|comment|decimal|thousands|duplicates"
+_WITH_VALUE += "|errors|format"
 # A value as a shell takes it. Words with which a sentence goes on behind a bare flag are none.
 _VALUE = r"""(?:'[^']*'|"'")+|(?!(?:or|for|if) )[^\s'(]+?(?=[,:;]?(?:\s|$)|\. )"""
 _FLAG = rf"(?<!\S)--(?:({'|'.join(_SWITCHES)})|({_WITH_VALUE})(?![\w-])(?:[ =]({_VALUE}))?)(?![\w-])"
@@ -64,6 +66,11 @@ def naming_arguments() -> Iterator[None]:
         with rewritten_notes(as_arguments):
             yield
     except MrcoreError as error:
-        if error.args and isinstance(text := error.args[0], str) and not isinstance(error, UserCodeError):
-            error.args = (as_arguments(text) + _OR_SCHEMA * (" --type " in text), *error.args[1:])
+        name_arguments(error)
         raise
+
+
+def name_arguments(error: MrcoreError) -> None:
+    """Applies :func:`as_arguments` to the message of an error."""
+    if error.args and isinstance(text := error.args[0], str) and not isinstance(error, UserCodeError):
+        error.args = (as_arguments(text) + _OR_SCHEMA * (" --type " in text), *error.args[1:])

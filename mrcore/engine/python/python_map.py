@@ -361,7 +361,7 @@ def _run_span(task: _Task, feed: RecordFeed | BatchFeed, keys: KeyFeed, span: Sp
                 raise
             bad = BadRecordError(
                 f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: give another "
-                "encoding, or omit it to read bytes"
+                "encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
             )
             bad.record = task.page.read()
             raise bad from error

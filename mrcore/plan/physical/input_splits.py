@@ -115,6 +115,7 @@ def find_source(
     logs = _files_of(files.cut) if files.cut else []
     states = {path: state for log in logs for path, state in log.items()}
     stated = files.encoding if isinstance(files, Text) and files.form is None else None
+    stated = options_of(files.paths).decoding.partition(":")[0] or stated
     is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
     look = files.form is not None or order is not None or is_fine or is_foreign or bool(states)
     inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)

@@ -53,6 +53,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from mrcore.engine.spec import KeyExtraction
     from mrcore.plan.physical.operators import ShuffleKey
     from mrcore.plan.physical.stages import Emit
     from mrcore.storage.attachments import Attachments
@@ -212,8 +213,8 @@ class _Lowering:
 
     def _lower(self, node: Node, inputs: list[OpenStage]) -> OpenStage:
         if isinstance(node, nodes.Scan):
-            how = {"encoding": node.encoding, "raw": node.raw, "cut": node.cut}
-            text = Text(node.paths, form=node.form, column=node.column, **how)  # type: ignore[arg-type]
+            how: dict[str, Any] = {"encoding": node.encoding, "raw": node.raw, "cut": node.cut}
+            text = Text(node.paths, decoded_keys(nodes.LINES, node.paths), form=node.form, column=node.column, **how)
             return OpenStage((Source(text),))
         if isinstance(node, nodes.Table):
             columns = (*node.columns, *node.inner) if node.steps else node.columns
@@ -239,7 +240,9 @@ class _Lowering:
             return self._broadcast_join(node, *inputs)
         if isinstance(node, nodes.Tokens):
             (source,) = stage.sources
-            return OpenStage((Source(msgspec.structs.replace(source.read, keys=node.keys)),))
+            assert isinstance(source.read, Text)
+            keys = decoded_keys(node.keys, source.read.paths)
+            return OpenStage((Source(msgspec.structs.replace(source.read, keys=keys)),))
         if isinstance(node, nodes.Verify | nodes.Ends | nodes.InOrder | nodes.InParts):
             self.verify |= isinstance(node, nodes.Verify)
             return stage
@@ -465,6 +468,12 @@ class _Lowering:
         made = self._close(stage, emit, ordered=ordered)
         self.ends.append(len(self.stages) - 1)
         return made
+
+
+def decoded_keys(keys: KeyExtraction, paths: tuple[str | bytes, ...]) -> KeyExtraction:
+    """Returns the keys of a text with the decoding of its paths, if they have one."""
+    decoding: str = getattr(paths, "decoding", "")
+    return msgspec.structs.replace(keys, decoding=decoding) if decoding else keys
 
 
 def _leaves_keys(node: Node) -> bool:

@@ -6,6 +6,7 @@ import itertools
 
 from msgspec.structs import replace
 
+from mrcore.formats.paths import copied_paths, options_of
 from mrcore.formats.row_form import Csv
 from mrcore.plan.nodes import Changes, Clocked, EventTime, FollowedScan, FollowedTable, Node, Scan, Table, rebuild
 
@@ -31,7 +32,9 @@ def up_to_cut(plan: Node, cut: Cut) -> Node:
                 form = replace(form, implied_header=min(headers))
             return Table(paths, form, node.columns, node.raw, node.inner, node.steps, cut=data)
         if isinstance(node, FollowedScan):
-            return Scan(paths, node.encoding, node.raw, cut=data)
+            read = copied_paths(paths, all_files=True)
+            read.decoding = options_of(node.paths).decoding
+            return Scan(read if read.decoding else paths, node.encoding, node.raw, cut=data)
         if isinstance(node, EventTime):
             return replace(node, clock=with_horizons(node.clock, cut))
         if isinstance(node, Clocked):

@@ -1,0 +1,207 @@
+"""Translates the arguments that Polars' readers have, and answers those of pandas and Spark with mrcore's own.
+
+Readers load this module only for a call with types, or with a keyword that they lack.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from mrcore.dataflow.arguments import explains_calls, types_of, whole_number
+from mrcore.errors import UsageError
+from mrcore.notes import rewritten_notes
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from mrcore.dataflow.dataset import Dataset
+
+DATE_FILES, DATE_BYTES = 8, 1 << 20  # the sample in which try_parse_dates looks for dates
+_DATE = r"\d{4}-\d\d-\d\d"
+_TIMESTAMP = rf"{_DATE}(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?"
+
+_OTHER_TYPES = {
+    "int": r"(?i)u?int(8|16|32|64)|integer|long|bigint", "float": r"(?i)float(32|64)|double", "bool": r"(?i)boolean",
+    "string": r"String|Utf8|Categorical.*|large_string|category|object", "date": r"Date|date32\[day\]",
+    "binary": "Binary", "timestamp": r"datetime|datetime64.*",
+}  # fmt: skip
+_RENAMED = {
+    "separator": "delimiter", "has_header": "header", "quote_char": "quote", "comment_prefix": "comment",
+    "skip_rows": "skip_lines", "null_values": "nulls", "schema_overrides": "types", "dtypes": "types",
+}  # fmt: skip
+_AFTERWARDS = ("columns", "n_rows", "row_index_name", "row_index_offset")
+_OF_CSV = ("new_columns", "try_parse_dates", "infer_schema", "decimal_comma")
+_HINTS = ("low_memory", "rechunk", "cache", "parallel", "use_statistics", "memory_map", "batch_size", "n_threads")
+"""They tune Polars, and change no result."""
+
+_SKIP = "pass executor=mr.Local(skip_bad='1%') to the action or the sink, which skips malformed rows"
+_CAST = "the files have their types: cast afterwards, as in .with_columns(mr.col('a').cast(float))"
+_REMEDIES = {
+    **dict.fromkeys(("ignore_errors", "on_bad_lines", "mode", "error_bad_lines", "skip_bad"), _SKIP),
+    **dict.fromkeys(("chunksize", "iterator", "blocksize", "engine", "use_pyarrow", "use_threads", "dtype_backend"),
+                    "remove it, because a dataset is lazy, and jobs read it in batches"),
+    **dict.fromkeys(("storage_options", "credential_provider", "filesystem"), "call mr.configure_store() first"),
+    **dict.fromkeys(("filepath_or_buffer", "path", "path_or_buf"), "pass the path as the first argument"),
+    "usecols": "call .select('a', 'b') on the result", "nrows": "call .head(n) on the result",
+    "filters": "call .filter(mr.col('a') > 1) on the result, which the scan applies",
+    "index_col": "rows have no index: remove it, and use the column",
+    "include_file_paths": "there is none: read each file, add its name with mr.lit(), and call union()",
+    "encoding_errors": "write errors='replace'", "recursiveFileLookup": "remove it, because subfolders are read",
+    "mergeSchema": "remove it, because the columns of Parquet and Arrow files are merged by name",
+}  # fmt: skip
+_TYPES = "write types={'id': int, 'price': float}"
+_CSV_REMEDIES = {
+    "sep": "write delimiter=';'", "delim_whitespace": "write delimiter=' ' for single spaces, or use extract()",
+    "names": "write header=['a', 'b'], with skip_lines=1 if the files have a header line",
+    "skiprows": "write skip_lines=n", "skip_rows_after_header": "call .with_row_index() and .filter() on the result",
+    **dict.fromkeys(("na_values", "nullValue", "keep_default_na"), "write nulls=['NA'] for the texts that mean null"),
+    **dict.fromkeys(("dtype", "converters"), _TYPES),
+    **dict.fromkeys(("parse_dates", "date_format", "dayfirst", "dateFormat", "timestampFormat"),
+                    "write types={'at': 'timestamp'}, or with a format, as in 'date(%d/%m/%Y)'"),
+    "inferSchema": "remove it, because types are inferred", "multiLine": "remove it: quoted values may span lines",
+    "quotechar": "write quote=\"'\"", "quoting": "write quote='' if quotes are text", "escapechar": "write escape=",
+    **dict.fromkeys(("skipinitialspace", "ignoreLeadingWhiteSpace"), "write skip_spaces=True"),
+    "truncate_ragged_lines": f"write fill=True for short rows; for long ones, {_SKIP}",
+    **dict.fromkeys(("eol_char", "lineterminator"), "remove it, because LF, CR LF and CR are detected"),
+}  # fmt: skip
+_JSON_REMEDIES = {
+    **dict.fromkeys(("lines", "orient", "multiLine"), "remove it: lines of objects and arrays of objects are detected"),
+    **dict.fromkeys(("errors", "encoding", "encoding_errors"), f"JSON is UTF-8: convert the files, or {_SKIP}"),
+    "dtype": _TYPES, "convert_dates": "write types={'at': 'timestamp'}",
+}  # fmt: skip
+_COLUMNAR_REMEDIES = dict.fromkeys(("types", "schema_overrides", "dtypes", "dtype"), _CAST)
+_BY_READER = {
+    "read_csv": _CSV_REMEDIES, "read_jsonl": _JSON_REMEDIES, "read_parquet": _COLUMNAR_REMEDIES,
+    "read_ipc": _COLUMNAR_REMEDIES,
+    "read_files": dict.fromkeys(
+        (*_RENAMED, *_RENAMED.values(), *_CSV_REMEDIES, "encoding", "errors"), "call read_csv() or read_jsonl()"
+    ),
+    "read_text": {
+        **dict.fromkeys(("minPartitions", "wholetext", "lineSep"), "remove it: the elements are lines"),
+        "use_unicode": "write encoding='utf-8'",
+    },
+}  # fmt: skip
+
+
+def read_translated(reader: Callable[..., Dataset[Any]], arguments: Sequence[Any], keywords: Mapping[str, Any]) -> Any:
+    """Calls a reader with the arguments that stand for those of Polars, and applies the others to its rows.
+
+    Raises:
+        UsageError: an argument has no equivalent, or is given under both of its names.
+    """
+    name, own = reader.__name__, reader.__kwdefaults__ or {}
+    given = {key: value for key, value in keywords.items() if key not in _HINTS}
+    if not arguments and "source" in given:
+        arguments = (given.pop("source"),)
+    for key in "ignore_errors", "truncate_ragged_lines", "try_parse_dates":
+        if not given.get(key, True):
+            del given[key]
+    is_csv, is_text = name == "read_csv", name == "read_text"
+    afterwards = {key: given.pop(key) for key in (("n_rows",) if is_text else _AFTERWARDS) if key in given}
+    of_csv = {key: given.pop(key) for key in _OF_CSV if is_csv and key in given}
+    if "types" in own and given.pop("infer_schema_length", None) == 0:  # any other length: a misfit is an error
+        of_csv["infer_schema"] = False
+    if "errors" in own and given.get("encoding") == "utf8-lossy":
+        given |= {"encoding": "utf-8", "errors": "replace"}
+    of_csv["numbers_columns"] = given.get("has_header") is False and given.get("schema") is None
+    for old, new in _RENAMED.items():
+        if old in given and new in own:
+            if new in given:
+                raise UsageError(f"{name}() got both {old}= and {new}=, which are the same: remove one")
+            given[new] = _value_of(old, given.pop(old))
+    read = explains_calls(**{**_REMEDIES, **_BY_READER[name]})(reader)
+    rows = _read_csv(read, arguments, given, **of_csv) if is_csv else read(*arguments, **given)
+    return _applied(name, rows, **afterwards)
+
+
+def types_translated(types: Any) -> dict[str, str]:
+    """Returns types by column as mrcore calls them. Those of Polars, NumPy and Arrow are known by their names.
+
+    Raises:
+        UsageError: they are not given by column.
+    """
+    if hasattr(types, "names") and hasattr(types, "types"):  # a schema of pyarrow
+        types = dict(zip(types.names, types.types, strict=True))
+    if not isinstance(types, Mapping):
+        raise UsageError(f"types and schema need types by column, such as {{'id': int}}, got {types!r}")
+    return {name: _type_of(kind) for name, kind in types.items()}
+
+
+def _type_of(kind: Any) -> str:
+    """Returns the name of a type; that of an unknown one is left for the reader to refuse."""
+    name = types_of({"": kind})[""] if isinstance(kind, str | type) else kind
+    name = getattr(name, "__name__", None) or str(name)
+    if not isinstance(kind, str) and name.startswith(("Decimal", "decimal")) and hasattr(kind, "precision"):
+        return f"decimal({kind.scale})"
+    if not isinstance(kind, str) and name.startswith(("Datetime", "timestamp", "List", "list", "Struct", "struct")):
+        return "timestamp" if name.startswith(("Datetime", "timestamp")) else "json"
+    is_wide = name == "uint64" and isinstance(kind, str)  # a type of Parquet's schemas
+    return name if is_wide else next((own for own, other in _OTHER_TYPES.items() if re.fullmatch(other, name)), name)
+
+
+def _value_of(argument: str, value: Any) -> Any:
+    if argument == "null_values" and isinstance(value, Mapping):
+        raise UsageError("null_values cannot differ by column: write nulls=['NA'], which holds for all columns")
+    if argument == "null_values":
+        return [value] if isinstance(value, str) else value or ()
+    return "" if argument == "quote_char" and value is None else value
+
+
+def _read_csv(
+    read: Callable[..., Dataset[Any]], arguments: Sequence[Any], given: dict[str, Any], *, numbers_columns: bool,
+    new_columns: Sequence[str] | None = None, try_parse_dates: bool = False, infer_schema: bool = True,
+    decimal_comma: bool = False,
+) -> Dataset[Any]:  # fmt: skip
+    """Reads CSV with options that depend on its columns. For these, it looks at the files twice."""
+    if decimal_comma:
+        given["decimal"] = ","
+    if new_columns is not None:
+        if given.get("header") is not False:
+            given["skip_lines"] = whole_number(given.get("skip_lines") or 0, 0, "skip_rows") + 1
+        given["header"], numbers_columns = new_columns, False
+    if given.get("schema") is not None or not (numbers_columns or try_parse_dates or not infer_schema):
+        return read(*arguments, **given)
+    with rewritten_notes(lambda text: ""):
+        table: Any = read(*arguments, **{**given, "types": None, "follow": False}).plan
+    columns = [column for column in table.columns if not column.in_path]
+    names = [f"column_{at}" if numbers_columns else column.name for at, column in enumerate(columns)]
+    found = ["string"] * len(names) if not infer_schema else _dates_in(table, columns) if try_parse_dates else []
+    types = {name: kind for name, kind in zip(names, found, strict=False) if kind} | types_translated(given.get("types") or {})
+    return read(table.paths, **{**given, "types": types, **({"header": names} if numbers_columns else {})})
+
+
+def _dates_in(table: Any, columns: Sequence[Any]) -> list[str]:
+    """Returns ``date`` or ``timestamp`` for each column whose first values are such in ISO 8601; else an empty text."""
+    from mrcore.formats.column_sample import texts_of
+    from mrcore.formats.inputs import find_inputs
+
+    texts = [column for column in columns if column.type == "string"]
+    inputs = find_inputs(table.paths, raw=table.raw, look=True)[: DATE_FILES if texts else 0]
+    batches = [batch for source in inputs for batch in texts_of(source, table.form, texts, DATE_BYTES)]
+    found = {}
+    for at, column in enumerate(texts):
+        values = [text for text in itertools.chain.from_iterable(batch[at] for batch in batches) if text]
+        if values and all(map(re.compile(_TIMESTAMP).fullmatch, values)):
+            found[column.name] = "date" if all(map(re.compile(_DATE).fullmatch, values)) else "timestamp"
+    return [found.get(column.name, "") for column in columns]
+
+
+def _applied(
+    name: str, rows: Dataset[Any], *, columns: Any = None, n_rows: int | None = None, row_index_name: str | None = None,
+    row_index_offset: int = 0,
+) -> Dataset[Any]:  # fmt: skip
+    if columns is not None:
+        from mrcore.plan.properties import columns_of
+
+        names = [column.name for column in columns_of(rows.plan) or ()]
+        chosen = [columns] if isinstance(columns, str) or not isinstance(columns, Sequence) else columns
+        if wrong := [one for one in chosen if not isinstance(one, str) and one not in range(len(names))]:
+            raise UsageError(f"{name}(): columns= needs names, or indices below {len(names)}, got {wrong[0]!r}")
+        rows = rows.select(*[one if isinstance(one, str) else names[one] for one in chosen])
+    if n_rows is not None:
+        rows = rows.limit(whole_number(n_rows, 0, "n_rows"))
+    return rows if row_index_name is None else rows.with_row_index(row_index_name, row_index_offset)
