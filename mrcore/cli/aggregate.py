@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _EXAMPLES = """\
 mrcore aggregate --by country --agg count,sum:amount sales.csv
 mrcore aggregate --by country,year --agg best=max:amount -o out/ sales/
-mrcore aggregate --where "year > 2024" --by country --agg count --top 3 sales/
+mrcore aggregate --where 'year > 2024' --by country --agg count --top 3 sales/
 mrcore aggregate --by page --agg median:ms,p95=quantile:ms:0.95 visits.csv
 """
 _RESULTS = """\
@@ -43,6 +43,7 @@ conditions (--where), as in SQL:
   name like 'A%', "unit price" * 2 > 9, day >= '2026-01-31'
   functions: abs length lower upper date year month day hour minute
 """
+_NO_NUMBERS = ("string", "bool", "date", "timestamp", "binary")
 
 
 def add_parser(verbs: Commands) -> None:
@@ -135,7 +136,7 @@ def _order_of(arguments: argparse.Namespace, by: list[str], results: list[str]) 
             name = name.replace(":", "_")
         if name not in columns:
             known = f"write one of {', '.join(columns)}, with :desc for descending order"
-            raise UsageError(f"--sort: the result has no column {name!r}{did_you_mean(name, columns)}: {known}")
+            raise UsageError(f"--sort: the result has no column {name!r}{did_you_mean(name, columns, known)}")
         order.setdefault(name, direction == "desc" if direction else has_top and name in results)
     return order
 
@@ -154,7 +155,7 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
         definition = AGGREGATES[function]
         names = [aggregate.column, *[second] * definition.takes_two_columns] if definition.takes == "numbers" else []
         for column in [schema[name] for name in names if name in schema]:
-            if column.type in ("string", "bool", "date", "timestamp", "binary") and not (column.numbers or column.unseen):
+            if column.type in _NO_NUMBERS and not (column.numbers or column.unseen):
                 remedy = "choose another column, or an aggregate such as count, distinct, min or max"
                 if column.type == "string" and not column.arrow:
                     remedy += f"; --type {shlex.quote(f'{column.name}=float')} reads it as numbers"
@@ -170,8 +171,8 @@ def _result_of(text: str) -> tuple[str, Any]:
     name, _, what = text.rpartition("=")
     function, _, column = what.partition(":")
     if function not in AGGREGATES:
-        near = did_you_mean(function, AGGREGATES)
-        raise UsageError(f"no aggregate {function!r}{near}: there are {', '.join(AGGREGATES)}")
+        near = did_you_mean(function, AGGREGATES, f"there are {', '.join(AGGREGATES)}")
+        raise UsageError(f"no aggregate {function!r}{near}")
     name, definition = name or what.replace(":", "_"), AGGREGATES[function]
     if (wanted := definition.argument) is None:
         if not column and function != "count":

@@ -214,7 +214,9 @@ class _Parser:
         try:
             return function(argument)
         except UsageError as error:
-            raise self._error(token, str(error)) from None
+            problem, found, _ = str(error).partition(": convert ")  # with methods of Python
+            remedy = ": only text and dates stand in single quotes, and --type COLUMN=TYPE changes the type of a column"
+            raise self._error(token, problem + remedy * bool(found)) from None
 
     def _expected(self, what: str) -> UsageError:
         token = self._next
@@ -230,7 +232,7 @@ class _Parser:
         remedy = f"the columns are {', '.join(self._columns)}" if self._columns else "the input has no rows"
         if token.kind == "word" and self._text[: token.at].strip():
             remedy = f"put text in single quotes, as in '{name}'; {remedy}"
-        return self._error(token, f"no column {name!r}{did_you_mean(name, self._columns)}: {remedy}")
+        return self._error(token, f"no column {name!r}{did_you_mean(name, self._columns, remedy)}")
 
     def _error(self, token: _Token, problem: str) -> UsageError:
         rest = self._text[token.at :]

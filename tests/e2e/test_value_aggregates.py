@@ -196,7 +196,7 @@ def test_a_list_that_is_too_long_says_so(shell):
     ("corr:v", "corr needs a column and a second column: write corr:COLUMN:COLUMN"),
     ("corr:v:w", "no column 'w': the columns are k, v"), ("median", "needs a column: use mr.median('column')"),
     ("median:k", "mr.Quantile('k', 0.5, interpolate=True) needs a numeric column"),
-    ("corr:v:k", "mr.Corr('v', 'k') needs a numeric column"), ("median:vv", "no column 'vv': did you mean 'v'"),
+    ("corr:v:k", "corr needs a numeric column, but 'k'"), ("median:vv", "no column 'vv': did you mean 'v'"),
 ])  # fmt: skip
 def test_refusals(shell, what, message):
     shell.write("x.csv", b"k,v\na,2\n")
