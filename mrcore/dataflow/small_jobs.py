@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import time
 from typing import Any
 
 from mrcore.dataflow.executors import Inline, options_of
+from mrcore.engine.row_spec import RowAggregate
 from mrcore.errors import BudgetError, JobCancelledError
 from mrcore.formats.inputs import find_inputs
 from mrcore.plan import nodes
@@ -15,9 +17,14 @@ from mrcore.runtime.driver import run_ends
 from mrcore.runtime.job_control import JobControl
 from mrcore.storage.remote_files import is_remote
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.runtime.results import JobResult
+
 BYTES_MAX = 16 << 20  # of all input, decompressed
 ITEM_BYTES = 128  # as which an element of from_items() counts
-SECONDS_MAX = 2.0  # a join of small inputs may still be large
+JOINED_MAX = 1_000_000  # rows of a join whose keys repeat
+SECONDS_MAX = 2.0
 EXECUTOR = Inline(memory="256MiB", tmp_limit="256MiB")
 
 
@@ -31,19 +38,40 @@ def take_if_cheap(plan: nodes.Node, count: int) -> list[Any] | None:
     steps = nodes.walk(plan)
     if not plan.is_bounded or any(map(_calls_user, steps)) or sum(map(_bytes_of, steps)) > BYTES_MAX:
         return None
-    options = options_of(EXECUTOR)
+    due_s = time.monotonic() + SECONDS_MAX
     try:
-        graph = graph_of(nodes.Collect(plan, count), "", options.memory)
-        return run_ends(graph, options, [None], _Limited())[0].elements
+        if any(_multiplies(step, due_s) for step in steps if isinstance(step, nodes.Join)):
+            return None
+        return _run(nodes.Collect(plan, count), due_s).elements
     except (BudgetError, JobCancelledError):
         return None
 
 
+def _multiplies(join: nodes.Join, due_s: float) -> bool:
+    """Whether a join may make far more rows than it reads. A task does not stop within the rows of one key."""
+    if join.how in ("semi", "anti"):
+        return False
+    name = "".join([*join.right_on, " rows"])  # which no key has
+    counts = nodes.GroupBy(join.right, join.right_on, (RowAggregate(name, "count", "", ""),))
+    first = _run(nodes.Collect(nodes.Order(counts, ((name, True),)), 1), due_s).elements
+    most: int = first[0][name] if first else 0
+    return most > 1 and most * (_run(nodes.Size(join.left), due_s).number or 0) > JOINED_MAX
+
+
+def _run(end: nodes.End, due_s: float) -> JobResult:
+    options = options_of(EXECUTOR)
+    return run_ends(graph_of(end, "", options.memory), options, [None], _Limited(due_s))[0]
+
+
 class _Limited(JobControl):
-    """Stops its job after :data:`SECONDS_MAX`."""
+    """Stops its job at a time of the monotonic clock."""
+
+    def __init__(self, due_s: float) -> None:
+        super().__init__()
+        self._due_s = due_s
 
     def check(self) -> None:
-        if self.meter.now().seconds > SECONDS_MAX:
+        if time.monotonic() > self._due_s:
             self.stop(JobCancelledError("the preview takes too long"))
         super().check()
 
