@@ -10,7 +10,7 @@ from mrcore.dataflow.executors import Cluster, Dask, Executor, Ray, local_of, op
 from mrcore.dataflow.mapreduce import MapReduce, object_of, plan_of
 from mrcore.dataflow.sink import Sink
 from mrcore.dataflow.starting import run_now, start
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, short_tracebacks
 from mrcore.formats.compressed import is_raw
 from mrcore.formats.paths import text_paths
 from mrcore.plan.nodes import Collect, Verify, Write, ends_of
@@ -81,6 +81,7 @@ def run(
     resources: Mapping[str, Any] | None = None,
     output_compression: str = "auto",
 ) -> JobResult: ...
+@short_tracebacks
 def run(
     job: Any, inputs: Any = None, output: Path | None = None, *, reducers: int | None = None,
     executor: Executor | None = None, split: int | str | None = None, single: bool = False, overwrite: bool = False,
@@ -141,6 +142,7 @@ def submit(
     job: MapReduce | type[MapReduce], inputs: Path | Iterable[Path], output: Path | None = None,
     **options: Unpack[RunOptions],
 ) -> JobHandle[JobResult]: ...  # fmt: skip
+@short_tracebacks
 def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: Any) -> Any:
     """Starts a job and returns at once; ``handle.wait()`` returns the result. The arguments are those of :func:`run`.
 
@@ -233,11 +235,12 @@ def _of_class(
     sink = None
     end: Collect | Write = Collect(plan)
     if output is not None:
-        spelling = PYTHON._replace(compression="output_compression={!r}")
+        spelling = PYTHON._replace(output="output=", compression="output_compression={!r}")
         compression = how.get("output_compression", "auto")
         target = target_of(output_path(output), spelling, single=single, resume=resume, compression=compression)
         target.check_pairs("name it *.tsv, or write rows with a Dataset", may_refuse=not single)
-        sink = sink_at(output, single=target.single, overwrite=how.get("overwrite", False), resume=target.resume)
+        overwrite = how.get("overwrite", False)
+        sink = sink_at(output, single=target.single, overwrite=overwrite, resume=target.resume, spelling=spelling)
         end = Write(plan, single=target.single, partitions=reducers, text=target.text_options("tsv"))
     executor = how.get("executor")
     where = executor if isinstance(executor, Cluster | Dask | Ray) else local_of(executor)

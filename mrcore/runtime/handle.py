@@ -6,7 +6,7 @@ import queue
 import threading
 from typing import Generic
 
-from mrcore.errors import JobCancelledError
+from mrcore.errors import JobCancelledError, short_tracebacks
 from mrcore.executors.job_events import Consumed, Ended
 from mrcore.runtime.job_control import JobControl
 
@@ -97,6 +97,7 @@ class JobHandle(Generic[R]):
         self._thread.start()
         return self
 
+    @short_tracebacks
     def wait(self, timeout: float | None = None) -> R:
         """Waits for the job to finish and returns its result, or one result per sink if it has several.
 
@@ -192,13 +193,13 @@ class JobHandle(Generic[R]):
         from html import escape
 
         from mrcore.runtime.display import progress_text
+        from mrcore.runtime.progress.notebook_bar import bar_html, share_of
 
         now, status, name = self.progress, self.status, escape(self.id or "job")
         if url := getattr(self, "url", ""):
             name = f'<a href="{escape(url)}" target="_blank">{name}</a>'
-        share = 1.0 if status == "succeeded" else (max(0, now.number - 1) + now.share) / max(1, now.stages)
-        bar = f'<progress value="{share:.3f}" aria-label="progress"></progress>'
-        return f"<div><code>{name}</code> <b>{escape(status)}</b> {bar} {escape(progress_text(now))}</div>"
+        bar = bar_html(1.0 if status == "succeeded" else share_of(now), progress_text(now))
+        return f"<div><code>{name}</code> <b>{escape(status)}</b> {bar}</div>"
 
 
 def outcome_of(error: BaseException) -> str:

@@ -120,6 +120,6 @@ def test_what_the_shell_redirects(here, command):
 def test_python_names_its_own_words():
     with pytest.raises(OutputExistsError, match=r"is in c: choose a location outside"):
         mr.read_text("c").map(lambda line: (line, 1)).write_tsv("c/out", executor=mr.Inline())
-    with pytest.raises(OutputExistsError, match=r"input file is output file: c/f is hard: .*output="):
+    with pytest.raises(OutputExistsError, match=r"input file is output file: c/f is hard: .*path="):
         mr.read_text("c/f").words().count().write_tsv("hard", single=True, overwrite=True)
     assert Path("c/f").read_bytes() == TEXT

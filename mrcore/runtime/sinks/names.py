@@ -41,6 +41,12 @@ _UNWRITABLE = (
     b".7z", b".br", b".deflate", b".lz", b".lzma", b".lzo", b".rar", b".snappy", b".sz", b".tar", b".tbz2", b".tgz",
     b".txz", b".tzst", b".z", b".zip",
 )  # fmt: skip
+_FOREIGN = {
+    **dict.fromkeys((b".xlsx", b".xls", b".ods"), "name it *.csv, which spreadsheets open"),
+    **dict.fromkeys((b".avro", b".db", b".duckdb", b".h5", b".orc", b".pkl", b".sqlite"), "name it *.parquet or *.csv"),
+}
+_WRITERS = ("csv", "tsv", "jsonl", "parquet", "ipc")
+_METHODS = {"tabs": "tsv", "arrow": "ipc"}  # of write_*(), where the format has another name
 
 
 class Target(NamedTuple):
@@ -62,7 +68,7 @@ class Target(NamedTuple):
     spelling: Spelling
 
     def text_options(self, form: str, *, escape_formulas: bool = False) -> TextOptions | None:
-        """Returns what happens to the lines of a format.
+        """Returns what happens to the lines of a format. Tells a program if the file's name asks for another one.
 
         Raises:
             UsageError: the format cannot be compressed, or has no cells to escape.
@@ -73,6 +79,10 @@ class Target(NamedTuple):
             remedy = f"name it *.{form}, or write it uncompressed with {self.spelling.compression.format('none')}"
             what = f"{COLUMNAR[form].title} inside {self.compression}"
             raise UsageError(f"{what} cannot be opened by its readers: {remedy}")
+        if self.format not in ("", form) and form not in ("tsv", "text") and self.spelling.output != COMMAND.output:
+            written, named = (_METHODS.get(one, one) for one in (form, self.format))
+            remedy = f"call write_{named}() for that format" if named in _WRITERS else "rename it"
+            note(f"{shown(self.path)} is written as {written.upper()}, despite its name: {remedy}")
         if not escape_formulas and not self.compression:
             return None
         return TextOptions(form if escape_formulas else "", self.compression)
@@ -106,7 +116,7 @@ def target_of(
         OutputExistsError: a file is where the folders are to be.
     """
     if compression not in COMPRESSIONS:
-        known = f"{did_you_mean(str(compression), COMPRESSIONS)}: choose from {', '.join(COMPRESSIONS)}"
+        known = did_you_mean(str(compression), COMPRESSIONS, f"choose from {', '.join(COMPRESSIONS)}")
         raise UsageError(f"unknown compression {compression!r}{known}")
     if is_stream:
         refuse_url(path, "the output of a stream")
@@ -123,6 +133,10 @@ def target_of(
     stem, ending = os.path.splitext(name)
     if not single and is_named and ending in (*_FORMATS, *_COMPRESSED, *_UNWRITABLE) and not os.path.lexists(path):
         note(f"{shown(path)} is a directory of part files: add {spelling.single} for one file")
+    if ending in _FOREIGN and ending not in SUFFIXES and not os.path.isdir(path):
+        kind = "file" if single else "directory of part files"
+        what = f"{shown(path)} is a {kind} in another format, because mrcore writes no {ending.decode()} files"
+        note(f"{what}: {_FOREIGN[ending]}")
     if compression == "auto":
         compression = compression_of(path, spelling) if single else ""
     elif compression == "none":

@@ -14,6 +14,7 @@ from mrcore.urls import checked_url, is_url, unfolded
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
+    from mrcore.runtime.sinks.spelling import Spelling
 
 
 def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
@@ -31,7 +32,9 @@ def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
     return checked_url(target, "output").encode() if is_url(target) else target
 
 
-def sink_at(path: str | bytes | os.PathLike[str], *, single: bool, overwrite: bool, resume: bool) -> Sink:
+def sink_at(
+    path: str | bytes | os.PathLike[str], *, single: bool, overwrite: bool, resume: bool, spelling: Spelling = PYTHON
+) -> Sink:
     """Returns the sink for a path: a directory of parts, or with ``single`` one file or device.
 
     Raises:
@@ -39,9 +42,9 @@ def sink_at(path: str | bytes | os.PathLike[str], *, single: bool, overwrite: bo
     """
     target = output_path(path)
     if (dataset := dataset_of(target)) is not None:
-        return dataset_sink(dataset, single=single, overwrite=overwrite, resume=resume, spelling=PYTHON)
+        return dataset_sink(dataset, single=single, overwrite=overwrite, resume=resume, spelling=spelling)
     if not single:
-        return parts_sink(target, overwrite=overwrite, resume=resume, spelling=PYTHON)
+        return parts_sink(target, overwrite=overwrite, resume=resume, spelling=spelling)
     if resume:
         raise UsageError("cannot resume a single file, only a directory: remove resume=True")
-    return single_sink(target, overwrite=overwrite, spelling=PYTHON)
+    return single_sink(target, overwrite=overwrite, spelling=spelling)

@@ -19,5 +19,5 @@ class Spelling(NamedTuple):
 
 COMMAND = Spelling("-o", "--single", "--overwrite", "--resume", "--tmp", "--output-compression {}", "--escape-formulas")
 PYTHON = Spelling(
-    "output=", "single=True", "overwrite=True", "resume=True", "tmp=", "compression={!r}", "escape_formulas=True"
+    "path=", "single=True", "overwrite=True", "resume=True", "tmp=", "compression={!r}", "escape_formulas=True"
 )
