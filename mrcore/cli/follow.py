@@ -94,6 +94,8 @@ def _text_of(arguments: argparse.Namespace, spool: bytes) -> Scan:
     paths = scan.paths
     if "-" not in (paths or ("-",)):
         return FollowedScan(paths, raw=scan.raw)
+    if arguments.errors != "strict":
+        raise UsageError("--errors with --follow needs files, not standard input: pipe the text through iconv -c")
     if len(paths) > 1 or not spool:
         raise UsageError("--follow cannot combine standard input with other files or with --state: remove one of them")
     text = listen("-", spool=os.fsdecode(spool), format="text").plan

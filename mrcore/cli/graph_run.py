@@ -34,9 +34,11 @@ def text_of(arguments: argparse.Namespace) -> Scan:
 
     if arguments.field is not None:
         return column_of(arguments)
-    if arguments.format or csv_options_in(arguments) or arguments.duplicates != "error":
+    if arguments.format or {*csv_options_in(arguments)} - {"--errors"} or arguments.duplicates != "error":
         raise UsageError("table options require a text column: add --field COLUMN")
-    return Scan(input_paths(arguments, is_table=False), raw=arguments.compression == "none")
+    paths = input_paths(arguments, is_table=False)
+    paths.decoding = "" if arguments.errors == "strict" else f"utf-8:{arguments.errors}"
+    return Scan(paths, raw=arguments.compression == "none")
 
 
 def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) -> int:

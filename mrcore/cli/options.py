@@ -56,6 +56,10 @@ def add_form(parser: Parser) -> None:
     group = parser.group("input")
     group.add_argument("--format", choices=tuple(FORMATS), help="table format (default: by file name, else by content)")
     group.add_argument(
+        "--errors", choices=("strict", "replace", "ignore"), default="strict",
+        help="in text and CSV, replace bytes that are not UTF-8 with U+FFFD, or ignore them (default: text keeps them)",
+    )  # fmt: skip
+    group.add_argument(
         "--duplicates", choices=("error", "last"), default="error",
         help="on a duplicate key in a JSON object, fail (default) or keep the last value",
     )

@@ -20,7 +20,7 @@ _FOR_CSV: dict[str, tuple[object, ...]] = {
     **dict.fromkeys(("delimiter", "header", "escape", "comment", "decimal", "thousands"), (None,)),
     **dict.fromkeys(("lazy_quotes", "skip_spaces"), (None,)),
     **dict.fromkeys(("fill", "no_header", "drop_empty_rows", "no_detect"), (False,)),
-    "quote": (None, '"'), "null": ([],), "encoding": ("utf-8",), "skip_lines": (None, 0),
+    "quote": (None, '"'), "null": ([],), "encoding": ("utf-8",), "skip_lines": (None, 0), "errors": ("strict",),
 }  # fmt: skip
 """Options that other files do not have, and their values that say nothing."""
 
@@ -90,7 +90,7 @@ def rows_of(arguments: argparse.Namespace) -> Table:
         header, "\t" if arguments.delimiter in ("tab", "\\t") else arguments.delimiter, arguments.quote,
         arguments.escape, arguments.comment, arguments.decimal, arguments.thousands, arguments.lazy_quotes,
         arguments.skip_spaces, arguments.skip_lines, nulls, arguments.encoding, arguments.fill,
-        arguments.drop_empty_rows, not arguments.no_detect,
+        arguments.drop_empty_rows, not arguments.no_detect, arguments.errors,
     )  # fmt: skip
     return csv_table(paths, options, types, raw, arguments.schema)
 

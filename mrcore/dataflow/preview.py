@@ -17,6 +17,7 @@ from mrcore.engine.scan.row_reader import MEMORY, Doubt, reader_of
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import MrcoreError, shown
 from mrcore.formats.decompression import open_head, without_guess
+from mrcore.formats.encodings import decoded_lines
 from mrcore.formats.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.plan.explain import show_chain
@@ -221,7 +222,9 @@ def _elements(node: Table | Scan, source: Input) -> Generator[Any, None, None]:
             yield from _rows(node, span)
             return
         for line in read_at(text.fd, BYTES, 0).split(b"\n")[:-1]:
-            yield line.decode(node.encoding) if node.encoding else line
+            decoding = getattr(node.paths, "decoding", "")
+            utf8 = decoded_lines(line, decoding) if decoding else line
+            yield utf8.decode(node.encoding) if node.encoding else utf8
 
 
 def _rows(table: Table, span: Span) -> Iterator[dict[str, Any]]:
