@@ -31,6 +31,7 @@ class KeyExtraction(msgspec.Struct, frozen=True):
     Attributes:
         stop_words: tokens that are dropped, before n-grams are formed. ``lower`` folds them like the text.
         matches_str: the regular expression is matched against the decoded text, so its classes are those of Unicode.
+        decoding: the text is made UTF-8 first; see :mod:`mrcore.engine.scan.lenient_text`.
     """
 
     tokenizer: str = "whitespace"  # whitespace, ascii, unicode, lines, or regex:PATTERN
@@ -40,6 +41,7 @@ class KeyExtraction(msgspec.Struct, frozen=True):
     cross_lines: bool = False
     stop_words: tuple[bytes, ...] | msgspec.UnsetType = msgspec.UNSET
     matches_str: bool | msgspec.UnsetType = msgspec.UNSET
+    decoding: str | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
         fields = zip(self.__struct_fields__, msgspec.structs.astuple(self), strict=True)

@@ -58,7 +58,7 @@ def _part(value: Any) -> bytes:
         with contextlib.suppress(UnicodeEncodeError):  # these may have thousands of parts, which are all plain
             return xxh3_128_digest(b"encoded " + msgspec.msgpack.encode(value))
     if isinstance(value, tuple):
-        return xxh3_128_digest(kind.__name__.encode() + digest_of(value))
+        return xxh3_128_digest((kind.__name__ + getattr(value, "decoding", "")).encode() + digest_of(value))
     if isinstance(value, msgspec.Struct):
         return digest_of([kind.__name__, *(one for one in msgspec.structs.astuple(value) if one is not msgspec.UNSET)])
     return xxh3_128_digest(b"object %d" % id(value.of if kind is Identity else value))

@@ -81,7 +81,7 @@ def expander_bytes(keys: KeyExtraction) -> int:
 
 def is_copied(keys: KeyExtraction) -> bool:
     """Whether Python code reads the text, so that the file must be copied, not mapped."""
-    return keys.tokenizer.startswith(REGEX)
+    return keys.tokenizer.startswith(REGEX) or bool(keys.decoding)
 
 
 def table_keys(keys: KeyExtraction) -> tuple[str, bool]:
@@ -115,6 +115,12 @@ class KeyFeed:
         self.can_cut = not keys.cross_lines  # whether a span may be fed as several, which end where align() says
         self._out = [bytearray(LINES_BYTES) for _ in self._stages]
         self._held = [0] * len(self._stages)  # bytes at the front of each buffer that wait for more text
+        self._lenient = None
+        if keys.decoding:
+            from mrcore.engine.scan.lenient_text import LenientFeed
+
+            locate = getattr(sink, "locate", None) if is_plain(keys) else None
+            self._lenient = LenientFeed(keys.decoding, self._feed, locate, has_lines=keys.tokenizer == "lines")
 
     @property
     def unit(self) -> str:
@@ -125,6 +131,8 @@ class KeyFeed:
         """Tells the sink at which offset of its file the next text begins, if the sink has a method for that."""
         if (locate := getattr(self.sink, "locate", None)) is not None:
             locate(base)
+        if self._lenient is not None:
+            self._lenient.base = base
 
     def align(self, data: Buffer, start: int) -> int:
         """Returns the first offset from ``start`` on at which the text may be cut."""
@@ -135,6 +143,9 @@ class KeyFeed:
 
         ``final``: the text ends at ``stop``, and so do its last token and its last line.
         """
+        return (self._feed if self._lenient is None else self._lenient.feed)(data, start, stop, final)
+
+    def _feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         if not self._stages:
             return self.sink.feed(data, start, stop, final)
         return self._run(0, data, start, stop, final)
@@ -201,7 +212,7 @@ def _stages(keys: KeyExtraction) -> list[Expander]:
     stages: list[Expander] = []
     if keys.tokenizer == "unicode":
         stages.append(UnicodeExpander(keys.lower, marked))
-    elif is_copied(keys):
+    elif keys.tokenizer.startswith(REGEX):
         from mrcore.engine.text.regex import RegexExpander
 
         stages.append(RegexExpander(keys.tokenizer.removeprefix(REGEX), keys.lower, marked, bool(keys.matches_str)))

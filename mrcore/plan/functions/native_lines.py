@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     Columns = tuple[tuple[str, str], ...]  # names and types
 
-OTHER_ENCODING = "give another encoding, or omit it to read bytes"
+OTHER_ENCODING = "give another encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
 NULL = rb"\N"
 LINES_AT_ONCE = 8192
 _FILE = rb"(?s)(?:[^\\,]|\\.)+"
