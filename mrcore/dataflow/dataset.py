@@ -15,7 +15,16 @@ from typing import Any, Generic, Literal, NoReturn, TypeVar, overload
 
 import msgspec
 
-from mrcore.dataflow.arguments import Path, explains_methods, function_of, missing_name, types_of, warn, whole_number
+from mrcore.dataflow.arguments import (
+    Path,
+    explains_calls,
+    explains_methods,
+    function_of,
+    missing_name,
+    types_of,
+    warn,
+    whole_number,
+)
 from mrcore.dataflow.executors import Executor, options_of
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
 from mrcore.engine.row_spec import Clock, TypesOf, check_condition, columns_made
@@ -1666,15 +1675,15 @@ class Dataset(Generic[T_co]):
         from mrcore.dataflow.selection import named_columns
         from mrcore.plan.text_numbers import fit_expression
 
-        method = "with_columns" if keeps else "select"
-        found = named_columns(method, self._plan, unnamed, named)
+        method, plan = "with_columns" if keeps else "select", self._plan
+        found = named_columns(method, plan, unnamed, named)
         if not found:
             raise UsageError(f"{method}() needs at least one column")
         if any(placeholders_in(one) for one in found.values()):
             from mrcore.dataflow.aggregation import select_aggregated
 
             return select_aggregated(self, found, keeps=keeps)
-        columns = tuple([(key, one if callable(one) else fit_expression(self._plan, one)) for key, one in found.items()])
+        columns = tuple([(key, one if callable(one) else fit_expression(plan, one)) for key, one in found.items()])
         if any(callable(made) for _, made in columns):
             from mrcore.dataflow.returned_types import function_returning
             from mrcore.plan.functions.function_columns import with_functions
@@ -1833,6 +1842,7 @@ class Dataset(Generic[T_co]):
         return stream_to(sink, executor, stream).wait()
 
 
+@explains_calls()
 def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
     """Appends datasets to each other, as :meth:`Dataset.union` does.
 
@@ -1841,7 +1851,10 @@ def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
     """
     from mrcore.dataflow.row_methods import concatenated
 
-    return concatenated(items, how)
+    parts = [] if isinstance(items, Dataset | str) or not hasattr(items, "__iter__") else list(items)
+    if not parts:
+        raise UsageError("concat() needs a list of datasets, as in concat([a, b]); mr.concat_str() joins strings")
+    return concatenated([_dataset_of("concat", one) for one in parts], how)
 
 
 def _dataset_of(method: str, given: Any) -> Dataset[Any]:

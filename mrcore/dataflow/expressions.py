@@ -13,6 +13,7 @@ import msgspec
 
 from mrcore.dataflow.arguments import explains_calls, explains_methods, missing_name, warn, whole_number
 from mrcore.dataflow.numbers import NumberMethods
+from mrcore.dataflow.operands import Operand, call
 from mrcore.dataflow.placeholders import (
     EACH,
     Aggregated,
@@ -55,7 +56,7 @@ _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare w
 
 
 @explains_methods
-class Expr(NumberMethods):
+class Expr(NumberMethods, Operand):
     """A column expression, evaluated for each row. Create one with :func:`col`, :func:`lit` or :func:`when`.
 
     It takes ``+ - * / // % **``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
@@ -63,7 +64,7 @@ class Expr(NumberMethods):
     :meth:`sum` aggregate it. Its column is named after its leftmost one, unless it has an :meth:`alias`.
     """
 
-    __slots__ = ("_calls", "_name")
+    __slots__ = ()
     __hash__ = None  # type: ignore[assignment]  # because == makes an expression
 
     def __init__(self, made: Expression, name: str | None = None) -> None:
@@ -479,6 +480,14 @@ class Expr(NumberMethods):
 
         return Expr(with_leaves(self._calls, change), self._name)
 
+    def _call(self, operation: str, arguments: tuple[Any, ...]) -> Expr:
+        if any(isinstance(one, datetime.timedelta) for one in arguments):
+            from mrcore.dataflow.namespaces.times import with_timedelta
+
+            return with_timedelta(operation, arguments)
+        given = [Expr(one) if isinstance(one, Call | Col) else expression_of(one) for one in arguments]
+        return Expr(Call(operation, tuple([one._calls for one in given])), given[0]._name)
+
     def _aggregate(self, method: str, option: Any = None) -> Expr:
         return Expr(aggregated(method, self._calls, option), self._name)
 
@@ -655,7 +664,7 @@ class Then(Expr):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
-            if name not in Expr.__slots__:
+            if name not in Operand.__slots__:
                 return super().__getattr__(name)
             made = self.otherwise(None)  # only on use, so that a long chain takes linear time
             self._calls, self._name = made._calls, made._name
@@ -709,13 +718,3 @@ def expression_of(value: Any) -> Expr:
 def is_aggregate(value: Any) -> bool:
     """Whether a value is an object such as ``mr.sum("v")``."""
     return hasattr(type(value), "fold") and not isinstance(value, datetime.datetime | datetime.time)
-
-
-def call(operation: str, *arguments: Any) -> Expr:
-    """Returns the expression of an operation; see :data:`mrcore.engine.expr.expressions.OPERATIONS`."""
-    if any(isinstance(one, datetime.timedelta) for one in arguments):
-        from mrcore.dataflow.namespaces.times import with_timedelta
-
-        return with_timedelta(operation, arguments)
-    given = [expression_of(one) for one in arguments]
-    return Expr(Call(operation, tuple([one._calls for one in given])), given[0]._name)

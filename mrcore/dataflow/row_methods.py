@@ -5,9 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.arguments import whole_number
-from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.expressions import Expr, lit
-from mrcore.dataflow.grouped import check_keys_of
 from mrcore.dataflow.selection import column_names, existing_names, expressions_of
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.errors import UsageError
@@ -20,6 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from mrcore.dataflow.dataset import Dataset
     from mrcore.formats.row_form import Column
 
     Rows = Dataset[Any]
@@ -48,7 +47,7 @@ def with_only(method: str, rows: Rows, names: Mapping[str, str]) -> Rows:
     if not names:
         raise UsageError(f"{method}() would leave no column: keep at least one")
     known = without_others(rows.plan, columns_of(rows.plan) or ())
-    return Dataset(nodes.Select(known, tuple([(new, Col(old)) for new, old in names.items()])))
+    return type(rows)(nodes.Select(known, tuple([(new, Col(old)) for new, old in names.items()])))
 
 
 def restored(rows: Rows, names: Sequence[str]) -> Rows:
@@ -134,13 +133,13 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
     order = keys[0]  # in which the rows of a group tie, so the first one is taken
     if keep == "last" or maintain_order:
         rows, order = numbered(rows)
-    check_keys_of(rows.plan, keys)
+    groups = rows.group_by(*keys)  # which checks the keys
     if keep == "none":
         count = new_name(rows, "rows")
-        once = rows.group_by(*keys).len(count).where(column(count) == 1)
+        once = groups.len(count).where(column(count) == 1)
         kept = join_equal(rows, once, keys, "semi")
     else:
-        kept = Dataset(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
+        kept = type(rows)(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
     return restored(kept.sort_by(order) if maintain_order else kept, names)
 
 
@@ -189,21 +188,18 @@ def sliced(rows: Rows, offset: int, length: int | None) -> Rows:
     return rows.sort_by(number).drop(column(number))
 
 
-def concatenated(items: Any, how: str) -> Rows:
+def concatenated(parts: list[Rows], how: str) -> Rows:
     """Implements :func:`mrcore.concat`."""
     if how.removesuffix("_relaxed") not in ("vertical", "diagonal"):
         remedy = "use 'vertical' or 'diagonal'; to add columns, join on the column of with_row_index()"
         raise UsageError(f"concat(how={how!r}): {remedy}")
-    parts = [] if isinstance(items, Dataset) else list(items)
-    if not parts or not all(isinstance(one, Dataset) for one in parts):
-        raise UsageError("concat() needs a list of datasets, as in concat([a, b]); mr.concat_str() joins strings")
     if how.startswith("diagonal"):
         wanted = {one.name: one for rows in parts for one in columns_of(rows.plan) or ()}
         for at, rows in enumerate(parts):
             names = column_names("concat", rows.plan)
             missing = {name: null_of(one) for name, one in wanted.items() if name not in names}
             parts[at] = restored(rows.with_columns(**missing) if missing else rows, [*wanted])
-    return parts[0].union(*parts[1:])  # type: ignore[no-any-return]
+    return parts[0].union(*parts[1:])
 
 
 def filled(rows: Rows, value: Any) -> Rows:

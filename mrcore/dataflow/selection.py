@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 def flattened(arguments: Iterable[Any]) -> Iterator[Any]:
     """Yields arguments, and in place of a list or another iterable its items."""
     for one in arguments:
-        if isinstance(one, Iterable) and not isinstance(one, str | bytes | Mapping):
+        if isinstance(one, Iterable) and not isinstance(one, str | bytes | Mapping) and not hasattr(type(one), "plan"):
             yield from one
         else:
             yield one

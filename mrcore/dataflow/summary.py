@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.row_methods import column, new_name
 from mrcore.dataflow.selection import column_names
-from mrcore.dataflow.sources import from_items
+from mrcore.plan.nodes import Items
 from mrcore.plan.properties import columns_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Executor
     from mrcore.dataflow.expressions import Expr
     from mrcore.formats.row_form import Column
@@ -35,7 +35,7 @@ def described(rows: Dataset[Any], percentiles: Sequence[float], executor: Execut
 
     names = ("count", "null_count", "mean", "std", "min", *parts, "max")
     lines = [(name, *[cell(of, name) for of in types]) for name in names]
-    return from_items(lines).named(**{new_name(rows, "statistic"): str}, **types)
+    return type(rows)(Items(tuple(lines))).named(**{new_name(rows, "statistic"): str}, **types)
 
 
 def _is_number(of: Column) -> bool:

@@ -5,9 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.arguments import explains_methods, missing_name
-from mrcore.dataflow.expressions import Expr, call
+from mrcore.dataflow.operands import call
 
 TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.expressions import Expr
+
 _SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list"}
 
 
