@@ -102,8 +102,8 @@ def checked_key(what: str, plan: Node, key: str | Sequence[str]) -> tuple[str, .
     names = [column.name for column in columns or ()]
     for name in found:
         if name not in names:
-            remedy = did_you_mean(name, names)
-            raise UsageError(f"{what} has no column {name!r}{remedy}: give the key columns with key=")
+            remedy = did_you_mean(name, names, "give the key columns with key=")
+            raise UsageError(f"{what} has no column {name!r}{remedy}")
     return found
 
 

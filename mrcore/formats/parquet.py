@@ -177,7 +177,7 @@ class TableFile:
         for column in columns:
             path, name = self.path_of(column), ".".join(column.path) or column.name
             if not path and not column.optional:
-                known = f"{did_you_mean(name, self.types)}: its columns are {', '.join(self.types)}"
+                known = did_you_mean(name, self.types, f"its columns are {', '.join(self.types)}")
                 raise InputError(f"no column {name!r}: {shown(self._path)}{known}")
             if not path:
                 report_missing(name, self._path)

@@ -51,7 +51,8 @@ def write_in_folders(
     known = {column.name: column for column in columns}
     for name in by:
         if name not in known:
-            raise UsageError(f"no column {name!r}{did_you_mean(name, known)}: the columns are {', '.join(known)}")
+            listed = f"the columns are {', '.join(known)}"
+            raise UsageError(f"no column {name!r}{did_you_mean(name, known, listed)}")
         if known[name].type not in PLAIN_TYPES:
             raise UsageError(f"cannot partition by column {name!r}, which is not scalar: state its type in a schema")
         if known[name].type == "binary":

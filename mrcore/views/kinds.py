@@ -78,8 +78,10 @@ def ranking_column(form: Form, by: str | None) -> str:
     if by is None and len(others) == 1:
         return others[0]
     if by is None or by not in names:
-        what = "top of rows with several value columns" if by is None else f"top by {by!r}{did_you_mean(by, names)}"
-        raise UsageError(f"{what}: set by= to one of {', '.join(others or names)}")
+        remedy = f"set by= to one of {', '.join(others or names)}"
+        if by is None:
+            raise UsageError(f"top of rows with several value columns: {remedy}")
+        raise UsageError(f"top by {by!r}{did_you_mean(by, names, remedy)}")
     return by
 
 

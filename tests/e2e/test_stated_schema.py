@@ -23,7 +23,7 @@ def test_a_saved_schema_is_edited_and_used(shell):
     assert outs == {b"id,sum_amount\n7,1\n8,2\n"}
     assert shell.run(*by_text, "id int, amout int").failed(2, "no column 'amount': did you mean 'amout'")
     lacks = shell.run("aggregate", "--by", "id", "--agg", "sum:amout", "x.csv", "--schema", "id int, amout int")
-    assert lacks.failed(3, "no column 'amout': x.csv: did you mean 'amount'?: its columns are id, city, amount")
+    assert lacks.failed(3, "no column 'amout': x.csv: did you mean 'amount'? Its columns are id, city, amount")
     assert shell.run(*by_text, "id int", "--type", "id=int").failed(2, "types cannot be combined")
 
 

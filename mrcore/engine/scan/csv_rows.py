@@ -92,8 +92,9 @@ class CsvRows:
             for column in self._wanted:
                 if column.name not in places:
                     raise InputError(
-                        f"no column {column.name!r}: {shown(path)}{did_you_mean(column.name, names)}: "
-                        f"its columns are {shown(', '.join(names))}{hint(names, form)}"
+                        f"no column {column.name!r}: {shown(path)}"
+                        + did_you_mean(column.name, names, f"its columns are {shown(', '.join(names))}")
+                        + hint(names, form)
                     )
             wanted = [places[column.name] for column in self._wanted]
             guessed = [_checks_of(column, form) for column in self._wanted]

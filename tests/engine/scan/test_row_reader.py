@@ -119,8 +119,8 @@ def test_columns_are_found_by_name_in_each_file(tmp_path):
     size = os.path.getsize(path)
     assert rows_of(RowSource((), Csv(), COLUMNS), path, 0, size)[0] == [(1, "a")]
     assert list(read_rows(path, COLUMNS[:1])) == [{"n": 1}]
-    known = "its columns are text, more, n"
-    with pytest.raises(InputError, match=rf"no column 'texts': .*x\.csv: did you mean 'text'\?: {known}"):
+    known = "Its columns are text, more, n"
+    with pytest.raises(InputError, match=rf"no column 'texts': .*x\.csv: did you mean 'text'\? {known}"):
         list(read_rows(path, (Column("texts", "string"),)))
 
 
