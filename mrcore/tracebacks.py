@@ -8,8 +8,6 @@ import re
 import sys
 import traceback
 
-from mrcore.errors import MrcoreError, is_users, wants_all_frames
-
 FRAMES_MAX = 3  # of a failed function, and of the calls that started its job
 _HEADING = "Traceback (most recent call last):"
 _FRAME = re.compile(r'^  File "(.+)", line (\d+), in (.+)\n(?:    (.*)$)?', re.MULTILINE)
@@ -17,14 +15,14 @@ _FRAME = re.compile(r'^  File "(.+)", line (\d+), in (.+)\n(?:    (.*)$)?', re.M
 Frame = tuple[str, int, str, str]  # file, line number, function, and the line if it is known
 
 
-def render(error: MrcoreError) -> list[str]:
+def render(error: Exception) -> list[str]:
     """Returns the lines that a notebook shows. Of a failed function, its own line comes first."""
-    if wants_all_frames():
+    if os.environ.get("MRCORE_TRACEBACK") == "full":
         return "".join(traceback.format_exception(error)).splitlines()
     calls = [
         (frame.f_code.co_filename, number, frame.f_code.co_name, "")
         for frame, number in traceback.walk_tb(error.__traceback__)
-        if is_users(frame) and not frame.f_globals.get("__name__", "").startswith("IPython.")
+        if not _is_installed(frame.f_code.co_filename)
     ]
     failed: str = getattr(error, "user_traceback", "")
     inside = [(one[1], int(one[2]), one[3], one[4] or "") for one in _FRAME.finditer(failed.rpartition(_HEADING)[2])]

@@ -31,6 +31,7 @@ aggregates (write NAME=AGGREGATE to name the result column):
   median:COLUMN                middle value, or mean of the two middle values
   quantile:COLUMN:0.95         discrete quantile
   quantile_cont:COLUMN:0.95    quantile with linear interpolation
+  quantile_nearest:COLUMN:0.95 the nearest value, as in Polars
   approx_quantile:COLUMN:0.95  estimated quantile
   distinct:COLUMN              number of distinct values
   approx_distinct:COLUMN       estimated number of distinct values
