@@ -3,6 +3,8 @@
 #include <math.h>
 #include <string.h>
 
+#include "mr_overlaps.h"
+
 /* Returns the remainder that has the sign of the divisor, which is positive. */
 static int64_t remainder_of(int64_t a, int64_t b)
 {
@@ -186,6 +188,37 @@ size_t mr_days_run(const mr_days *days, const uint64_t *times, const uint64_t *w
         taken[found] = (uint32_t)at->row;
         starts[found] = (uint64_t)mr_windows_start(days->bounds[2 * day]);
         ends[found++] = (uint64_t)mr_windows_end(days->bounds[2 * day + 1]);
+    }
+    return found;
+}
+
+size_t mr_overlaps_run(const mr_days *days, const mr_overlaps *overlaps, const uint64_t *times,
+                       const uint64_t *watermarks, size_t rows, mr_windows_at *at, uint32_t *taken, uint64_t *starts,
+                       uint64_t *ends)
+{
+    size_t found = 0, day = 0, span = overlaps->span, stride = overlaps->stride;
+    for (; at->row < rows; at->row++, at->inside = 0) {
+        int64_t watermark = (int64_t)watermarks[at->row];
+        int64_t passed = watermark == MR_TIME_NONE ? INT64_MIN : watermark + 1 - days->grace;
+        if (!at->inside) { /* `end` and `last` are the entries with which windows begin */
+            day = find_day(days, (int64_t)times[at->row], day);
+            if (day + 1 < span || day + span > days->count)
+                return found;
+            at->last = (int64_t)(day - day % stride);
+            at->end = overlaps->only_last ? at->last : (int64_t)((day + stride - span) / stride * stride);
+            at->late += passed >= days->bounds[2 * ((size_t)at->last + span) - 1];
+            at->inside = 1;
+        }
+        for (; at->end <= at->last; at->end += (int64_t)stride) {
+            int64_t end = days->bounds[2 * ((size_t)at->end + span) - 1];
+            if (passed >= end)
+                continue;
+            if (found == MR_BATCH)
+                return found;
+            taken[found] = (uint32_t)at->row;
+            starts[found] = (uint64_t)mr_windows_start(days->bounds[2 * at->end]);
+            ends[found++] = (uint64_t)mr_windows_end(end);
+        }
     }
     return found;
 }

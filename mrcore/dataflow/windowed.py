@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.grouped import Grouped, check_keys_of
-from mrcore.engine.row_spec import BOUNDS
+from mrcore.engine.row_spec import BOUNDS, MonthWindows
 from mrcore.engine.row_spec import Windows as WindowsStep
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import GroupBy, InSessions, InWindows, LateForSessions, Node
-from mrcore.windowing.windows import Sessions, Sliding, Tumbling
+from mrcore.windowing.times import MONDAY
+from mrcore.windowing.windows import Sessions, Sliding, Tumbling, period_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -124,6 +125,11 @@ class WindowGroups(Grouped[Any]):
 
 
 def _step_of(windows: Tumbling | Sliding, when: tuple[int, int]) -> WindowsStep:
-    every, zone = (windows.every, "") if isinstance(windows, Sliding) else (windows.size, windows.zone or "")
-    grace, early = when
-    return WindowsStep(windows.size, every, windows.offset, grace, zone, early)
+    distance, zone = (windows.every, "") if isinstance(windows, Sliding) else (windows.size, windows.zone or "")
+    (size, every, offset), (grace, early) = map(period_of, (windows.size, distance, windows.offset)), when
+    if size.months:
+        month = offset.months % every.months
+        return MonthWindows(size.months, every.months, offset.microseconds, grace, zone or "UTC", early, month)
+    start = offset.microseconds + MONDAY * every.are_weeks
+    start = start % every.microseconds if start < 0 or every.are_weeks else start
+    return WindowsStep(size.microseconds, every.microseconds, start, grace, zone, early)

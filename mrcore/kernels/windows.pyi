@@ -9,6 +9,8 @@ from mrcore.kernels.seen import SeenIds
 BEGINNING: tuple[int, int, int]
 
 class Days(Protocol):
+    span: int
+    stride: int
     def with_time(self, time: int) -> Buffer: ...
 
 class Clock:

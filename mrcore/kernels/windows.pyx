@@ -132,6 +132,40 @@ cdef class Numbers:
         return self.results
 
 
+cdef extern from "mr_overlaps.h" nogil:
+    ctypedef struct mr_overlaps:
+        size_t span
+        size_t stride
+        int only_last
+    size_t mr_overlaps_run(const _c.mr_days *, const mr_overlaps *, const uint64_t *, const uint64_t *, size_t,
+                           _c.mr_windows_at *, uint32_t *, uint64_t *, uint64_t *)
+
+
+cdef class _Days:
+    """Finds windows in an object such as :class:`mrcore.windowing.calendar_days.DayTable`."""
+
+    cdef object table
+    cdef const int64_t[::1] bounds
+    cdef _c.mr_days known
+    cdef mr_overlaps overlaps
+
+    def __init__(self, table, int64_t grace, bint only_last):
+        self.table, self.known.grace = table, grace
+        self.overlaps = mr_overlaps(table.span, table.stride, only_last)
+
+    cdef size_t run(self, const uint64_t *times, const uint64_t *watermarks, size_t rows, _c.mr_windows_at *at,
+                    uint32_t *taken, uint64_t *starts, uint64_t *ends) noexcept nogil:
+        if self.overlaps.span == 1:
+            return _c.mr_days_run(&self.known, times, watermarks, rows, at, taken, starts, ends)
+        return mr_overlaps_run(&self.known, &self.overlaps, times, watermarks, rows, at, taken, starts, ends)
+
+    cdef int learn(self, int64_t time) except -1:
+        """Asks for the windows of a time."""
+        self.bounds = self.table.with_time(time)
+        self.known.bounds, self.known.count = &self.bounds[0], self.bounds.shape[0] // 2
+        return 0
+
+
 cdef class Windows:
     """Puts the rows that a :class:`Clock` gives into their windows, whose start and end become the last columns.
 
@@ -155,9 +189,7 @@ cdef class Windows:
     cdef list others
     cdef uint32_t time, watermark
     cdef _c.mr_windows windows
-    cdef _c.mr_days known
-    cdef object days
-    cdef const int64_t[::1] bounds  # of the known days
+    cdef _Days days
     cdef Pages taken
     cdef bint closed
     cdef public size_t late
@@ -170,7 +202,7 @@ cdef class Windows:
         if [self.types[at] for at in times] != ["int", "int"] or size < 1 or every < 1 or grace < 0:
             raise ValueError(f"windows of {size} every {every} for columns of {self.types}")
         self.windows.size, self.windows.every, self.windows.offset, self.windows.grace = size, every, offset, grace
-        self.days, self.known.grace, self.closed, self.due = days, grace, closed, TIME_MAX
+        self.days, self.closed, self.due = None if days is None else _Days(days, grace, False), closed, TIME_MAX
         self.others = list(kept)
         made = (*[self.types[at] for at in self.others], "timestamp", "timestamp")
         self.made, self.results = Columns(made), Columns(made)
@@ -194,11 +226,10 @@ cdef class Windows:
                                               columns.column[self.watermark].numbers, columns.rows, &at, taken,
                                               start.numbers, end.numbers)
                 else:
-                    found = _c.mr_days_run(&self.known, columns.column[self.time].numbers,
-                                           columns.column[self.watermark].numbers, columns.rows, &at, taken,
-                                           start.numbers, end.numbers)
+                    found = self.days.run(columns.column[self.time].numbers, columns.column[self.watermark].numbers,
+                                          columns.rows, &at, taken, start.numbers, end.numbers)
             if not found and at.row < columns.rows:
-                self.learn(<int64_t>columns.column[self.time].numbers[at.row])
+                self.days.learn(<int64_t>columns.column[self.time].numbers[at.row])
                 continue
             if not found:
                 self.late += at.late
@@ -223,15 +254,9 @@ cdef class Windows:
                 kept += 1
         return kept
 
-    cdef int learn(self, int64_t time) except -1:
-        """Asks for the day of a time."""
-        self.bounds = self.days.with_time(time)
-        self.known.bounds, self.known.count = &self.bounds[0], self.bounds.shape[0] // 2
-        return 0
-
 
 cdef class LateForDays:
-    """Keeps those rows of a :class:`Clock` that come too late for the calendar days that they are in.
+    """Keeps those rows of a :class:`Clock` that come too late for the calendar days or months that they are in.
 
     Args:
         types, times, days, grace: as of :class:`Windows`.
@@ -241,13 +266,11 @@ cdef class LateForDays:
     cdef tuple types
     cdef list all
     cdef uint32_t time, watermark
-    cdef _c.mr_days known
-    cdef object days
-    cdef const int64_t[::1] table  # of the known days
+    cdef _Days days
     cdef Pages taken, left
 
     def __init__(self, types, times, days, int64_t grace=0):
-        self.types, self.all, self.days, self.known.grace = tuple(types), list(range(len(types))), days, grace
+        self.types, self.all, self.days = tuple(types), list(range(len(types))), _Days(days, grace, True)
         self.time, self.watermark = times
         if [self.types[at] for at in times] != ["int", "int"] or grace < 0:
             raise ValueError(f"days for columns of {self.types}")
@@ -266,13 +289,11 @@ cdef class LateForDays:
             raise ValueError(f"columns of {columns.types}, not of {self.types}")
         memset(&at, 0, sizeof(at))
         while True:
-            found += _c.mr_days_run(&self.known, columns.column[self.time].numbers,
-                                    columns.column[self.watermark].numbers, columns.rows, &at, taken + found,
-                                    starts + found, ends + found)
+            found += self.days.run(columns.column[self.time].numbers, columns.column[self.watermark].numbers,
+                                   columns.rows, &at, taken + found, starts + found, ends + found)
             if at.row == columns.rows:
                 break
-            self.table = self.days.with_time(<int64_t>columns.column[self.time].numbers[at.row])
-            self.known.bounds, self.known.count = &self.table[0], self.table.shape[0] // 2
+            self.days.learn(<int64_t>columns.column[self.time].numbers[at.row])
         for row in range(columns.rows):
             if others < found and taken[others] == row:
                 others += 1

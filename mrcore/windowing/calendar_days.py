@@ -1,4 +1,4 @@
-"""Windows of calendar days in a time zone: 23 or 25 hours long where clocks change.
+"""Windows of calendar days and months in a time zone: days are 23 or 25 hours long where clocks change.
 
 A day begins at the first moment at which clocks there show its date. Clocks that are put back across midnight show a
 date twice; these hours belong to the later day, because windows do not overlap.
@@ -6,10 +6,11 @@ date twice; these hours belong to the later day, because windows do not overlap.
 
 from __future__ import annotations
 
+import math
 from array import array
 from itertools import pairwise
 
-from mrcore.windowing.times import DAY
+from mrcore.windowing.times import DAY, DURATION_MAX
 from mrcore.windowing.windows import Window
 
 TYPE_CHECKING = False
@@ -17,9 +18,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 KEPT = 1024
-BLOCK = 366  # days that a table gets at a time
+BLOCK = 366  # panes that a table gets at a time
 BLOCKS_MAX = 512  # of a table: 3 MB, and five centuries of days
 _NEAR = 2 * DAY // 3  # offsets are within 16 hours of UTC, and change once in a day at most
+_MONTH = 146_097 * DAY // 4800  # on average; no month begins three days from where months of this length would
 
 
 class CalendarDays:
@@ -29,7 +31,12 @@ class CalendarDays:
         count: days of a window. They are counted from 1970-01-01.
         offset: microseconds behind midnight, on clocks there, at which a window begins.
         shift_at: returns by how many microseconds clocks are ahead of UTC at a time.
+
+    Attributes:
+        span, stride: how many panes a window has, and how many are between the starts of two.
     """
+
+    span = stride = 1
 
     def __init__(self, count: int, offset: int, shift_at: Callable[[int], int]) -> None:
         self._size, self._offset, self._shift_at = count * DAY, offset % (count * DAY), shift_at
@@ -44,7 +51,9 @@ class CalendarDays:
         """Returns the end of the window that the pane is."""
         return self._around(pane).end
 
-    last_end = first_end
+    def last_end(self, pane: int) -> int:
+        """Returns the same."""
+        return self._around(pane).end
 
     def end_after(self, time: int) -> int:
         """Returns the first end of a window behind a time."""
@@ -55,22 +64,31 @@ class CalendarDays:
         return self._around(end - 1)
 
     def number_of(self, time: int) -> int:
-        """Returns the number of the window that has a time. They ascend without a gap."""
+        """Returns the number of the pane that has a time. They ascend without a gap."""
         number = (time + self._shift_at(time) - self._offset) // self._size
         if time < self._start(number):
             return number - 1
         return number + 1 if time >= self._start(number + 1) else number
 
     def bounds_of(self, first: int, count: int) -> array[int]:
-        """Returns the start and the end of so many windows, from the one with this number on.
+        """Returns the start and the end of so many panes, from the one with this number on.
 
-        Where clocks leave a day out, its window has no time, and is left out.
+        Where clocks leave a day out, its pane has no time, and is left out.
         """
-        starts = [self._first_moment(number * self._size + self._offset) for number in range(first, first + count + 1)]
+        starts = [self._first_moment(self._shown(number)) for number in range(first, first + count + 1)]
         return array("q", [time for start, end in pairwise(starts) if start < end for time in (start, end)])
 
+    @property
+    def block(self) -> int:
+        """The number of panes that a table gets at a time: whole strides, whose bounds are int64."""
+        return max(1, min(BLOCK, DURATION_MAX // self._size) // self.stride) * self.stride
+
+    def _shown(self, number: int) -> int:
+        """Returns what clocks show when a pane begins."""
+        return number * self._size + self._offset
+
     def _around(self, time: int) -> Window:
-        """Returns the window that has a time. Most times are in that of the time before."""
+        """Returns the pane that has a time. Most times are in that of the time before."""
         if not self._last.start <= time < self._last.end:
             number = self.number_of(time)
             self._last = Window(self._start(number), self._start(number + 1))
@@ -80,7 +98,7 @@ class CalendarDays:
         if number not in self._starts:
             if len(self._starts) >= KEPT:
                 self._starts.clear()
-            self._starts[number] = self._first_moment(number * self._size + self._offset)
+            self._starts[number] = self._first_moment(self._shown(number))
         return self._starts[number]
 
     def _first_moment(self, wanted: int) -> int:
@@ -95,22 +113,67 @@ class CalendarDays:
         return wanted - before if wanted - before < high else max(high, wanted - after)
 
 
-class DayTable:
-    """The windows that native code knows (``mr_days`` in ``csrc/mr_windows.h``), which follow the times of the rows.
+class CalendarMonths(CalendarDays):
+    """Windows of ``size`` months that begin every ``every`` months; one of them in ``month``, from January 1970.
 
-    A row of 9999-12-31, by which many tables say "for ever", costs a block of days, and not all days until then.
+    Args:
+        offset: microseconds from the start of its month, on clocks there, at which a window begins.
+        shift_at: as of :class:`CalendarDays`.
+    """
+
+    def __init__(self, size: int, every: int, month: int, offset: int, shift_at: Callable[[int], int]) -> None:
+        super().__init__(1, 0, shift_at)
+        self._months, self._first, self._behind = math.gcd(size, every), month, offset
+        self._size, self._offset = self._months * _MONTH, month * _MONTH + offset
+        self.span, self.stride = size // self._months, every // self._months
+
+    def end_after(self, time: int) -> int:
+        """Returns the first end of a window behind a time."""
+        first = self.number_of(time) - self.span + self.stride
+        return self._start(first - first % self.stride + self.span)
+
+    def first_end(self, pane: int) -> int:
+        """Returns the end of the first window that has a pane."""
+        return self.end_after(pane)
+
+    def last_end(self, pane: int) -> int:
+        """Returns the end of the last window that has a pane."""
+        number = self.number_of(pane)
+        return self._start(number - number % self.stride + self.span)
+
+    def window(self, end: int) -> Window:
+        """Returns the window with this end."""
+        return Window(self._start(self.number_of(end) - self.span), end)
+
+    def _shown(self, number: int) -> int:
+        year, month = divmod(1970 * 12 + self._first + number * self._months - 2, 12)  # years that begin in March
+        days = year * 365 + year // 4 - year // 100 + year // 400 + (153 * month + 2) // 5
+        return (days - 719_468) * DAY + self._behind
+
+
+class DayTable:
+    """The panes that native code knows (``mr_days`` in ``csrc/mr_windows.h``), which follow the times of the rows.
+
+    A row of 9999-12-31, by which many tables say "for ever", costs a block of days, and not all days until then. Only
+    windows that overlap need all panes in between.
+
+    Attributes:
+        span, stride: as of :class:`CalendarDays`.
     """
 
     def __init__(self, days: CalendarDays) -> None:
-        self._days = days
+        self._days, self.span, self.stride = days, days.span, days.stride
         self._blocks: dict[int, array[int]] = {}
 
     def with_time(self, time: int) -> array[int]:
-        """Returns start and end of all known windows, ascending, among them that of a time."""
+        """Returns start and end of all known panes, ascending, among them those of the windows of a time."""
         if len(self._blocks) >= BLOCKS_MAX:
             self._blocks.clear()
-        block = self._days.number_of(time) // BLOCK
-        self._blocks[block] = self._days.bounds_of(block * BLOCK, BLOCK)
+        number, size = self._days.number_of(time), self._days.block
+        ends = [(number - self.span + 1) // size, (number + self.span - 1) // size, *[*self._blocks] * (self.span > 1)]
+        for block in range(min(ends), max(ends) + 1):
+            if block not in self._blocks:
+                self._blocks[block] = self._days.bounds_of(block * size, size)
         found = array("q")
         for _, bounds in sorted(self._blocks.items()):
             found += bounds

@@ -87,8 +87,8 @@ def parse_period(period: str | Timedelta, name: str) -> Period:
     if found is None:
         units = "y, q, mo, w, d, h, m, s, ms or us"
         raise UsageError(f'{name}={period!r} is not a duration: write it with its unit ({units}), such as "1h30m"')
-    if abs(found.months) * 31 * DAY + abs(found.microseconds) > DURATION_MAX:
-        raise UsageError(f"{name}={period!r}: it must be less than 35,000 years")
+    if abs(found.months) * 30 * DAY + abs(found.microseconds) > DURATION_MAX:
+        raise UsageError(f"{name}={period!r}: it must be less than 36,000 years")
     return found
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from mrcore.errors import UsageError
 from mrcore.tuples import NamedTuple
-from mrcore.windowing.times import DAY, Timedelta, parse_duration, show_duration
+from mrcore.windowing.times import DAY, Period, Timedelta, parse_duration, parse_period, show_duration, show_period
 
 
 class Window(NamedTuple):
@@ -26,9 +26,10 @@ class Tumbling:
     """Tumbling windows: fixed-size, non-overlapping windows. Each event is in exactly one.
 
     Args:
-        size: the window length, such as ``"10s"``.
-        offset: the start of the first window after 1970-01-01T00:00. Windows of ``"7d"`` start on Thursdays, and with
-            ``offset="4d"`` on Mondays.
+        size: the window length, such as ``"10s"``, ``"1w"``, ``"1mo"``, ``"1q"`` or ``"1y"``. Windows count from
+            1970-01-01T00:00, so those of ``"7d"`` start on Thursdays. Those of weeks start on Mondays.
+        offset: moves all starts, such as ``"6h"``, or ``"-1d"`` for weeks from Sunday. Windows of months may also
+            move by months.
         zone: a time zone such as ``"Europe/Berlin"``. Windows then span calendar days there, which have 23 or 25
             hours where clocks change.
 
@@ -36,19 +37,20 @@ class Tumbling:
         UsageError: an argument is not a duration, or a zone is given and the size is not a whole number of days.
     """
 
-    size: int
-    offset: int
+    size: int | Period  # microseconds, unless it has weeks or months
+    offset: int | Period
     zone: str | None
 
     def __init__(self, size: str | Timedelta, offset: str | Timedelta = "0s", zone: str | None = None) -> None:
-        _set(self, size=parse_duration(size, "size", least=1), offset=parse_duration(offset, "offset"), zone=zone)
-        if zone is not None and self.size % DAY:
-            raise UsageError(f"Tumbling({show_duration(self.size)!r}, zone={zone!r}): a zone requires whole days")
+        _set(self, size=_length(size, "size"), zone=zone)
+        _set(self, offset=_offset(offset, self.size))
+        if zone is not None and period_of(self.size).microseconds % DAY:
+            raise UsageError(f"Tumbling({_show(self.size)}, zone={zone!r}): a zone requires whole days")
 
     def __repr__(self) -> str:
-        more = f", offset={show_duration(self.offset)!r}" if self.offset else ""
+        more = f", offset={_show(self.offset)}" if self.offset else ""
         more += f", zone={self.zone!r}" if self.zone is not None else ""
-        return f"Tumbling({show_duration(self.size)!r}{more})"
+        return f"Tumbling({_show(self.size)}{more})"
 
 
 @dataclass(frozen=True, slots=True, init=False, repr=False)
@@ -56,29 +58,32 @@ class Sliding:
     """Sliding (hopping) windows: fixed-size windows that start at a regular interval and overlap.
 
     Args:
-        size: the window length, such as ``"60s"``.
-        every: the slide, which is the interval between the starts of consecutive windows.
-        offset: the start of one window, relative to 1970-01-01T00:00.
+        size: the window length, such as ``"60s"`` or ``"3mo"``.
+        every: the slide, which is the interval between the starts of consecutive windows. They start where
+            :class:`Tumbling` windows of this size do.
+        offset: as for :class:`Tumbling`.
 
     Raises:
-        UsageError: an argument is not a duration, or ``every`` exceeds the size, which would drop events.
+        UsageError: an argument is not a duration; ``every`` exceeds the size, which would drop events; or only one of
+            the two has months.
     """
 
-    size: int
-    every: int
-    offset: int
+    size: int | Period
+    every: int | Period
+    offset: int | Period
 
     def __init__(self, size: str | Timedelta, every: str | Timedelta, offset: str | Timedelta = "0s") -> None:
-        _set(
-            self, size=parse_duration(size, "size", least=1), every=parse_duration(every, "every", least=1),
-            offset=parse_duration(offset, "offset"),
-        )  # fmt: skip
-        if self.every > self.size:
+        _set(self, size=_length(size, "size"), every=_length(every, "every"))
+        _set(self, offset=_offset(offset, self.every))
+        whole, step = period_of(self.size), period_of(self.every)
+        if bool(whole.months) != bool(step.months):
+            raise UsageError(f"{self}: months have no fixed length: write both in months, or both in days, as in '30d'")
+        if step[:2] > whole[:2]:
             raise UsageError(f"{self}: events between windows would be dropped: set every= to at most the size")
 
     def __repr__(self) -> str:
-        more = f", offset={show_duration(self.offset)!r}" if self.offset else ""
-        return f"Sliding({show_duration(self.size)!r}, every={show_duration(self.every)!r}{more})"
+        more = f", offset={_show(self.offset)}" if self.offset else ""
+        return f"Sliding({_show(self.size)}, every={_show(self.every)}{more})"
 
 
 @dataclass(frozen=True, slots=True, init=False, repr=False)
@@ -100,7 +105,33 @@ class Sessions:
         return f"Sessions(gap={show_duration(self.gap)!r})"
 
 
-def _set(windows: Tumbling | Sliding | Sessions, **values: int | str | None) -> None:
+def period_of(duration: int | Period) -> Period:
+    """Returns a size or an offset of windows as a period."""
+    return Period(0, duration) if isinstance(duration, int) else duration
+
+
+def _show(duration: int | Period) -> str:
+    return repr(show_period(period_of(duration)))
+
+
+def _length(given: str | Timedelta, name: str) -> int | Period:
+    period = parse_period(given, name)
+    if not period.months:
+        size = parse_duration(given, name, least=1)
+        return period if period.are_weeks else size
+    if period.months < 0 or period.microseconds:
+        raise UsageError(f"{name}={given!r}: it must be more than 0, and have no other units beside months or years")
+    return period
+
+
+def _offset(given: str | Timedelta, every: int | Period) -> int | Period:
+    period = parse_period(given, "offset")
+    if period.months and not period_of(every).months:
+        raise UsageError(f"offset={given!r}: only windows of months move by months: write days, such as '30d'")
+    return period if period.months else period.microseconds
+
+
+def _set(windows: Tumbling | Sliding | Sessions, **values: int | Period | str | None) -> None:
     """Sets the fields of an object that nobody changes later."""
     for name, value in values.items():
         object.__setattr__(windows, name, value)

@@ -1,4 +1,4 @@
-"""Calendar days of a time zone, as the system's data base of time zones has them."""
+"""Calendar days and months of a time zone, as the system's data base of time zones has them."""
 
 from __future__ import annotations
 
@@ -7,13 +7,10 @@ import functools
 import zoneinfo
 from typing import Any
 
+from mrcore.engine.row_spec import MonthWindows, Windows
 from mrcore.errors import UsageError
-from mrcore.windowing.calendar_days import CalendarDays
+from mrcore.windowing.calendar_days import CalendarDays, CalendarMonths
 from mrcore.windowing.times import DAY, EVENT_MAX, EVENT_MIN
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from mrcore.engine.row_spec import Windows
 
 _EPOCH = datetime.datetime(1970, 1, 1)
 _MICROSECOND = datetime.timedelta(microseconds=1)
@@ -22,7 +19,8 @@ _MICROSECOND = datetime.timedelta(microseconds=1)
 def check_zone(name: Any) -> None:
     """Raises a UsageError unless a zone has this name."""
     try:
-        zoneinfo.ZoneInfo(name)
+        if name != "UTC":  # which needs no data base
+            zoneinfo.ZoneInfo(name)
     except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError, TypeError) as error:
         raise UsageError(f"unknown time zone {name!r}: use an installed IANA zone, such as 'Europe/Berlin'") from error
 
@@ -30,7 +28,10 @@ def check_zone(name: Any) -> None:
 @functools.lru_cache(64)
 def days_of(step: Windows) -> CalendarDays:
     """Returns where the windows of a step with a zone lie."""
-    return CalendarDays(step.size // DAY, step.offset, functools.partial(_shift_at, step.zone))
+    shift_at = (lambda time: 0) if step.zone == "UTC" else functools.partial(_shift_at, step.zone)
+    if isinstance(step, MonthWindows):
+        return CalendarMonths(step.size, step.every, step.month, step.offset, shift_at)
+    return CalendarDays(step.size // DAY, step.offset, shift_at)
 
 
 def _shift_at(zone: str, time: int) -> int:

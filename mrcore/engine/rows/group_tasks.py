@@ -130,7 +130,7 @@ def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int
     So do the first and the last value if rows have no numbers, because groups are put together in the order of time.
     """
     last = steps[-1] if steps else None
-    if not isinstance(last, Windows) or last.every == last.size or grouping.by[:2] != BOUNDS:
+    if not isinstance(last, Windows) or last.every == last.size or last.zone or grouping.by[:2] != BOUNDS:
         return 0, 0
     layout = layout_of(grouping)
     is_ordered = any(kind in ("first", "last") and by == column for kind, _, column, by, _ in layout.states)
