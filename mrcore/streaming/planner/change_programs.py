@@ -32,7 +32,7 @@ from mrcore.plan.nodes import (
     Write,
     walk,
 )
-from mrcore.plan.physical.lower import graph_of
+from mrcore.plan.physical.lower import decoded_keys, graph_of
 from mrcore.plan.physical.stages import Rows
 from mrcore.plan.properties import is_native
 from mrcore.plan.rewrite.row_columns import state_columns
@@ -119,7 +119,7 @@ def _counts(end: Write, changes: Changes) -> StreamCode | None:
     if not isinstance(scan, FollowedScan) or not is_native(group) or end.format not in ("tsv", "pairs") or end.single:
         return None
     keys = group.input.keys if isinstance(group.input, Tokens) else LINES
-    program = CountProgram(keys, group.aggregate.least, Output((), "tsv", b""), scan.raw)
+    program = CountProgram(decoded_keys(keys, scan.paths), group.aggregate.least, Output((), "tsv", b""), scan.raw)
     return StreamCode(scan.paths, program, None, changes.every, None, scan.listener)
 
 
