@@ -127,6 +127,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return f"{_show_io('read', file_format(node.form).name, _show_paths(node.paths))}.field({node.column.name!r})"
     if isinstance(node, nodes.Scan):
         return f"read_text({_show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
+    if isinstance(node, nodes.Table) and (origin := getattr(node.paths, "origin", "")):
+        return str(origin)
     if isinstance(node, nodes.Table):
         given = _show_read_options(node) if isinstance(node, nodes.FollowedTable) else ""
         return _show_io("read", file_format(node.form).name, _show_paths(node.paths) + given)
@@ -171,6 +173,8 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
         return _show_line_order(node.order)
     if isinstance(node, nodes.Limit | nodes.Best | nodes.Sample):
         return _show_part(node)
+    if isinstance(node, nodes.RowIndex):
+        return f"with_row_index({node.name!r}{f', offset={node.offset}' if node.offset else ''})"
     if isinstance(node, nodes.Distinct):
         return f"distinct({'approx=True' if node.approx else ''})"
     return _show_sink(node)

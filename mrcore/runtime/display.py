@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from mrcore.executors.job_events import JobEvent, RecordAtWork
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.progress.meter import Progress
+    from mrcore.runtime.progress.notebook_bar import NotebookBar
 
 INTERVAL_S = 0.1
 _EXIT_MS = 50
@@ -38,9 +39,13 @@ class Display:
         control: passes on the job's events.
         out: the terminal for the progress line; None: no line, only what functions log, to standard error.
         after_s: seconds for which the job must have run before the line appears.
+        bar: shows the progress in a notebook, where there is no line.
     """
 
-    def __init__(self, control: JobControl, out: TextIO | None, after_s: float = 0.0) -> None:
+    def __init__(
+        self, control: JobControl, out: TextIO | None, after_s: float = 0.0, bar: NotebookBar | None = None
+    ) -> None:
+        self._bar = bar
         self.line = None if out is None else StatusLine(out)
         self._meter, self._after_s = control.meter, after_s
         self._notes: queue.SimpleQueue[str | threading.Event | None] = queue.SimpleQueue()
@@ -64,6 +69,8 @@ class Display:
 
     def __exit__(self, *error: object) -> None:
         self._stack.close()
+        if self._bar is not None and (now := self._meter.now()).seconds >= self._after_s:
+            self._bar.end(now, clock(now.seconds), has_failed=error[0] is not None)
 
     def _start(self) -> None:
         thread = threading.Thread(target=self._show, name="mrcore-display", daemon=True)
@@ -101,7 +108,7 @@ class Display:
         self._draw()
         while True:
             try:
-                text = self._notes.get(timeout=None if self.line is None else INTERVAL_S)
+                text = self._notes.get(timeout=None if self.line is None and self._bar is None else INTERVAL_S)
             except queue.Empty:
                 self._draw()
                 continue
@@ -121,6 +128,8 @@ class Display:
         now = self._meter.now()
         if self.line is not None and now.seconds >= self._after_s:
             self.line.show(f"mrcore: {progress_text(now)}")
+        if self._bar is not None and now.seconds >= self._after_s:
+            self._bar.show(now, progress_text(now))
 
 
 def progress_text(now: Progress) -> str:

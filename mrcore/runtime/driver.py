@@ -21,7 +21,7 @@ from mrcore.formats.growing import IncompleteLineError, Snapshots
 from mrcore.formats.inputs import Found
 from mrcore.gc_pause import PausedGC
 from mrcore.notes import note
-from mrcore.plan.physical.describe import describe, describe_folders
+from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
 from mrcore.plan.physical.stages import Files, Runs, Shuffled, Stored, Text
 from mrcore.runtime.finished import find_finished
@@ -34,7 +34,6 @@ from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
 from mrcore.runtime.sinks.skipped_file import SkippedFile
 from mrcore.runtime.skipped import read_skipped, skipped_of
 from mrcore.runtime.stages.stage_steps import StageSteps
-from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,7 +49,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.native_stages import NativeStages
     from mrcore.runtime.stages.python_stages import PythonStages
 
-PATHS_TOLD = 5  # input paths that the history names
 RERUNS_MAX = 3  # each is for other files
 
 
@@ -201,10 +199,9 @@ def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
 
 def _about(graph: StageGraph, sizing: Sizing) -> dict[str, object]:
     """Returns what the history says of a job."""
-    paths = list(dict.fromkeys([path for files in graph.inputs for path in files.paths[:PATHS_TOLD]]))[:PATHS_TOLD]
     return describe(graph) | {
         "inputs": len(sizing.inputs), "input_bytes": sizing.input_bytes, "memory": sizing.memory,
-        "paths": [os.fsencode(without_secrets(os.fsdecode(path))) for path in paths],
+        "paths": describe_inputs(graph.inputs),
     }  # fmt: skip
 
 

@@ -449,6 +449,7 @@ class JobScope:
         }
 
     def _end_record(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
+        self.control.steps.clear()  # a handle outlives its job, and a graph keeps cached files alive
         self._end_events(error)
         if self._record is not None:
             from mrcore.runtime.progress.history_writer import end_record

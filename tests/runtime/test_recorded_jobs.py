@@ -10,6 +10,8 @@ import pytest
 
 import mrcore as mr
 from mrcore import col
+from mrcore.plan.physical.describe import describe_inputs
+from mrcore.plan.physical.stages import Text
 from mrcore.runtime.display import progress_text
 from mrcore.runtime.progress import recorded_plan, usage
 from mrcore.runtime.progress.meter import Progress
@@ -78,6 +80,11 @@ def test_a_plan_has_no_quoted_value_and_no_repr_of_an_object(sales):
     text = json.dumps(recorded(rows)[0])
     assert "map(Client)" in text and "city" in text
     assert SECRET not in text and "4711" not in text
+
+
+def test_inputs_are_listed_once_and_without_signatures():
+    reads = [Text(("https://example.org/a?sig=" + SECRET, b"\xff", "a", "a")), Text(tuple("bcd"))]
+    assert describe_inputs(reads) == ["https://example.org/a?...", "\\xff", "a", "b", "c"]
 
 
 def test_a_plan_is_bounded(sales, monkeypatch):

@@ -12,15 +12,18 @@ from mrcore.formats.row_form import file_format
 from mrcore.plan.key_checks import show_stop_words
 from mrcore.plan.nodes import Counting, Postings
 from mrcore.plan.physical.stages import Different, Number, Objects, Rows, Stored, Text, Top
+from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
     from typing import Any
 
     from mrcore.engine.spec import KeyExtraction
     from mrcore.formats.line_order import LineOrder
     from mrcore.plan.physical.stages import Call, Source, Stage, StageGraph
+
+PATHS_MAX = 5
 
 
 def describe(graph: StageGraph) -> dict[str, object]:
@@ -31,6 +34,14 @@ def describe(graph: StageGraph) -> dict[str, object]:
     if len(graph.stages) > 1 or not graph.stages[0].is_native:
         return {"verb": "run", "name": graph.name, "stages": len(graph.stages)}
     return _describe_native(graph.stages[0])
+
+
+def describe_inputs(reads: Iterable[object]) -> list[str]:
+    """Returns the first paths that are read, without the secrets of URLs. A frame has the call that copied it."""
+    named = [getattr(one.paths, "origin", "") or path
+             for one in reads if isinstance(one, Text | Rows) for path in one.paths[:PATHS_MAX]]  # fmt: skip
+    texts = [path if isinstance(path, str) else path.decode(errors="backslashreplace") for path in dict.fromkeys(named)]
+    return [without_secrets(text) for text in texts[:PATHS_MAX]]
 
 
 def describe_folders(stage: Stage) -> dict[str, object]:
@@ -145,7 +156,8 @@ def operators_of(graph: StageGraph, index: int, phase: str = "") -> str:
 def _of_source(source: Source) -> Iterator[str]:
     read = source.read
     if isinstance(read, Text | Rows):
-        yield "read_text" if read.form is None else f"read_{file_format(read.form).method or 'files'}"
+        reader = "read_text" if read.form is None else f"read_{file_format(read.form).method or 'files'}"
+        yield getattr(read.paths, "origin", "").partition("(")[0] or reader
     if isinstance(read, Text):
         yield _of_keys(read.keys)
     elif isinstance(read, Rows) and read.sample is not None:

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import re
 
 from mrcore.plan.explain import told_stage
-from mrcore.plan.physical.describe import operators_of
-from mrcore.plan.physical.stages import Files
+from mrcore.plan.physical.describe import describe_inputs, operators_of
 from mrcore.urls import without_secrets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.physical.stages import StageGraph
 
-STAGES_MAX, SOURCES_MAX, PATHS_MAX, TEXT_MAX = 100, 8, 5, 400
+STAGES_MAX, SOURCES_MAX, TEXT_MAX = 100, 8, 400
 _HARMLESS = r"\b(?:tokenizer=|separator=|sort\(|column )'[^']*'"
 _QUOTED = r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'?|"(?:[^"\\]|\\.)*"?)"""
 
@@ -27,13 +25,12 @@ def recorded_plan(graph: StageGraph) -> list[dict[str, object]]:
 def _stage(graph: StageGraph, index: int) -> dict[str, object]:
     stage = graph.stages[index]
     told = told_stage(stage, SOURCES_MAX)
-    paths = [path for one in stage.sources if isinstance(one.read, Files) for path in one.read.paths[:PATHS_MAX]]
     more = len(stage.sources) - SOURCES_MAX
     return {
         "tier": _masked(told["tier"]), "maps": [*map(_masked, told["maps"]), *[f"{more:,} more"] * (more > 0)],
         "reduce": told["reduce"] and _masked(told["reduce"]), "emit": _masked(told["emit"]),
         "reads": sorted(set(told["reads"])), "operators": operators_of(graph, index),
-        "paths": [_cut(os.fsdecode(path)) for path in list(dict.fromkeys(paths))[:PATHS_MAX]],
+        "paths": [_cut(path) for path in describe_inputs([one.read for one in stage.sources])],
     }  # fmt: skip
 
 
