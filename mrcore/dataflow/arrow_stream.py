@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.dataflow.running import run
-from mrcore.dataflow.sink import Sink
+from mrcore.dataflow.executors import options_of
+from mrcore.dataflow.starting import run_now
 from mrcore.errors import UsageError
 from mrcore.formats.arrow_library import import_pyarrow
 from mrcore.formats.arrow_types import output_schema
 from mrcore.plan.functions.known_columns import without_others
+from mrcore.plan.physical.lower import graph_of
 from mrcore.plan.properties import columns_of
 from mrcore.plan.text_rows import as_rows
 from mrcore.runtime.sinks.table import BatchSink, table_end
@@ -45,6 +46,6 @@ def reader_of(dataset: Dataset[Any]) -> Any:
 
 
 def _batches(end: Write) -> Iterator[Any]:
-    sink = BatchSink(end.columns)
-    run([Sink(end, lambda: sink)])
+    sink, options = BatchSink(end.columns), options_of(None, None)
+    run_now((graph_of(end, "", options.memory, options.attachments), options, [sink]))
     yield from sink.batches()

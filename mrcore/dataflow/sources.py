@@ -10,8 +10,8 @@ import os
 from collections.abc import Mapping
 from typing import Any, Literal, TypeVar, overload
 
-from mrcore.dataflow.arguments import Path, paths_of
-from mrcore.errors import MrcoreError, UsageError
+from mrcore.dataflow.arguments import Path, explains_calls, paths_of
+from mrcore.errors import MrcoreError, UsageError, short_tracebacks
 from mrcore.executors.job_modules import COLUMNAR, ROWS
 from mrcore.executors.local.early import start_for_native, start_for_objects
 from mrcore.formats.paths import Paths, table_paths, text_paths
@@ -50,7 +50,7 @@ def _reader(function: ReaderT) -> ReaderT:
             name_arguments(error)
             raise
 
-    return read  # type: ignore[return-value]
+    return short_tracebacks(read)  # type: ignore[return-value]
 
 
 def _as_arguments(text: str) -> str:
@@ -371,6 +371,7 @@ def _types(types: Any) -> dict[str, str]:
     return types_translated(types)
 
 
+@explains_calls()
 def from_items(items: Iterable[T]) -> Dataset[T]:
     """Returns a dataset of in-memory Python objects, in order.
 

@@ -321,7 +321,7 @@ class Sample:
         self._examples: dict[str, dict[bytes, int]] = {name: {} for name in names}  # see CsvReader.classify()
         for name, kind in types.items():
             if name not in self._examples:
-                raise UsageError(f"type for unknown column: {name!r}{did_you_mean(name, names)}{hint(names, form)}")
+                raise UsageError(f"type for unknown column: {name!r}{did_you_mean(name, names, hint(names, form)[2:])}")
             check_type(kind)
         self._stated = dict(types)
         self._floats: dict[str, list[bytes]] = {}  # lines with the texts of columns that have floats

@@ -15,7 +15,7 @@ from decimal import Decimal
 import pytest
 
 import mrcore as mr
-from mrcore.dataflow import arrow_stream, frames
+from mrcore.dataflow import arrow_stream, frame_tables
 
 pa = pytest.importorskip("pyarrow")
 INLINE = mr.Inline()
@@ -51,7 +51,7 @@ def test_arrow_data_comes_back_as_it_was(form):
 
 
 def test_jobs_are_native_and_divide_the_rows(monkeypatch, tmp_path):
-    monkeypatch.setattr(frames, "BATCH_ROWS", 100)
+    monkeypatch.setattr(frame_tables, "BATCH_ROWS", 100)
     rows = mr.from_dict({"n": range(1000), "all": 1})
     assert "from_dict(1,000 rows)" in repr(rows)
     assert "python" not in rows.group_by("all").agg(total=mr.sum("n")).explain()
@@ -106,6 +106,7 @@ def test_dicts_may_lack_keys_and_mix_ints_with_floats():
 
 @pytest.mark.parametrize(("call", "message"), [
     (lambda: mr.from_dict({"a": [1, "x"]}), "the values of column 'a' have no common type"),
+    (lambda: mr.from_dict({"a": [dt.date(2026, 1, 1), dt.datetime(2026, 1, 1, 5)]}), "some are datetime"),
     (lambda: mr.from_dict({"a": [2**70]}), "the values of column 'a' have no common type"),
     (lambda: mr.from_dict({"a": [1], "b": [1, 2]}), "'a' has 1, 'b' has 2"),
     (lambda: mr.from_dict({1: [1], "1": [2]}), "two columns are called '1'"),
@@ -159,8 +160,8 @@ def test_pandas_indexes_and_zones(capsys):
 
 @pytest.fixture
 def jobs(monkeypatch):
-    started, run = [], arrow_stream.run
-    monkeypatch.setattr(arrow_stream, "run", lambda sinks: started.append(1) or run(sinks))
+    started, run = [], arrow_stream.run_now
+    monkeypatch.setattr(arrow_stream, "run_now", lambda job: started.append(1) or run(job))
     return started
 
 

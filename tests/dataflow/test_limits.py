@@ -201,3 +201,13 @@ def test_the_first_rows_of_a_sort_stay_rows(folder, limit, least):
     assert [part.name for part in (folder / "out").glob("part-*")] == ["part-00000"]
     found = list(map(json.loads, (folder / "out/part-00000").read_text().splitlines()))
     assert found == [{"t": row["t"], "v": row["v"], "one": 1} for row in wanted]
+
+
+@pytest.mark.parametrize("count", [0, 5, 2000])
+def test_the_first_rows_of_scans_groups_and_caches_are_taken_natively(folder, count):
+    mr.read_jsonl("rows.jsonl").write_csv("rows.csv", executor=HERE)
+    table = mr.read_csv("rows.csv")
+    for rows in table.where(mr.col("k") > 9), table.group_by("v").agg(n=mr.count()), table.select("k").cache():
+        assert "Python objects" not in rows.limit(count).write_csv("first.csv", run=False).explain()
+        written = rows.limit(count).write_csv("first.csv", split=5000, overwrite=True, executor=HERE)
+        assert list(written.read()) == rows.collect(HERE)[:count]

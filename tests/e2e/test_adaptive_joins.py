@@ -184,7 +184,6 @@ BETWEEN_STAGES = {
 
 @pytest.mark.parametrize("case", BETWEEN_STAGES)
 def test_rows_reach_unions_and_limits_without_python_objects(tables, monkeypatch, case):
-    monkeypatch.setattr(tiers, "FEW_ROWS", 0)
     rows = BETWEEN_STAGES[case](*tables)
     assert "Python objects" not in by_day(rows).explain()
     tables[0].write_parquet("sales", executor=mr.Inline())
@@ -205,8 +204,7 @@ def test_a_limit_counts_the_same_rows_whichever_columns_are_read_later(tmp_path)
     assert rows.collect(mr.Local(workers=1, skip_bad=1)) == [{"k": 0}, {"k": 2}, {"k": 3}]
 
 
-def test_rows_keep_what_a_filter_has_added(tables, monkeypatch):
-    monkeypatch.setattr(tiers, "FEW_ROWS", 0)
+def test_rows_keep_what_a_filter_has_added(tables):
     marked = tables[1].filter(lambda row: row.setdefault("seen", True))
     shared = marked.where(mr.col("id") < 9)
     for rows in marked.limit(5).map(dict), shared.union(shared):

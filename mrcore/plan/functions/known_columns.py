@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.engine.expr.expressions import Col
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.functions.function_columns import FunctionColumns
 from mrcore.plan.functions.other_keys import KeysOfText
@@ -44,8 +45,9 @@ class KnownColumns(RowMaker):
 
 def without_others(rows: Node, columns: tuple[Column, ...]) -> Node:
     """Returns rows without keys that no column has. These are all columns that are known."""
-    if isinstance(rows, RowIndex):  # which is native for such rows
-        return rows.reading((without_others(rows.input, columns[1:]),))
+    if isinstance(rows, RowIndex) and may_have_more(rows):  # native code numbers only rows without other keys
+        known = tuple([(column.name, Col(column.name)) for column in columns[1:]])
+        return rows.reading((Select(without_others(rows.input, columns[1:]), known),))
     return Apply(rows, "map_record", KnownColumns(columns)) if may_have_more(rows) else rows
 
 

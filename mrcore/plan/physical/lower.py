@@ -284,10 +284,11 @@ class _Lowering:
         return self._close(stage, ordered=ordered, kept=kept, cell=cell)
 
     def _limit(self, stage: OpenStage, node: nodes.Limit) -> OpenStage:
-        """Lowers a limit. Many rows of a scan stay rows. So do the first ones of a sort, in a single reduce task."""
+        """Lowers a limit. Rows of a scan and groups stay rows. So do the first ones of a sort, in one reduce task."""
         limit = node.limit
-        if node.columns and stage.exchange is None and not stage.is_materialized:
-            return self._limited(self._materialize(stage, node.columns, ordered=True), limit)
+        if node.columns and (stage.exchange is None or stage.grouping is not None):
+            stage = self._finish(stage, ordered=True) if stage.native else stage
+            return self._limited(self._written(stage, node.columns, ordered=True), limit)
         if stage.after.operator is not None and limit <= TOP_ROWS_MAX:
             from mrcore.plan.physical.native_rows import merged_columns
             from mrcore.plan.physical.operators import RowSort
@@ -374,18 +375,22 @@ class _Lowering:
         cell: Any = None, partition_by: tuple[str, ...] = (),
     ) -> OpenStage:  # fmt: skip
         """Makes a stage write rows with these columns, and returns a new one that reads them."""
-        from mrcore.plan.functions.row_functions import Computed, CsvLine
-
-        names = tuple([column.name for column in columns])
         if stage.native:
             stage = self._finish(stage, ordered=ordered, kept=kept, cell=cell)
             kept = False
         if stage.is_materialized and not kept and not partition_by:
             return OpenStage((Source(msgspec.structs.replace(stage.sources[0].read, columns=columns)),))
+        return self._written(stage, columns, ordered=ordered, kept=kept, cell=cell, partition_by=partition_by)
+
+    def _written(self, stage: OpenStage, columns: tuple[Column, ...], **how: Any) -> OpenStage:
+        """Like :meth:`_materialize` for a stage that is not native, but always with files of its own."""
+        from mrcore.plan.functions.row_functions import Computed, CsvLine
+
+        names = tuple([column.name for column in columns])
         columns_only = Computed(tuple([(name, Col(name)) for name in names]), keeps=False)
         stage = stage.add(Call("map", columns_only), nodes.Hooks())
         stage = stage.add(Call("map", CsvLine(names)), nodes.Hooks())
-        return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell, partition_by=partition_by)
+        return self._close_as_rows(stage, columns, **how)
 
     def _close_as_rows(
         self, stage: OpenStage, columns: tuple[Column, ...], *, ordered: bool = False, kept: bool = False,

@@ -38,7 +38,6 @@ from mrcore.plan.nodes import (
 from mrcore.plan.properties import before_steps, can_be_left, columns_of, has_all_columns, is_native
 
 _OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size
-FEW_ROWS = 10_000  # the first of which may as well be Python objects
 _MAKES_ROWS = Where | Select | Join | Order | Best | Union
 
 
@@ -82,14 +81,14 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
 def _materialize_shared(plan: Node) -> Node:
     """Returns the plan in which rows with several readers are left in column files, and not as Python objects.
 
-    So are those that go from a join or a sort into a union, and many first rows: both get a stage of their own.
+    So are those that go from a join or a sort into a union, and the first rows: both get a stage of their own.
     """
     nodes = walk(plan)
     readers = Counter(below.digest for node in nodes for below in node.inputs)
     shared = {node.digest for node in nodes if readers[node.digest] > 1 and isinstance(node, _MAKES_ROWS)}
     branches = [one for node in nodes if isinstance(node, Union) and columns_of(node) for one in node.branches]
     shared |= {one.digest for one in branches if isinstance(before_steps(one), Join | Order | Best)}
-    limits = {node.digest for node in nodes if isinstance(node, Limit) and node.limit > FEW_ROWS}
+    limits = {node.digest for node in nodes if isinstance(node, Limit)}
     if not (shared or limits) or any(isinstance(node, Clocked) for node in nodes):  # event time needs the rows' files
         return plan
     made: dict[bytes, Node] = {}
@@ -106,5 +105,5 @@ def _materialize_shared(plan: Node) -> Node:
 def _is_filtered(node: Node) -> bool:
     """Whether a Python function has had the rows, and may have changed them."""
     if isinstance(node, Apply):
-        return not has_all_columns(node)
+        return not getattr(node.code, "is_implied", False)
     return not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs))

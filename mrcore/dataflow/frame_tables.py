@@ -1,0 +1,198 @@
+"""Makes the plan's node for the rows of data frames, Arrow data and dicts.
+
+The rows are copied to a temporary Arrow file, which tasks scan like any other. No Python object is made for a row, and
+later changes to the frame do not show in the dataset.
+"""
+
+from __future__ import annotations
+
+import datetime
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from mrcore.errors import UsageError
+from mrcore.formats.arrow_library import import_pyarrow
+from mrcore.formats.arrow_types import without_views
+from mrcore.formats.held_files import held_file
+from mrcore.formats.row_form import Arrow, file_format
+from mrcore.formats.table_columns import find_table_columns
+from mrcore.notes import note
+from mrcore.plan.nodes import Items
+from mrcore.plan.tables import columnar_table
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.plan.nodes import Node
+
+BATCH_ROWS, BATCH_BYTES = 1 << 16, 4 << 20  # of a record batch in the file, at most; tasks divide it between batches
+
+
+def plan_of_frame(data: object) -> Node | None:
+    """Returns the rows of a frame or of Arrow data; None for anything else."""
+    if not (library := library_of(data)) and not hasattr(type(data), "__arrow_c_stream__"):
+        return None
+    call = f"from_{library or 'arrow'}"
+    return stored(call, of_frame(call, data))
+
+
+def library_of(data: object) -> str:
+    """Returns ``pandas`` or ``polars`` for their frames and series, also for subclasses; else an empty string."""
+    for kind in type(data).__mro__:
+        library = kind.__module__.partition(".")[0]
+        if library in ("pandas", "polars") and kind.__name__ in ("DataFrame", "LazyFrame", "Series"):
+            return library
+    return ""
+
+
+def of_frame(call: str, data: Any) -> Any:
+    """Returns a frame as Arrow data. Here and below, ``call`` names the user's call in errors."""
+    arrow, library = import_pyarrow(f"{call}()"), library_of(data)
+    if library == "pandas":
+        data = of_pandas(data, nan_to_null=True, include_index=None)
+    elif library == "polars":
+        data = data.collect() if hasattr(data, "collect") else data.to_frame() if hasattr(data, "to_frame") else data
+        if objects := [name for name, kind in data.schema.items() if kind.is_object()]:
+            raise UsageError(f"{call}(): column {objects[0]!r} has Python objects: convert or drop it first")
+        if wide := [name for name, kind in data.schema.items() if "Int128" in str(kind)]:
+            raise UsageError(f"{call}(): column {wide[0]!r} has 128-bit ints: cast it to pl.Int64 or pl.Decimal first")
+        data = data.to_arrow()
+    elif isinstance(data, list | tuple) and data and all(isinstance(one, arrow.RecordBatch) for one in data):
+        if other := next((one for one in data if one.schema != data[0].schema), None):
+            raise UsageError(f"{call}() needs batches of one schema, got {data[0].schema!r} and {other.schema!r}")
+        data = arrow.Table.from_batches(data)
+    if not hasattr(data, "__arrow_c_stream__") or isinstance(data, arrow.ChunkedArray):
+        raise UsageError(
+            f"{call}() needs a data frame or an Arrow table, got {type(data).__name__}: mr.from_dict() takes columns, "
+            "mr.from_dicts() rows, and mr.read_files() a path"
+        )
+    return data
+
+
+def of_pandas(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> Any:
+    """Returns a pandas frame or series as an Arrow table; see :func:`mrcore.from_pandas`."""
+    frame = frame.to_frame("value" if frame.name is None else frame.name) if frame.ndim == 1 else frame
+    index, columns = frame.index, list(frame.items())
+    if include_index:
+        unnamed = ["index"] if index.nlevels == 1 else [f"level_{level}" for level in range(index.nlevels)]
+        names = [default if name is None else name for name, default in zip(index.names, unnamed, strict=True)]
+        columns = [*[(name, index.get_level_values(level)) for level, name in enumerate(names)], *columns]
+    elif include_index is None and (named := [name for name in index.names if name is not None]):
+        remedy = "pass include_index=True to from_pandas() to keep it, or False"
+        note(f"the index of the pandas frame is left out: {', '.join(map(repr, named))}: {remedy}")
+    arrays = [
+        _array_of("from_pandas", name, values, from_pandas=nan_to_null or values.dtype.kind != "f")
+        for name, values in columns
+    ]
+    return import_pyarrow().table(arrays, [str(name) for name, _ in columns])
+
+
+def of_rows(call: str, data: Any) -> Any:
+    """Returns dicts as an Arrow table."""
+    rows = list(data) if isinstance(data, Iterable) and not isinstance(data, str | bytes | Mapping) else [None]
+    if not all(isinstance(row, Mapping) for row in rows):
+        raise UsageError(
+            f"{call}() needs a dict for each row, such as [{{'a': 1}}, {{'a': 2}}]: mr.from_dict() takes columns by "
+            "name, and mr.from_items() other elements"
+        )
+    names = dict.fromkeys(name for row in rows for name in row)
+    return of_columns(call, {name: [row.get(name) for row in rows] for name in names})
+
+
+def of_columns(call: str, columns: Mapping[Any, Any]) -> Any:
+    """Returns lists, arrays and single values by name as an Arrow table."""
+    arrow = import_pyarrow(f"{call}()")
+    arrays = {
+        name: _array_of(call, name, values, from_pandas=library_of(values) == "pandas")
+        for name, values in columns.items()
+        if isinstance(values, Iterable) and not isinstance(values, str | bytes | Mapping)
+    }
+    if len(lengths := {len(array): name for name, array in arrays.items()}) > 1:
+        found = ", ".join([f"{name!r} has {length:,}" for length, name in lengths.items()])
+        raise UsageError(f"{call}() needs columns of one length: {found}")
+    rows = next(iter(lengths), 1)
+    made = [
+        arrays[name] if name in arrays else arrow.repeat(_array_of(call, name, [one], from_pandas=False)[0], rows)
+        for name, one in columns.items()
+    ]
+    return arrow.table(made, [str(name) for name in columns])
+
+
+def _array_of(call: str, name: object, values: Any, *, from_pandas: bool) -> Any:
+    arrow = import_pyarrow(f"{call}()")
+    if str(getattr(values, "dtype", "")).startswith("period"):  # which pyarrow has as ints
+        raise UsageError(f"{call}(): column {name!r} has periods: convert it with .dt.to_timestamp() or .astype(str)")
+    try:
+        if library_of(values) == "polars":
+            return values.to_arrow()
+        values = list(values) if iter(values) is values else values
+        array = arrow.array(values, from_pandas=from_pandas)
+        other = {"date32[day]": datetime.datetime, "binary": str}.get(str(array.type))  # which pyarrow converts
+        if other is not None and any(isinstance(value, other) for value in values):
+            raise TypeError(f"some are {other.__name__}")
+        return array
+    except (arrow.ArrowException, OverflowError, TypeError, ValueError) as error:
+        reason = str(error).partition("\n")[0]
+        what = f"the values of column {name!r} have no common type: {reason}"
+        raise UsageError(f"{call}(): {what}: convert them first, for example to str") from None
+
+
+def stored(call: str, data: Any) -> Node:
+    """Returns the scan of a copy of Arrow data."""
+    arrow = import_pyarrow()
+    try:
+        reader = data.to_reader() if isinstance(data, arrow.Table) else arrow.RecordBatchReader.from_stream(data)
+    except (arrow.ArrowException, OSError) as error:
+        raise UsageError(f"{call}() needs a table, and cannot read this {type(data).__name__}: {error}") from error
+    names = reader.schema.names
+    if len(set(names)) < len(names):
+        twice = next(name for name in names if names.count(name) > 1)
+        raise UsageError(f"{call}(): two columns are called {twice!r}: rename one")
+    if not names:
+        return Items(())
+    # A file can have only one dictionary for a column, and each slice of a view would have all of its strings.
+    schema, rows = arrow.schema([(field.name, without_views(field.type)) for field in reader.schema]), 0
+    with held_file(b"frame.arrow", "table") as (paths, file), arrow.ipc.new_file(file, schema) as writer:
+        for batches in _gathered(_batches_of(call, reader, schema)):
+            writer.write_batch(batch := arrow.concat_batches(batches) if batches[1:] else batches[0])
+            rows += batch.num_rows
+    paths.origin = f"{call}({rows:,} row{'s' * (rows != 1)})"
+    return columnar_table(
+        paths, Arrow(), lambda inputs, form, stated: find_table_columns(inputs, file_format(form).open, stated)
+    )
+
+
+def _batches_of(call: str, reader: Any, schema: Any) -> Iterator[Any]:
+    """Yields the rows with the types of ``schema``, in batches within the limits."""
+    arrow = import_pyarrow()
+    try:
+        for whole in reader:
+            for start in range(0, whole.num_rows, BATCH_ROWS):
+                arrays = map(_plain, whole.slice(start, BATCH_ROWS).columns, schema.types)
+                batch = arrow.RecordBatch.from_arrays(list(arrays), schema=schema)
+                step = max(1, batch.num_rows // (1 + batch.nbytes // BATCH_BYTES))
+                yield from (batch.slice(at, step) for at in range(0, batch.num_rows, step))
+    except (arrow.ArrowException, OSError) as error:  # the latter is how a stream reports the errors of its producer
+        raise UsageError(f"{call}() cannot read the rows: {error}") from error
+
+
+def _plain(array: Any, kind: Any) -> Any:
+    if array.type == kind:
+        return array
+    if import_pyarrow().types.is_dictionary(array.type):  # pyarrow cannot take from views
+        return array.dictionary.cast(kind).take(array.indices)
+    return array.cast(kind)
+
+
+def _gathered(batches: Iterable[Any]) -> Iterator[Sequence[Any]]:
+    """Yields consecutive batches that together are within the limits."""
+    held, rows, size = list[Any](), 0, 0
+    for batch in batches:
+        if held and (rows + batch.num_rows > BATCH_ROWS or size + batch.nbytes > BATCH_BYTES):
+            yield held
+            held, rows, size = [], 0, 0
+        held.append(batch)
+        rows, size = rows + batch.num_rows, size + batch.nbytes
+    if held:
+        yield held
