@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.dataflow.grouped import Grouped, check_keys_of
+from mrcore.dataflow.arguments import explains_methods
+from mrcore.dataflow.grouped import Grouped, keyed
 from mrcore.engine.row_spec import BOUNDS, MonthWindows
 from mrcore.engine.row_spec import Windows as WindowsStep
 from mrcore.errors import UsageError
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.dataset import Dataset
 
 
+@explains_methods
 class Windowed:
     """A windowed dataset, returned by :meth:`mrcore.Dataset.window`.
 
@@ -34,27 +36,32 @@ class Windowed:
     ) -> None:  # fmt: skip
         self._plan, self._windows, self._when, self._make = plan, windows, when, make
 
-    def __getattr__(self, name: str) -> Any:
-        remedy = "call group_by('user').agg(n=mr.count()), or agg(), to get a dataset"
-        raise AttributeError(f"a windowed dataset has no {name!r}: {remedy}")
+    def __repr__(self) -> str:
+        from mrcore.plan.explain import show_chain
 
-    def group_by(self, *columns: str, **computed: Any) -> WindowGroups:
+        calls = f"{show_chain(self._plan)}.window({self._windows!r})"
+        return f"<Windowed {calls}: call group_by('user').agg(n=mr.count()), or agg(), to get a dataset>"
+
+    def __getattr__(self, name: str) -> Any:
+        from mrcore.dataflow.guesses import UnknownNameError
+
+        remedy = "call group_by('user').agg(n=mr.count()), or agg(), to get a dataset"
+        raise (AttributeError if name.startswith("_") else UnknownNameError)(f"a windowed dataset has no {name!r}: {remedy}")
+
+    def group_by(self, *columns: Any, **computed: Any) -> WindowGroups:
         """Groups the rows of each window by the values of columns; :meth:`Grouped.agg` then makes a row of each group.
 
         Args:
-            columns: names of columns.
+            columns: names of columns, expressions, or lists of them.
             computed: expressions by the names of new columns; they follow the others.
 
         Raises:
             UsageError: there is no such column, or one is named twice.
         """
-        if computed:
-            rows = self._make(self._plan).with_columns(**computed).plan
-            return Windowed(rows, self._windows, self._when, self._make).group_by(*columns, *computed)
-        check_keys_of(self._plan, columns)
-        if len(set(columns)) < len(columns) or set(columns) & {*BOUNDS}:
-            raise UsageError(f"group_by{columns!r}: name each column once, and none of {', '.join(BOUNDS)}")
-        return WindowGroups(self._plan, columns, self._make, self._windows, self._when)
+        plan, keys = keyed(self._make(self._plan), columns, computed)
+        if {*keys} & {*BOUNDS}:
+            raise UsageError(f"group_by{keys!r}: name each column once, and none of {', '.join(BOUNDS)}")
+        return WindowGroups(plan, keys, self._make, self._windows, self._when)
 
     def late(self) -> Dataset[Any]:
         """Returns the late rows: those that arrive after all their windows and the allowed lateness (``grace``).
@@ -73,11 +80,16 @@ class Windowed:
             raise UsageError("late() of sessions needs a key: write group_by('user').late()")
         return self._make(late_rows(self._plan, _step_of(self._windows, self._when), repr(self._windows)))
 
-    def agg(self, **results: Any) -> Dataset[dict[str, Any]]:
+    def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Returns a row for each window: its start, its end, and the aggregates; see :meth:`Grouped.agg`."""
-        return self.group_by().agg(**results)
+        return self.group_by().agg(*aggregates, **results)
+
+    def len(self, name: str = "len") -> Dataset[dict[str, Any]]:
+        """Returns the number of rows of each window."""
+        return self.group_by().len(name)
 
 
+@explains_methods
 class WindowGroups(Grouped[Any]):
     """The groups of each window."""
 
@@ -90,12 +102,15 @@ class WindowGroups(Grouped[Any]):
         super().__init__(plan, by, make)
         self._windows, self._when = windows, when
 
-    def agg(self, **results: Any) -> Dataset[dict[str, Any]]:
+    def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        _check_names(results)
+        return super()._of_expressions(results)
+
+    def _grouped(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         """Returns a row for each window and group; see :class:`Windowed` and :meth:`Grouped.agg`."""
         windows = self._windows
-        if taken := [name for name in BOUNDS if name in results]:
-            raise UsageError(f"duplicate column name: {taken[0]}: choose another name for the aggregate")
-        made = super().agg(**results).plan
+        _check_names(results)
+        made = super()._grouped(results).plan
         assert isinstance(made, GroupBy)
         if of_bounds := [one for one in made.aggregates if {*one.columns} & {*BOUNDS}]:
             raise UsageError(f"{of_bounds[0]}: window() adds a column of that name: rename yours first with select()")
@@ -122,6 +137,11 @@ class WindowGroups(Grouped[Any]):
     def top(self, count: int, *columns: str, descending: Any = True) -> Any:
         """Raises an error: ``top()`` is not supported on windows."""
         raise UsageError("top() is not supported on windows: use agg(best=mr.top_k('column', 10))")
+
+
+def _check_names(results: dict[str, Any]) -> None:
+    if taken := [name for name in BOUNDS if name in results]:
+        raise UsageError(f"duplicate column name: {taken[0]}: choose another name for the aggregate")
 
 
 def _step_of(windows: Tumbling | Sliding, when: tuple[int, int]) -> WindowsStep:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import datetime
 from typing import Any
 
-from mrcore.dataflow.expressions import Expr, call, col
 from mrcore.dataflow.namespaces import Namespace
+from mrcore.dataflow.operands import Operand, call
 from mrcore.engine.expr.expressions import Call, Lit
 from mrcore.engine.expr.time_zones import check_zone
 from mrcore.errors import UsageError
@@ -21,8 +21,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from mrcore.dataflow.expressions import Expr
+
 _UNITS = ("ns", "us", "ms")
-_EPOCH_UNITS = (*_UNITS, "s", "d")
 _CLOCKS_FIRST = "write .dt.replace_time_zone(None) first, which gives what clocks show there"
 
 
@@ -137,7 +138,7 @@ class TimeMethods(Namespace):
 
     def epoch(self, time_unit: str = "us") -> Expr:
         """The whole units since 1970-01-01T00:00 UTC: ``ns``, ``us``, ``ms``, ``s`` or ``d``."""
-        return call("dt.epoch", self._split()[0], _one_of(time_unit, "time_unit", _EPOCH_UNITS))
+        return call("dt.epoch", self._split()[0], epoch_unit(time_unit))
 
     def timestamp(self, time_unit: str = "us") -> Expr:
         """The same as :meth:`epoch`."""
@@ -200,7 +201,10 @@ class TimeMethods(Namespace):
 
     def _split(self) -> tuple[Expr, str]:
         """Returns the times in UTC, and the name of their zone; empty if they have none."""
-        return _without_zone(self._values)
+        made = self._values._calls
+        if isinstance(made, Call) and made.operation == "dt.in_zone" and isinstance(zone := made.arguments[1], Lit):
+            return type(self._values)(made.arguments[0], self._values.output_name), str(zone.value)
+        return self._values, ""
 
     def _of_clock(self, operation: str, *options: Any) -> Expr:
         moment, zone = self._split()
@@ -275,10 +279,9 @@ class ParsingMethods(Namespace):
         return self._call(operation, form or "", bool(strict))
 
 
-def from_epoch(column: str | Expr, time_unit: str = "s") -> Expr:
-    """Returns the timestamps of numbers that count ``s``, ``ms``, ``us`` or ``ns`` since 1970; of ``d``, the dates."""
-    values = col(column) if isinstance(column, str) else column
-    return call("dt.from_epoch", values, _one_of(time_unit, "time_unit", _EPOCH_UNITS))
+def epoch_unit(time_unit: str) -> str:
+    """Returns a unit in which times count from 1970, or raises a UsageError."""
+    return _one_of(time_unit, "time_unit", (*_UNITS, "s", "d"))
 
 
 def with_timedelta(operation: str, arguments: Sequence[Any]) -> Expr:
@@ -288,29 +291,19 @@ def with_timedelta(operation: str, arguments: Sequence[Any]) -> Expr:
         UsageError: it is not a sum with a time, or a comparison or quotient with a difference of times.
     """
     a, b = (*arguments, None)[:2]
-    if operation == "add" and isinstance(b, Expr):
-        a, b = b, a
-    if operation in ("add", "subtract") and isinstance(a, Expr):
-        return a.dt.offset_by(b if operation == "add" else -b)
+    values: Any = next(one for one in arguments if isinstance(one, Operand))
+    if operation == "add" or (operation == "subtract" and values is a):
+        return TimeMethods(values).offset_by(-b if operation == "subtract" else b if values is a else a)
     if operation in ("less", "equal", "divide", "floor"):
-        return call(operation, *[
-            one.dt.total_microseconds() if isinstance(one, Expr) else parse_period(one, "timedelta").microseconds
-            for one in (a, b)
-        ])  # fmt: skip
+        counted = TimeMethods(values).total_microseconds()
+        return call(operation, *[counted if one is values else parse_period(one, "by").microseconds for one in (a, b)])
     raise UsageError(
         "a timedelta can be added to a time, or compared with a difference of times: elsewhere, use its total_seconds()"
     )
 
 
-def _without_zone(values: Expr) -> tuple[Expr, str]:
-    made = values._calls
-    if isinstance(made, Call) and made.operation == "dt.in_zone" and isinstance(zone := made.arguments[1], Lit):
-        return Expr(made.arguments[0]), str(zone.value)
-    return values, ""
-
-
 def _fixed(value: Any, name: str) -> Any:
-    if isinstance(value, Expr):
+    if isinstance(value, Operand):
         raise UsageError(f"{name}= must be the same for all rows: pass a str, and choose among several with mr.when()")
     return value
 
