@@ -125,6 +125,9 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
 
     if isinstance(node, nodes.Scan) and node.form is not None and node.column is not None:
         return f"{_show_io('read', file_format(node.form).name, _show_paths(node.paths))}.field({node.column.name!r})"
+    if isinstance(node, nodes.Scan) and (decoding := getattr(node.paths, "decoding", "")):
+        encoding, _, errors = decoding.partition(":")
+        return f"read_text({_show_paths(node.paths)}, encoding={encoding!r}, errors={errors!r})"
     if isinstance(node, nodes.Scan):
         return f"read_text({_show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
     if isinstance(node, nodes.Table) and (origin := getattr(node.paths, "origin", "")):

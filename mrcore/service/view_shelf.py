@@ -69,7 +69,7 @@ class ViewShelf:
         folders = self._folders.get(name, [])
         if not folders:
             remedy = "list the views" if self._places else "start the service with --views DIR"
-            raise Refusal(404, "no_view", f"no view {name[:200]}{did_you_mean(name[:200], self._folders)}: {remedy}")
+            raise Refusal(404, "no_view", f"no view {name[:200]}{did_you_mean(name[:200], self._folders, remedy)}")
         if len(folders) > 1:
             where = ", ".join(map(shown, folders))
             raise Refusal(409, "several_views", f"duplicate view name: {where}: rename one of them")
