@@ -41,9 +41,9 @@ a terminal, with examples and notes. The [command-line guide](../guides/cli.md) 
 The page is generated. To change it, edit the parser in `mrcore/cli/` and run `python docs/make_reference.py`.
 """
 SECTIONS = {
-    "Data sources": ("dataflow.sources", "dataflow.listening"),
+    "Data sources": ("dataflow.sources", "dataflow.frames", "dataflow.listening"),
     "Datasets and sinks": ("dataflow.dataset", "dataflow.grouped", "dataflow.sink"),
-    "Expressions": ("dataflow.expressions",),
+    "Expressions": ("dataflow.expressions", "dataflow.horizontal", "dataflow.namespaces"),
     "Aggregations": ("engine.aggregates",),
     "Batch jobs": ("dataflow.mapreduce", "dataflow.running", "engine.context", "runtime.handle", "runtime.results"),
     "Executors": ("dataflow.executors",),
@@ -56,7 +56,10 @@ SECTIONS = {
 """The first section that has a pattern for the module of a name gets the name."""
 UNNAMED = {
     "dataflow.grouped": ("Grouped",),
-    "dataflow.expressions": ("When", "Then"),
+    "dataflow.expressions": ("When", "Then", "NameMethods"),
+    "dataflow.namespaces.strings": ("StringMethods",),
+    "dataflow.namespaces.times": ("TimeMethods",),
+    "dataflow.namespaces.lists": ("ListMethods",),
     "dataflow.running": ("RunOptions",),
     "engine.context": ("Counter", "RecordInput"),
     "dataflow.windowed": ("Windowed", "WindowGroups"),
@@ -67,7 +70,7 @@ UNNAMED = {
     "client.handle": ("ServedHandle", "ServedResult"),
 }
 """Classes that users meet in signatures, although ``mr`` has no name for them."""
-INNER = {"ask_to_end", "end_of", "plan", "show_steps", "start", "steps"}
+INNER = {"ask_to_end", "end_of", "output_name", "plan", "show_steps", "start", "steps", "unresolved"}
 """Members that only mrcore calls, beside those whose docstrings say ``(for the engine)``."""
 PARTS = ("Args", "Attributes", "Returns", "Yields", "Raises")
 SHARED_FROM = 3
@@ -92,7 +95,7 @@ def _page(head: str, blocks: list[str]) -> str:
 
 def public_names() -> dict[str, Any]:
     """Returns the functions and classes of the page, by the names that they have there."""
-    found = {f"mr.{name}": getattr(mrcore, name) for name in mrcore.__all__}
+    found = {f"mr.{name}": getattr(mrcore, name) for name in [*mrcore.__all__, "all", "len"]}
     found |= {f"mr.testing.{name}": getattr(mrcore.testing, name) for name in mrcore.testing.__all__}
     for module, names in UNNAMED.items():
         found |= {name: getattr(importlib.import_module(f"mrcore.{module}"), name) for name in names}

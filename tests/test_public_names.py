@@ -29,9 +29,14 @@ def test_help_tells_of_each_name():
 
 
 def test_a_name_that_is_not_there_says_which_is_near():
-    with pytest.raises(AttributeError) as caught:
+    with pytest.raises(AttributeError, match="did you mean 'read_text'"):
         mr.read_txt  # noqa: B018
-    assert (caught.value.name, caught.value.obj) == ("read_txt", mr)  # of these Python makes its suggestion
+
+
+def test_importing_all_names_leaves_the_builtins_len_and_all_alone():
+    names = {}
+    exec("from mrcore import *", names)
+    assert "col" in names and not {"len", "all"} & names.keys()
 
 
 def test_results_show_in_a_line(tmp_path):

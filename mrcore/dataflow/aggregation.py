@@ -8,7 +8,7 @@ from typing import Any
 from mrcore.dataflow.expressions import Expr, when
 from mrcore.dataflow.placeholders import Aggregated, misplaced, placeholders_in, with_leaves
 from mrcore.dataflow.row_methods import in_input_order, join_equal, new_name, restored
-from mrcore.dataflow.selection import column_names, expressions_of
+from mrcore.dataflow.selection import column_names, expressions_of, is_bool
 from mrcore.engine.aggregates.registry import AGGREGATES
 from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Col, Lit, columns_in
@@ -151,8 +151,8 @@ class _Parts:
         for condition in map(Expr, found.arguments[1:]):
             values, is_null = when(condition).then(values), when(condition).then(is_null)
         kind = self._type_of(values)
-        if kind == "bool" and method in ("sum", "mean", "median", "quantile", "std", "var"):
-            values = values.cast(int)
+        if method in ("sum", "mean", "median", "quantile", "std", "var") and is_bool(self._plan, values.made):
+            values = (values & True).cast(int)
         match method:
             case "len":
                 return self._of("count", is_null.cast(int) if found.arguments[1:] else None)

@@ -129,6 +129,8 @@ def paths_of(paths: Path | Iterable[Path]) -> tuple[str | bytes, ...]:
 
 def types_of(types: Mapping[str, str | type] | None) -> dict[str, str]:
     """Returns the types of columns as they are called here: ``int`` and ``"int"`` are the same, and so on."""
+    if types is not None and not hasattr(types, "items"):
+        raise UsageError(f"types must be a dict by column, such as {{'size': int}}, got {types!r}")
     return {name: _TYPES.get(kind, kind) for name, kind in (types or {}).items()}
 
 

@@ -27,6 +27,7 @@ from mrcore.dataflow.arguments import (
 )
 from mrcore.dataflow.executors import Executor, options_of
 from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
+from mrcore.engine.expr.expressions import Col
 from mrcore.engine.row_spec import Clock, TypesOf, check_condition, columns_made
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError
@@ -676,11 +677,13 @@ class Dataset(Generic[T_co]):
         """
         from mrcore.plan.functions.row_makers import Named
 
+        if any(not isinstance(name, str) for name in names):
+            raise UsageError("named() needs a distinct str for each column, as in named('word', 'n')")
         many, known = len(names) + len(types), part_types(self._plan)
         if known is not None and many != len(known):
             raise UsageError(f"named() got {many} names for elements with {len(known)} parts: name each part once")
         given = dict(zip(names, known or [None] * many, strict=False)) | types_of(types)
-        if not given or len(given) < many or any(not isinstance(name, str) for name in names):
+        if not given or len(given) < many:
             raise UsageError("named() needs a distinct str for each column, as in named('word', 'n')")
         for name, kind in given.items():
             if kind is None:
@@ -720,8 +723,12 @@ class Dataset(Generic[T_co]):
             from mrcore.dataflow.aggregation import where_aggregated
 
             return where_aggregated(rows, condition)
-        made = fit_expression(rows.plan, condition.made)
-        if (known := schema_of(rows.plan)) is not None:
+        made, known = fit_expression(rows.plan, condition.made), schema_of(rows.plan)
+        if known is not None:
+            if isinstance(made, Col) and made.name in known and known[made.name].type == "string":
+                from mrcore.dataflow.selection import is_bool
+
+                made = fit_expression(rows.plan, (condition & True).made) if is_bool(rows.plan, made) else made
             check_condition(made, TypesOf(known))
         return rows._transform(nodes.Where, made)
 
@@ -1258,8 +1265,7 @@ class Dataset(Generic[T_co]):
         """
         from mrcore.dataflow.summary import described
 
-        parts = [percentiles] if isinstance(percentiles, int | float) else percentiles or ()
-        return described(self._rows(), parts, executor)
+        return described(self._rows(), () if percentiles is None else percentiles, executor)
 
     def to_dicts(self, executor: Executor | None = None) -> list[dict[str, Any]]:
         """Runs the job and returns a dict for each row. Unlike :meth:`collect`, it does so for pairs and text too."""
@@ -1287,7 +1293,11 @@ class Dataset(Generic[T_co]):
             return table.to_arrow(executor, plain_types=plain_types)
         columns = columns_of(self._plan)
         if columns is None:
-            return table_of(self.collect(executor), columns)  # type: ignore[arg-type]  # of rows
+            found: list[Any] = self.collect(executor)
+            for other in (one for one in found if not hasattr(one, "get")):
+                remedy = "name its parts with named(), as in named(word=str, n=int)"
+                raise UsageError(f"a table needs rows, got the element {other!r:.80}: {remedy}")
+            return table_of(found, columns)
         from mrcore.plan.functions.known_columns import without_others
         from mrcore.runtime.sinks.table import TableSink, table_end
 

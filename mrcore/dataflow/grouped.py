@@ -100,6 +100,8 @@ class Grouped(Generic[DatasetT]):
 
     def len(self, name: str = "len") -> Dataset[dict[str, Any]]:
         """Returns the number of rows of each group."""
+        if not isinstance(name, str):
+            raise UsageError(f"len({name!r}): a column name must be a str")
         return self.agg(**{name: Count()})
 
     def count(self) -> Dataset[dict[str, Any]]:

@@ -37,7 +37,7 @@ def unknown_name(kind: str, name: str, known: Iterable[str]) -> UnknownNameError
     if remedy is None:
         remedy = _looked_up(NAMES[kind], snake)
     ending = f": {remedy}" if remedy else did_you_mean(name, public) or f": {NAMES[kind]['*']}"
-    error = UnknownNameError(f"{kind} has no {name!r}{ending}")
+    error = UnknownNameError(f"{kind} has no attribute {name!r}{ending}")
     error.obj = kind  # or Python adds a suggestion of its own
     return error
 

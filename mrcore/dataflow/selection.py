@@ -11,10 +11,13 @@ import msgspec
 from mrcore.dataflow.arguments import warn
 from mrcore.dataflow.expressions import Expr, col, expression_of, is_aggregate
 from mrcore.dataflow.placeholders import EACH, Aggregated, Columns, Filtered, is_pattern, placeholders_in, with_leaves
+from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Call, Col, Lit
-from mrcore.engine.row_spec import HIDDEN
+from mrcore.engine.row_spec import HIDDEN, TypesOf
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.nodes import Items
+from mrcore.plan.properties import columns_of, maker_of, schema_of
+from mrcore.plan.text_numbers import fit_expression
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,6 +53,8 @@ def no_columns(method: str, rows: Node) -> UsageError:
 
     if reason := difference(rows):
         return UsageError(f"{method}() needs rows with one schema: {reason}")
+    if isinstance(source := maker_of(rows), Items) and source.items and isinstance(source.items[0], dict):
+        return UsageError(f"{method}() needs rows whose columns are known: use mr.from_dicts(), or call named()")
     return UsageError(
         f"{method}() needs rows whose columns are known: call it before map(), or declare the columns with named()"
     )
@@ -107,6 +112,16 @@ def existing_names(method: str, rows: Node, arguments: Sequence[Any], *, strict:
             raise UsageError(f"no column {one.name!r}{did_you_mean(one.name, known, listed)}")
         names.append(one.name)
     return list(dict.fromkeys(names))
+
+
+def is_bool(rows: Node, values: Expression) -> bool:
+    """Whether values are known to be bools, or a text column of ``true`` and ``false``, which ``& True`` reads."""
+    if (schema := schema_of(rows)) is None:
+        return False
+    try:
+        return type_of(fit_expression(rows, Call("and", (values, Lit(True)))), TypesOf(schema)) == "bool"
+    except UsageError:
+        return False
 
 
 def join_keys(given: Any) -> tuple[str, ...]:

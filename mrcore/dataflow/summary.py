@@ -5,14 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.row_methods import column, new_name
-from mrcore.dataflow.selection import column_names
+from mrcore.dataflow.selection import column_names, flattened
+from mrcore.errors import UsageError
 from mrcore.plan.nodes import Items
 from mrcore.plan.properties import columns_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Executor
     from mrcore.dataflow.expressions import Expr
@@ -21,9 +20,12 @@ if TYPE_CHECKING:
 _NUMBERS = ("int", "uint", "float", "decimal")  # begin the names of types
 
 
-def described(rows: Dataset[Any], percentiles: Sequence[float], executor: Executor | None) -> Dataset[Any]:
+def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -> Dataset[Any]:
     """Implements :meth:`mrcore.Dataset.describe`."""
     column_names("describe", rows.plan)
+    percentiles = list(flattened([percentiles]))
+    if not all(isinstance(one, int | float) for one in percentiles):
+        raise UsageError(f"describe() needs percentiles from 0 to 1, got {percentiles!r}: select() the columns first")
     columns, parts = columns_of(rows.plan) or (), {f"{100 * one:g}%": one for one in sorted(percentiles)}
     wanted = {(one.name, name): made for one in columns for name, made in _statistics(one, parts).items()}
     (row,) = rows.agg(**{f"{name} of {of}": made for (of, name), made in wanted.items()}).collect(executor)

@@ -93,9 +93,8 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
         [8, 3],
     ),
     "-> int": (lambda: values(without_type), lambda: values(with_type), [1, 2]),
-    "with_columns(v=...) before group_by()": (
-        lambda: rows().group_by("n").agg(v=mr.sum(n * 2)),
-        lambda: rows().with_columns(v=n * 2).group_by("n").agg(v=mr.sum("v")), [2, 4],
+    "mr.col('n').sum()": (
+        lambda: rows().group_by(k=n).agg(v=n * 2), lambda: rows().group_by(k=n).agg(v=n.sum() * 2), [2, 4],
     ),
     "--type big=float": (
         lambda: rows().agg(v=mr.sum("big")), lambda: rows(big="float").agg(v=mr.sum("big")), [2.0**64],

@@ -82,8 +82,8 @@ def test_a_pipe_is_sorted_and_cached():
     (lambda path: mr.read_text(path).sort(2), "must be a str such as '2,2n'"),
     (lambda path: mr.read_text(path).sort(separator=9), "must be one character"),
     (lambda path: mr.read_text(path).sort(numeric=True, month=True), "incompatible"),
-    (lambda path: mr.read_text(path).count().sort(), "got pairs"),
-    (lambda path: mr.read_text(path).extract("(?P<a>.)").sort(), "sort_by"),
+    (lambda path: mr.read_text(path).count().sort(), "needs columns, as in sort..line.."),
+    (lambda path: mr.read_text(path).extract("(?P<a>.)").sort(), "needs columns"),
     (lambda path: mr.read_text(path, follow=True).sort(), "unbounded"),
     (lambda path: mr.read_text(path).filter(bool).sort().write_text(f"{path}-out", reducers=2), "one part file"),
 ])  # fmt: skip

@@ -58,7 +58,7 @@ def test_a_union_has_the_elements_of_its_branches_one_after_the_other(words, exe
 
 
 @each(("step", "said"), [
-    (lambda words: words.union([b"be"]), r"union\(\) needs datasets, got"),
+    (lambda words: words.union([b"be"]), r"union\(\) needs a dataset, .* got"),
     (lambda words: words.union(words.distinct(approx=True)), r"call size\(\)"),
     (lambda words: words.iterate(lambda it: None, 2), "must return a dataset, got NoneType"),
     (lambda words: words.iterate(lambda it: it, -1), "rounds must be .* got -1"),

@@ -172,7 +172,10 @@ class _Native(Folded):
     _counts = False
     column: str | None = None
 
-    def __init__(self, column: str | None = None) -> None:
+    def __init__(self, column: str | None = None, *more: object) -> None:
+        if more:
+            method = f"mr.col{(column, *more)!r}.{type(self).__name__.lower()}()"
+            raise UsageError(f"mr.{type(self).__name__}() takes one column: for several, write {method}")
         if column is not None:
             self.column = column
 

@@ -17,7 +17,7 @@ CASES = {  # the argument, and the result for V
     "last": ("", 7), "var": ("", statistics.variance(V)), "std": ("", statistics.stdev(V)),
     "corr": ("w", pytest.approx(statistics.correlation(V, W))), "median": ("", 4.0), "quantile": ("0.75", 7),
     "quantile_cont": ("0.75", 6.25), "approx_quantile": ("0.75", pytest.approx(7, rel=1 / 128)), "distinct": ("", 5),
-    "approx_distinct": ("", 5), "top": ("2", [9, 7]), "collect": ("", V),
+    "quantile_nearest": ("0.7", 7.0), "approx_distinct": ("", 5), "top": ("2", [9, 7]), "collect": ("", V),
 }  # fmt: skip
 
 

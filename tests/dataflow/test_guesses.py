@@ -1,0 +1,134 @@
+"""A wrong guess is answered with what to write instead, and that works."""
+
+import contextlib
+import copy
+import io
+import pickle
+import re
+import warnings
+
+import pytest
+
+import mrcore as mr
+from mrcore.dataflow.grouped import Grouped
+from mrcore.dataflow.remedies import NAMES
+
+HERE = mr.Inline()
+c = mr.col
+
+
+@pytest.fixture
+def rows(tmp_path):
+    (tmp_path / "a.csv").write_text("key,column,v,ok\na,1,2,true\nb,3,,false\na,5,6,TRUE\n")
+    return mr.read_csv(tmp_path / "a.csv")
+
+
+@pytest.mark.parametrize(("guess", "builtin", "said"), [
+    ("rows.groupby('key')", AttributeError, "write group_by"),
+    ("rows.withColumn('a', 1)", AttributeError, "with_columns(total="),
+    ("rows.shape", AttributeError, "size()"),
+    ("rows.fliter", AttributeError, "did you mean 'filter'"),
+    ("rows.amount", AttributeError, "mr.col('name')"),
+    ("rows.map(dict).columns", AttributeError, "named()"),
+    ("len(rows)", TypeError, "size()"),
+    ("list(rows)", TypeError, "collect()"),
+    ("rows['v']", TypeError, "select('a')"),
+    ("rows.group_by('key')['v']", TypeError, "agg(mr.col('v').sum())"),
+    ("rows.group_by('key').size()", AttributeError, "write len()"),
+    ("rows.sort('v', ascending=False)", TypeError, "descending=True"),
+    ("rows.rename(columns={'v': 'w'})", TypeError, "rename({'old': 'new'})"),
+    ("rows.unique(subst='v')", TypeError, "did you mean 'subset'"),
+    ("rows.head(1, 2)", TypeError, "the call is head(n=5)"),
+    ("rows.sample(n=2)", TypeError, "takes a fraction"),
+    ("c('v').isNotNull()", AttributeError, "write is_not_null"),
+    ("c('v').shift()", AttributeError, "neighbouring rows"),
+    ("c('key').str.lower()", AttributeError, "to_lowercase()"),
+    ("'a' in c('key')", TypeError, "str.contains()"),
+    ("mr.read_excel('a.xlsx')", AttributeError, "mr.from_polars(pl.read_excel(...))"),
+    ("mr.sum('v', 'column')", ValueError, "mr.col('v', 'column').sum()"),
+    ("rows.count()", ValueError, "size()"),
+    ("rows.top(1)", ValueError, "top_k(1, by='column')"),
+    ("rows.filter('v > 1')", ValueError, "mr.col('n') > 1"),
+    ("rows.filter(c('key'))", ValueError, "use a comparison"),
+    ("rows.group_by('key').agg({'v': 'sum'})", ValueError, "agg(v=...)"),
+    ("rows.group_by('key').agg('v')", ValueError, "mr.col('v').sum()"),
+    ("rows.group_by('key').agg(c('v').sum(), c('v').max())", ValueError, "alias()"),
+    ("rows.group_by('key').agg((c('v') - c('v').mean()).sum())", ValueError, "with_columns() first"),
+    ("rows.select(c('v').filter(c('v') > 1))", ValueError, "on the dataset"),
+    ("rows.drop('colum')", ValueError, "did you mean 'column'"),
+    ("rows.rename({'v': 'key'})", ValueError, "no other column has"),
+    ("mr.from_items([{'a': 1}]).drop('a')", ValueError, "mr.from_dicts()"),
+    ("rows.field('v').map(abs).to_arrow(mr.Inline())", ValueError, "named("),
+])  # fmt: skip
+def test_a_guess_is_answered(rows, guess, builtin, said):
+    """The error is also of the type that Python itself would raise."""
+    if "to_arrow" in guess:
+        pytest.importorskip("pyarrow")
+    with pytest.raises(mr.UsageError, match=re.escape(said)) as caught:
+        eval(guess)
+    assert isinstance(caught.value, builtin)
+
+
+def test_no_remedy_is_for_a_name_that_exists():
+    owners = {
+        "a dataset": mr.Dataset, "an expression": mr.Expr, "mrcore": mr, "a grouped dataset": Grouped,
+        ".str": type(c("a").str), ".dt": type(c("a").dt), ".list": type(c("a").list),
+    }  # fmt: skip
+    there = [name for kind, one in owners.items() for name in " ".join(NAMES[kind]).split() if hasattr(one, name)]
+    assert there == ["columns", "schema", "dtypes"], "only these, which are unknown after map()"
+
+
+def test_the_remedies_name_only_what_exists():
+    text = " ".join([remedy for kind in NAMES.values() for remedy in kind.values()])
+    owners = [mr, mr.Dataset, mr.Expr, Grouped, *[type(getattr(c("a"), one)) for one in ("str", "dt", "list", "name")]]
+    others = {"date", "f", "help", "sql", "then", "otherwise", "to_numpy", "write_excel", "range"}
+    called = set(re.findall(r"\b([a-z_]+)\(", text)) - others
+    assert len(called) > 70
+    assert [name for name in sorted(called) if not any(hasattr(one, name) for one in owners)] == []
+
+
+@pytest.mark.parametrize("kind", ["rows", "counts"])
+def test_no_wrong_argument_ends_in_an_error_of_python(rows, kind, tmp_path):
+    data = rows if kind == "rows" else mr.read_text(tmp_path / "a.csv").words().count()
+    runs = ("collect", "describe", "explain", "iterate", "pipe", "run", "show", "size", "submit", "take", "to_", "write")
+    methods = [name for name, one in vars(mr.Dataset).items() if callable(one) and not name.startswith(("_", *runs))]
+    wrong = [(), ("v",), ("zz",), (-1,), (None,), (["v"],), ({"v": 1},), (c("v"),), (c("v").sum(),), (1, "v"), (data,)]
+    made = 0
+    for name, arguments in [(name, one) for name in methods for one in wrong]:
+        with contextlib.suppress(mr.UsageError), contextlib.redirect_stderr(io.StringIO()):
+            made += getattr(data, name)(*arguments) is not None
+    assert made > 10
+
+
+@pytest.mark.parametrize(("guess", "said"), [
+    ("c('v') != None", "is_not_null()"), ("c('v') == None", "is_null()"), ("mr.coalesce('v', 'column')", "mr.col('v')"),
+    ("rows.with_columns(w='v')", "mr.col('v')"),
+])  # fmt: skip
+def test_what_means_something_else_in_polars_gets_a_warning_at_the_users_line(rows, guess, said):
+    with pytest.warns(UserWarning, match=re.escape(said)) as caught:
+        eval(compile(guess, "mine.py", "eval"))
+    assert [one.filename for one in caught] == ["mine.py"]
+
+
+def test_what_is_meant_gets_no_warning(rows):
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        made = rows.with_columns(w="text", x=mr.lit("v"), y=c("v").is_in([None]), z=mr.coalesce(c("key"), "none"))
+    assert made.take(1, HERE)[0]["x"] == "v"
+
+
+def test_a_type_error_of_the_users_own_function_stays_what_it_is(rows):
+    with pytest.raises(TypeError, match="unsupported operand") as caught:
+        rows.pipe(lambda it: it + 1)
+    assert not isinstance(caught.value, mr.UsageError)
+
+
+def test_datasets_and_expressions_are_still_true_copied_and_pickled(rows):
+    assert bool(rows) and copy.copy(rows) == rows and not hasattr(rows, "shape")
+    made = [c("v").sum().alias("s"), mr.when(c("v").max() > 9).then(1).alias("w"), mr.when(mr.len() > 1).then(2)]
+    assert rows.select(pickle.loads(pickle.dumps(made))).collect(HERE) == [{"s": 8, "w": None, "literal": 2}]
+
+
+def test_a_text_column_of_true_and_false_is_a_condition(rows):
+    assert rows.filter(c("ok")).field("column").collect(HERE) == [1, 5]
+    assert rows.select(c("ok").sum()).collect(HERE) == [{"ok": 2}]
