@@ -73,7 +73,7 @@ def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
         return leaf.kind or _PLAIN.get(type(leaf.value), "null")
     if leaf.name not in types:
         known = ", ".join(types)
-        raise UsageError(f"no column {leaf.name!r}{did_you_mean(leaf.name, types)}: the columns are {known}")
+        raise UsageError(f"no column {leaf.name!r}{did_you_mean(leaf.name, types, f'the columns are {known}')}")
     return types[leaf.name]
 
 
