@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "mr_bytes.h"
+#include "mr_characters.h"
 #include "mr_compute.h"
 #include "mr_nulls.h"
 #include "mr_vector.h"
@@ -14,14 +15,6 @@ static size_t behind(mr_string text, size_t at)
     for (at++; at < text.size && (text.at[at] & 0xC0) == 0x80;)
         at++;
     return at;
-}
-
-static int64_t length(mr_string text)
-{
-    int64_t found = 0;
-    for (size_t i = 0; i < text.size; i++)
-        found += (text.at[i] & 0xC0) != 0x80;
-    return found;
 }
 
 static int has_at(mr_string text, size_t at, mr_string part)
@@ -130,7 +123,7 @@ void mr_compute_text(const mr_vector *vector, const mr_step *step, mr_column *co
     uint64_t *to = out->numbers;
     mr_nulls_join(out, a, b, rows);
     switch (step->operation) {
-    case MR_LENGTH: EACH(a->type == MR_TYPE_BINARY ? (int64_t)x[i].size : length(x[i])); break;
+    case MR_LENGTH: EACH(a->type == MR_TYPE_BINARY ? x[i].size : mr_characters_count(x[i])); break;
     case MR_CONTAINS: EACH(!y[i].size || vector->find(x[i], y[i]) != SIZE_MAX); break;
     case MR_STARTS: EACH(x[i].size >= y[i].size && has_at(x[i], 0, y[i])); break;
     case MR_ENDS: EACH(x[i].size >= y[i].size && has_at(x[i], x[i].size - y[i].size, y[i])); break;

@@ -7,8 +7,14 @@
 #include "mr_hash.h"
 #include "mr_nulls.h"
 
+#if defined(__x86_64__)
+#include <emmintrin.h>
+#endif
+
 #define INLINE static inline __attribute__((always_inline))
 #define ROWS for (size_t i = 0; i < rows; i++)
+#define SIGN_BIT (UINT64_C(1) << 63)
+#define INFINITY_BITS UINT64_C(0x7FF0000000000000)
 #define NAN_BITS UINT64_C(0x7FF8000000000000)
 
 INLINE double real(uint64_t bits)
@@ -34,61 +40,78 @@ static int is_constant(const uint64_t *numbers, size_t rows)
 
 /* ---- functions of floats --------------------------------------------------------------------- */
 
-/* Processors and C libraries differ in the sign of the NaN that they make. */
-INLINE uint64_t result(double value) { return isnan(value) ? NAN_BITS : bits_of(value); }
+/* The compiler vectorizes no loop that compares floats, so these work on their bits. */
+INLINE uint64_t is_nan(uint64_t bits) { return (INFINITY_BITS - (bits & INT64_MAX)) >> 63; }
 
-/* Of a negative number, sqrt() would take a slow path to set errno. */
-INLINE double root(double x) { return x < 0 ? NAN : sqrt(x); }
+/* Returns x if `is_x` is 1, and y if it is 0. */
+INLINE uint64_t either(uint64_t is_x, uint64_t x, uint64_t y) { return y ^ ((x ^ y) & (0 - is_x)); }
 
 /* Adding 2^52 rounds to a whole number. The baseline of x86-64 has no instruction for floor(). */
-INLINE double down(double x)
+INLINE uint64_t down(uint64_t bits)
 {
-    double size = fabs(x), near = copysign(size + 0x1p52 - 0x1p52, x);
-    return size < 0x1p52 ? copysign(near - (near > x), x) : x;
+    uint64_t size = bits & INT64_MAX, sign = bits & SIGN_BIT;
+    double near = real(bits_of(real(size) + 0x1p52 - 0x1p52) | sign);
+    double made = near - real(either(bits_of(real(bits) - near) >> 63, bits_of(1), 0));
+    return either((size - bits_of(0x1p52)) >> 63, bits_of(made), bits);
 }
 
-INLINE double power(double x, double y)
+static void roots(uint64_t *to, const uint64_t *x, size_t rows)
 {
-    if (y == 0.5)
-        return root(x);
-    if (!(y >= 2 && y < 10) || y != (int)y)
-        return pow(x, y);
-    double made = x;
-    for (int left = (int)y; left > 1; left--)
-        made *= x;
-    return made;
+    size_t i = 0;
+#if defined(__x86_64__) /* sqrt() may set errno, so the compiler takes one at a time */
+    for (; i + 2 <= rows; i += 2)
+        _mm_storeu_pd((double *)(to + i), _mm_sqrt_pd(_mm_loadu_pd((const double *)(x + i))));
+#endif
+    for (; i < rows; i++)
+        to[i] = bits_of(sqrt(real(x[i])));
+}
+
+/* Raises floats to one power. */
+INLINE void powers(uint64_t *restrict to, const uint64_t *x, double y, size_t rows)
+{
+    if (y == 0.5) {
+        roots(to, x, rows);
+    } else if (y >= 2 && y < 10 && y == (int)y) {
+        for (int done = 1; done < (int)y; done++)
+            ROWS to[i] = bits_of(real(done == 1 ? x[i] : to[i]) * real(x[i]));
+    } else {
+        ROWS to[i] = bits_of(pow(real(x[i]), y));
+    }
 }
 
 static void of_floats(mr_math_operation operation, uint64_t *restrict to, const uint64_t *x, const uint64_t *y,
                       size_t rows)
 {
     switch (operation) {
-    case MR_MATH_SQRT: ROWS to[i] = result(root(real(x[i]))); break;
-    case MR_MATH_EXP: ROWS to[i] = result(exp(real(x[i]))); break;
-    case MR_MATH_LOG10: ROWS to[i] = result(log10(real(x[i]))); break;
-    case MR_MATH_LOG1P: ROWS to[i] = result(log1p(real(x[i]))); break;
+    case MR_MATH_SQRT: roots(to, x, rows); break;
+    case MR_MATH_EXP: ROWS to[i] = bits_of(exp(real(x[i]))); break;
+    case MR_MATH_LOG10: ROWS to[i] = bits_of(log10(real(x[i]))); break;
+    case MR_MATH_LOG1P: ROWS to[i] = bits_of(log1p(real(x[i]))); break;
     case MR_MATH_LOG:
+        ROWS to[i] = bits_of(log(real(x[i])));
         if (is_constant(y, rows)) {
             double divisor = log(real(y[0]));
-            ROWS to[i] = bits_of(log(real(x[i])));
-            ROWS to[i] = result(real(to[i]) / divisor);
+            ROWS to[i] = bits_of(real(to[i]) / divisor);
         } else {
-            ROWS to[i] = result(log(real(x[i])) / log(real(y[i])));
+            ROWS to[i] = bits_of(real(to[i]) / log(real(y[i])));
         }
         break;
     case MR_MATH_POW:
-        if (is_constant(y, rows) && real(y[0]) == 2)
-            ROWS to[i] = result(real(x[i]) * real(x[i]));
+        if (is_constant(y, rows))
+            powers(to, x, real(y[0]), rows);
         else
-            ROWS to[i] = result(power(real(x[i]), real(y[i])));
+            ROWS powers(to + i, x + i, real(y[i]), 1);
         break;
-    case MR_MATH_FLOOR: ROWS to[i] = bits_of(down(real(x[i]))); break;
-    case MR_MATH_CEIL: ROWS to[i] = bits_of(-down(-real(x[i]))); break;
-    case MR_MATH_IS_NAN: ROWS to[i] = (bits_of(INFINITY) - (x[i] & INT64_MAX)) >> 63; break;
-    case MR_MATH_IS_FINITE: ROWS to[i] = ((x[i] & INT64_MAX) - bits_of(INFINITY)) >> 63; break;
-    case MR_MATH_IS_INFINITE: ROWS to[i] = (((x[i] & INT64_MAX) ^ bits_of(INFINITY)) - 1) >> 63; break;
-    default: ROWS to[i] = fabs(real(x[i])) > 0 ? bits_of(copysign(1, real(x[i]))) : x[i];
+    case MR_MATH_FLOOR: ROWS to[i] = down(x[i]); return;
+    case MR_MATH_CEIL: ROWS to[i] = down(x[i] ^ SIGN_BIT) ^ SIGN_BIT; return;
+    case MR_MATH_IS_NAN: ROWS to[i] = is_nan(x[i]); return;
+    case MR_MATH_IS_FINITE: ROWS to[i] = ((x[i] & INT64_MAX) - INFINITY_BITS) >> 63; return;
+    case MR_MATH_IS_INFINITE: ROWS to[i] = (((x[i] & INT64_MAX) ^ INFINITY_BITS) - 1) >> 63; return;
+    default:
+        ROWS to[i] = either(is_nan(x[i]) | ((x[i] & INT64_MAX) - 1) >> 63, x[i], (x[i] & SIGN_BIT) | bits_of(1));
+        return;
     }
+    ROWS to[i] = either(is_nan(to[i]), NAN_BITS, to[i]); /* processors differ in the sign of the NaN that they make */
 }
 
 /* ---- ints ------------------------------------------------------------------------------------ */
@@ -128,9 +151,6 @@ INLINE int is_less(mr_type type, const mr_column *a, const mr_column *b, size_t 
     return order < 0 || (!order && x.size < y.size);
 }
 
-/* Returns x if `is_x` is 1, and y if it is 0, without a branch. */
-INLINE uint64_t either(int is_x, uint64_t x, uint64_t y) { return y ^ ((x ^ y) & (0 - (uint64_t)is_x)); }
-
 static const uint8_t *null_flags(const mr_column *column)
 {
     static const uint8_t none[MR_BATCH];
@@ -155,8 +175,8 @@ INLINE void bound(mr_type type, mr_math_operation operation, mr_column *out, mr_
     }
     mr_column low = operation == MR_MATH_LEAST ? b : a, high = operation == MR_MATH_LEAST ? a : b;
     ROWS {
-        int is_nan = type == MR_TYPE_FLOAT && isnan(real(a.numbers[i]));
-        int is_b = (is_less(type, &low, &high, i) | is_nan | no_a[i]) & !no_b[i];
+        int yields = no_a[i] | (type == MR_TYPE_FLOAT && is_nan(a.numbers[i]));
+        int is_b = (is_less(type, &low, &high, i) | yields) & !no_b[i];
         if (type == MR_TYPE_STRING)
             out->strings[i] = (is_b ? b : a).strings[i];
         else
@@ -181,7 +201,9 @@ INLINE uint64_t mixed(uint64_t x)
 
 INLINE uint64_t word_of(double x)
 {
-    return x >= -0x1p63 && x < 0x1p63 && x == (double)(int64_t)x ? (uint64_t)(int64_t)x : result(x);
+    if (x >= -0x1p63 && x < 0x1p63 && x == (double)(int64_t)x)
+        return (uint64_t)(int64_t)x;
+    return isnan(x) ? NAN_BITS : bits_of(x);
 }
 
 static void hash(uint64_t *restrict to, const mr_column *a, uint64_t seed, size_t rows)
@@ -210,7 +232,7 @@ static void hash(uint64_t *restrict to, const mr_column *a, uint64_t seed, size_
 
 static mr_status require(mr_column *out, const mr_column *a, const mr_column *b, size_t rows, size_t *failed)
 {
-    for (*failed = 0; a->nulls && *failed < rows; ++*failed)
+    for (*failed = 0; a->nulls && a->nulls != b->nulls && *failed < rows; ++*failed)
         if (a->null[*failed] && !mr_is_null(b, *failed))
             return MR_CORRUPT;
     mr_nulls_join(out, a, a, rows);

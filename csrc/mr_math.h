@@ -22,7 +22,7 @@ typedef enum {
     MR_MATH_LEAST,    /* of a and b, of any type; it is null or NaN only if both are           */
     MR_MATH_GREATEST,
     MR_MATH_HASH,     /* of a with the seed b; also of a null                                 */
-    MR_MATH_REQUIRED  /* a, which must not be null unless b is                                */
+    MR_MATH_REQUIRED  /* a, which is null where b is, and must not be elsewhere               */
 } mr_math_operation;
 
 /* Makes the values of `out`, as mr_convert() does. MR_OVERFLOW: an int left its range. MR_CORRUPT: in row *failed, an

@@ -3,54 +3,28 @@
 #endif
 #include "mr_str.h"
 
-#include "mr_bytes.h"
+#include "mr_characters.h"
 #include "mr_letters.h"
 #include "mr_nulls.h"
+#include "mr_number.h"
 
 #define INLINE static inline __attribute__((always_inline))
 #define ROWS for (size_t i = 0; i < rows; i++)
-#define HIGH_BITS 0x8080808080808080ull
 
-/* ---- characters ------------------------------------------------------------------------------ */
-
-INLINE int continues(uint8_t byte) { return (byte & 0xC0) == 0x80; }
-
-INLINE int is_ascii(const uint8_t *at, size_t size)
-{
-    uint64_t seen = 0, first = 0, last = 0;
-    for (; size > MR_BYTES_SHORT; at += 8, size -= 8)
-        seen |= mr_bytes_load(at, 8);
-    if (size)
-        mr_bytes_ends(at, size, &first, &last);
-    return !((seen | first | last) & HIGH_BITS);
-}
+/* ---- parts of a text ------------------------------------------------------------------------- */
 
 /* Returns the size of the first `count` characters of a text, or of all that it has. */
 INLINE size_t first_size(mr_string text, uint64_t count)
 {
-    size_t size = count < text.size ? count : text.size;
-    if (size == text.size || is_ascii(text.at, size))
-        return size;
-    for (size = 0; size < text.size; size++)
-        if (!continues(text.at[size]) && !count--)
-            break;
-    return size;
+    return count >= text.size ? text.size : mr_characters_find(text, &count, 0);
 }
 
-/* Does the same for the last ones, and leaves in *count how many are lacking. */
-INLINE size_t last_size(mr_string text, uint64_t *count)
+/* Does the same for the last ones, of which there is at least one. */
+INLINE size_t last_size(mr_string text, uint64_t count)
 {
-    size_t size = *count < text.size ? *count : text.size;
-    if (!size || is_ascii(text.at + text.size - size, size)) {
-        *count -= size;
-        return size;
-    }
-    for (size = 0; size < text.size && *count; size++)
-        *count -= !continues(text.at[text.size - size - 1]);
-    return size;
+    size_t behind = count-- >= text.size ? text.size : mr_characters_find(text, &count, 1);
+    return behind + (behind < text.size);
 }
-
-/* ---- parts of a text ------------------------------------------------------------------------- */
 
 INLINE mr_string part(mr_string text, size_t start, size_t end)
 {
@@ -59,21 +33,23 @@ INLINE mr_string part(mr_string text, size_t start, size_t end)
 
 INLINE mr_string head(mr_string text, int64_t count)
 {
-    uint64_t dropped = 0 - (uint64_t)count;
-    return part(text, 0, count >= 0 ? first_size(text, (uint64_t)count) : text.size - last_size(text, &dropped));
+    uint64_t size = (uint64_t)count;
+    return part(text, 0, count >= 0 ? first_size(text, size) : text.size - last_size(text, 0 - size));
 }
 
 INLINE mr_string tail(mr_string text, int64_t count)
 {
-    uint64_t kept = (uint64_t)count;
-    return part(text, count >= 0 ? text.size - last_size(text, &kept) : first_size(text, 0 - kept), text.size);
+    uint64_t size = (uint64_t)count;
+    size_t start = count > 0 ? text.size - last_size(text, size) : count ? first_size(text, 0 - size) : text.size;
+    return part(text, start, text.size);
 }
 
 /* The part of a slice that lies before the text counts toward its length. */
 INLINE mr_string slice(mr_string text, int64_t offset, int64_t length)
 {
-    uint64_t before = offset < 0 ? 0 - (uint64_t)offset : 0;
-    size_t start = offset < 0 ? text.size - last_size(text, &before) : first_size(text, (uint64_t)offset);
+    uint64_t size = (uint64_t)offset;
+    size_t start = offset < 0 ? text.size - last_size(text, 0 - size) : first_size(text, size);
+    uint64_t before = offset < 0 && !start ? 0 - size - mr_characters_count(text) : 0;
     text = part(text, start, text.size);
     return part(text, 0, length > 0 && (uint64_t)length > before ? first_size(text, (uint64_t)length - before) : 0);
 }
@@ -88,14 +64,14 @@ INLINE mr_string strip(const mr_str_options *options, mr_string text)
 {
     size_t start = 0, end = text.size, size;
     while (options->operation != MR_STR_STRIP_END && start < end && options->has_byte[text.at[start]]) {
-        for (size = 1; start + size < end && continues(text.at[start + size]);)
+        for (size = 1; start + size < end && mr_continues(text.at[start + size]);)
             size++;
         if (!is_stripped(options, text.at + start, size))
             break;
         start += size;
     }
     while (options->operation != MR_STR_STRIP_START && start < end && options->has_byte[text.at[end - 1]]) {
-        for (size = 1; size < end - start && continues(text.at[end - size]);)
+        for (size = 1; size < end - start && mr_continues(text.at[end - size]);)
             size++;
         if (!is_stripped(options, text.at + end - size, size))
             break;
@@ -137,8 +113,7 @@ INLINE uint8_t *append(uint8_t *to, mr_string text)
 
 INLINE uint8_t *pad(const mr_str_options *options, uint8_t *to, mr_string text)
 {
-    uint64_t count = options->number;
-    last_size(text, &count);
+    size_t length = mr_characters_count(text), count = length < options->number ? options->number - length : 0;
     int has_sign = options->operation == MR_STR_ZFILL && text.size && (*text.at == '-' || *text.at == '+');
     size_t before = options->operation == MR_STR_PAD_END ? text.size : (size_t)has_sign;
     to = append(to, part(text, 0, before));
@@ -207,6 +182,15 @@ INLINE int to_integer(mr_string text, uint64_t base, uint64_t *made)
     size_t at = is_negative || (text.size && *text.at == '+');
     if (at == text.size)
         return 0;
+    if (base == 10 && text.size >= 8 && text.size - at <= 16) { /* a loop over the digits would be mispredicted */
+        size_t count = text.size - at, high_count = count > 8 ? count - 8 : 0;
+        uint64_t low = mr_number_load(text.at + text.size - 8) & UINT64_MAX << (count < 8 ? 8 : 0);
+        uint64_t high = high_count ? mr_number_load(text.at + at) << 8 * (8 - high_count) : 0;
+        if (!mr_number_is_digits(low) || !mr_number_is_digits(high))
+            return 0;
+        size = mr_number_join(high) * 100000000 + mr_number_join(low);
+        at = text.size;
+    }
     for (; at < text.size; at++) {
         uint8_t digit = text.at[at] - '0', letter = (text.at[at] | 0x20) - 'a';
         uint64_t value = digit < 10 ? digit : letter + 10u;

@@ -5,7 +5,9 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from mrcore.engine.expr.expressions import INT_MAX
+from mrcore.dataflow.arguments import explains_methods
+from mrcore.dataflow.operands import call
+from mrcore.engine.expr.expressions import INT_MAX, Col
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
@@ -24,6 +26,7 @@ _TYPES = {
 _CASTS = {name: operation for operation, names in _TYPES.items() for name in names.split()}
 
 
+@explains_methods
 class NumberMethods:
     """A base of :class:`mrcore.dataflow.expressions.Expr`. As an argument, a ``str`` names a column."""
 
@@ -33,52 +36,52 @@ class NumberMethods:
         return self.pow(exponent)
 
     def __rpow__(self, base: Any) -> Expr:
-        return _call("math.pow", value_or_column(base), self)
+        return call("math.pow", base, self)
 
     def pow(self, exponent: Any) -> Expr:
         """The value to a power, as ``**``. Of two ints it is an int, unless the exponent is a negative literal."""
         is_negative = type(exponent) is int and exponent < 0
-        return _call("math.pow", self, float(exponent) if is_negative else value_or_column(exponent))
+        return call("math.pow", self, float(exponent) if is_negative else value_or_column(exponent))
 
     def sqrt(self) -> Expr:
         """The square root; NaN for a negative number."""
-        return _call("math.sqrt", self)
+        return call("math.sqrt", self)
 
     def exp(self) -> Expr:
         """e to the power of the value."""
-        return _call("math.exp", self)
+        return call("math.exp", self)
 
     def log(self, base: Any = math.e) -> Expr:
         """The logarithm; minus infinity for 0, and NaN for a negative number."""
-        return _call("math.log", self, value_or_column(base))
+        return call("math.log", self, value_or_column(base))
 
     def log10(self) -> Expr:
         """The logarithm to base 10, which is exact for powers of 10."""
-        return _call("math.log10", self)
+        return call("math.log10", self)
 
     def log1p(self) -> Expr:
         """The natural logarithm of 1 plus the value."""
-        return _call("math.log1p", self)
+        return call("math.log1p", self)
 
     def floor(self) -> Expr:
         """Rounds down to a whole number, and keeps the type."""
-        return _call("math.floor", self)
+        return call("math.floor", self)
 
     def ceil(self) -> Expr:
         """Rounds up to a whole number, and keeps the type."""
-        return _call("math.ceil", self)
+        return call("math.ceil", self)
 
     def sign(self) -> Expr:
         """-1, 0 or 1, in the type of the value; NaN for NaN."""
-        return _call("math.sign", self)
+        return call("math.sign", self)
 
     def clip(self, lower_bound: Any = None, upper_bound: Any = None) -> Expr:
         """The value, or the bound that it is beyond. A null is no bound, and NaN stays."""
-        return _call("math.clip", self, value_or_column(lower_bound), value_or_column(upper_bound))
+        return call("math.clip", self, value_or_column(lower_bound), value_or_column(upper_bound))
 
     def is_nan(self) -> Expr:
         """Whether the number is NaN; null for null."""
-        return _call("math.is_nan", self)
+        return call("math.is_nan", self)
 
     def is_not_nan(self) -> Expr:
         """Whether the number is not NaN; null for null."""
@@ -86,15 +89,15 @@ class NumberMethods:
 
     def is_finite(self) -> Expr:
         """Whether the number is neither infinite nor NaN."""
-        return _call("math.is_finite", self)
+        return call("math.is_finite", self)
 
     def is_infinite(self) -> Expr:
         """Whether the number is plus or minus infinity."""
-        return _call("math.is_infinite", self)
+        return call("math.is_infinite", self)
 
     def fill_nan(self, value: Any) -> Expr:
         """Replaces NaN by a number, or by null if ``value`` is None."""
-        return _call("choose", self.is_nan(), value, self)
+        return call("choose", self.is_nan(), value, self)
 
     def hash(self, seed: int = 0) -> Expr:
         """An int from 0 to 2**63 - 1, also for null: ``col("id").hash() % 10 == 0`` selects a tenth of the ids.
@@ -104,7 +107,7 @@ class NumberMethods:
         """
         if type(seed) is not int or not 0 <= seed <= INT_MAX:
             raise UsageError(f"hash({seed!r}): the seed must be an int from 0 to 2**63 - 1")
-        return _call("math.hash", self, seed)
+        return call("math.hash", self, seed)
 
     def cast(self, kind: Any, *, strict: bool = False) -> Expr:
         """Converts the value to ``int`` (dropping the fraction), ``float``, ``str``, ``bool``, ``bytes`` or a time.
@@ -115,8 +118,8 @@ class NumberMethods:
             strict: fail on a value that cannot be converted, such as a string that is not a number, or bytes that are
                 not UTF-8. By default, and unlike in Polars, it becomes null, and a note says so.
         """
-        made = _call(cast_operation(kind), self)
-        return _call("math.required", made, self) if strict else made
+        made = call(cast_operation(kind), self)
+        return call("math.required", made, self) if strict else made
 
 
 def cast_operation(kind: Any) -> str:
@@ -131,12 +134,4 @@ def cast_operation(kind: Any) -> str:
 
 def value_or_column(given: Any) -> Any:
     """Returns an argument as it is, or the column that a ``str`` names."""
-    from mrcore.dataflow.expressions import col
-
-    return col(given) if isinstance(given, str) else given
-
-
-def _call(operation: str, *arguments: Any) -> Expr:
-    from mrcore.dataflow.expressions import call  # that module imports this one
-
-    return call(operation, *arguments)
+    return Col(given) if isinstance(given, str) else given

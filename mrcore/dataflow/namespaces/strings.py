@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-import functools
-import operator
 from collections.abc import Iterable
 from typing import Any
 
-from mrcore.dataflow.expressions import Expr, call, coalesce
 from mrcore.dataflow.namespaces.lists import SplittingMethods
 from mrcore.dataflow.namespaces.patterns import PatternMethods
 from mrcore.dataflow.namespaces.times import ParsingMethods
 from mrcore.dataflow.numbers import cast_operation, value_or_column
-from mrcore.engine.expr.expressions import INT_MAX
+from mrcore.dataflow.operands import Operand, call
+from mrcore.engine.expr.expressions import INT_MAX, Call, Col, Lit
+from mrcore.engine.regex.syntax import escaped
 from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.expressions import Expr
 
 PADDED_MAX = 4096  # characters, so that the padding of a batch takes at most 16 MiB
 
@@ -53,10 +56,15 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
 
     def contains_any(self, patterns: Iterable[str], *, ascii_case_insensitive: bool = False) -> Expr:
         """Whether the string contains one of these texts, which are not regular expressions."""
-        texts = list(patterns) if isinstance(patterns, Iterable) and not isinstance(patterns, str | Expr) else []
+        texts = list(patterns) if isinstance(patterns, Iterable) and not isinstance(patterns, str | Operand) else []
         if not texts or not all(isinstance(one, str) for one in texts):
             raise UsageError(f"str.contains_any() needs a list of one or more strings, got {patterns!r}")
-        return functools.reduce(operator.or_, [self._call("contains", one) for one in texts])
+
+        def pattern_of(one: str) -> str:
+            is_folded = ascii_case_insensitive and one.isascii() and one.isalpha()
+            return f"[{one}{one.swapcase()}]" if is_folded else escaped(one)
+
+        return self.contains("|".join(["".join(map(pattern_of, text)) for text in texts]))
 
     def strip_chars(self, characters: str | None = None) -> Expr:
         """The string without these characters at both ends; by default, without the white space of Unicode."""
@@ -82,9 +90,12 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         """At most ``length`` characters from ``offset`` on, or all of them. A negative offset counts from the end."""
         if type(length) is int and length < 0:
             raise UsageError(f"str.slice(length={length}): it cannot be negative: str.head({length}) drops the end")
-        if isinstance(length, str | Expr):
-            length = coalesce(value_or_column(length), INT_MAX)
-        return self._call("str.slice", value_or_column(offset), INT_MAX if length is None else length)
+        most: Any = INT_MAX if length is None else length
+        if isinstance(length, str):
+            most = Call("choose", (Call("is_null", (Col(length),)), Lit(INT_MAX), Col(length)))
+        elif isinstance(length, Operand):
+            most = length.fill_null(INT_MAX)
+        return self._call("str.slice", value_or_column(offset), most)
 
     def head(self, n: int | str | Expr) -> Expr:
         """The first ``n`` characters; if ``n`` is negative, all but the last ``-n``."""
