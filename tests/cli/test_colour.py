@@ -6,8 +6,7 @@ import sys
 import pytest
 
 from mrcore.cli.colour import GREEN, RED, painted
-from mrcore.cli.jobs import _coloured
-from mrcore.storage.history_reader import JobSummary
+from mrcore.cli.jobs_list import Listed, _coloured
 
 
 class Terminal:
@@ -27,7 +26,7 @@ def test_on_a_terminal(monkeypatch, variables, is_coloured):
         monkeypatch.setenv(name, value)
     assert painted("ok", GREEN) == ("\x1b[32mok\x1b[0m" if is_coloured else "ok")
     assert painted("ok", None) == "ok"
-    job = JobSummary("20261201-120000-0123ab", "failed", "x", "", 1.0, {}, "", "", 1)
+    job = Listed(("20261201-120000-0123ab", "failed"), [], "")
     line = "20261201-120000-0123ab  failed     failed words  -"
     assert _coloured(line, job) == (line.replace("failed", painted("failed", RED), 1) if is_coloured else line)
 

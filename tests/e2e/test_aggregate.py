@@ -123,8 +123,8 @@ def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
     (("--by", "k", "--agg", "cuont"), 2, "no aggregate 'cuont': did you mean 'count'"),
     (("--by", "kk", "--agg", "count"), 2, "no column 'kk': did you mean 'k'? The columns are k, v"),
     (("--by", "k", "--agg", "sum:s"), 2, "no column 's'"),
-    (("--by", "k", "--agg", "sum:v", "--type", "v=string"), 2, "needs a numeric column: read it as numbers"),
-    (("--by", "k", "--agg", "sum"), 2, "needs a column: use mr.sum('column')"),
+    (("--by", "k", "--agg", "sum:v", "--type", "v=string"), 2, "needs a numeric column, but"),
+    (("--by", "k", "--agg", "sum"), 2, "needs a column: write sum:COLUMN"),
     (("--by", "k", "--agg", "count", "--delimiter", ";;"), 2, "delimiter must be one ASCII character"),
     (("--by", "k", "--agg", "sum:v", "--type", "v"), 2, "--type v: write COLUMN=TYPE"),
 ])  # fmt: skip

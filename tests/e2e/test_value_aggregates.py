@@ -190,12 +190,12 @@ def test_a_list_that_is_too_long_says_so(shell):
 @pytest.mark.parametrize(("what", "message"), [
     ("quantile:v", "quantile needs a column and a fraction: write quantile:COLUMN:0.95"),
     ("approx_quantile:v", "approx_quantile needs a column and a fraction: write approx_quantile:COLUMN:0.95"),
-    ("approx_quantile:k:0.5", "mr.Quantile('k', 0.5, approx=True) needs a numeric column: read it as numbers"),
+    ("approx_quantile:k:0.5", "approx_quantile needs a numeric column, but"),
     ("quantile:v:95", "Quantile at 95.0: write a number from 0 to 1, such as 0.95"),
     ("top:v:x", "top needs a column and a count: write top:COLUMN:20"), ("top:v:0", "TopK with k=0: use 1 or more"),
     ("corr:v", "corr needs a column and a second column: write corr:COLUMN:COLUMN"),
-    ("corr:v:w", "no column 'w': the columns are k, v"), ("median", "needs a column: use mr.median('column')"),
-    ("median:k", "mr.Quantile('k', 0.5, interpolate=True) needs a numeric column"),
+    ("corr:v:w", "no column 'w': the columns are k, v"), ("median", "needs a column: write median:COLUMN"),
+    ("median:k", "median needs a numeric column"),
     ("corr:v:k", "corr needs a numeric column, but 'k'"), ("median:vv", "no column 'vv': did you mean 'v'"),
 ])  # fmt: skip
 def test_refusals(shell, what, message):

@@ -165,7 +165,7 @@ def test_a_full_disk_is_said_and_the_journal_recovers(path):
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (10_000, limits[1]))
     try:
-        with pytest.raises(DiskFullError, match=r"no space left: .*/journal"):
+        with pytest.raises(DiskFullError, match=r"file too large: .*/journal"):
             journal.append([b"x" * 20_000], sync=False)
         with pytest.raises(MrcoreError, match="reopen it to recover it"):
             journal.append([b"y"])
