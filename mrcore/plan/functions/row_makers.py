@@ -94,8 +94,8 @@ class Extracted(RowMaker):
             raise UsageError(f"extract({pattern!r}): no group has a name: write (?P<name>...) for each column")
         for name, kind in types.items():
             if name not in names:
-                near = did_you_mean(name, names)
-                raise UsageError(f"type for unknown group: {name!r}{near}: the groups are {', '.join(names)}")
+                near = did_you_mean(name, names, f"the groups are {', '.join(names)}")
+                raise UsageError(f"type for unknown group: {name!r}{near}")
             check_type(split_type(kind)[0])
         self.pattern, self.types, self._search = pattern, dict(types), compiled.search
         self.columns = tuple([Column(name, split_type(types.get(name, "string"))[0]) for name in names])
