@@ -43,7 +43,7 @@ The page is generated. To change it, edit the parser in `mrcore/cli/` and run `p
 SECTIONS = {
     "Data sources": ("dataflow.sources", "dataflow.frames", "dataflow.listening"),
     "Datasets and sinks": ("dataflow.dataset", "dataflow.grouped", "dataflow.sink"),
-    "Expressions": ("dataflow.expressions", "dataflow.horizontal", "dataflow.namespaces"),
+    "Expressions": ("dataflow.expressions", "dataflow.horizontal", "dataflow.time_", "dataflow.namespaces"),
     "Aggregations": ("engine.aggregates",),
     "Batch jobs": ("dataflow.mapreduce", "dataflow.running", "engine.context", "runtime.handle", "runtime.results"),
     "Executors": ("dataflow.executors",),
@@ -95,7 +95,7 @@ def _page(head: str, blocks: list[str]) -> str:
 
 def public_names() -> dict[str, Any]:
     """Returns the functions and classes of the page, by the names that they have there."""
-    found = {f"mr.{name}": getattr(mrcore, name) for name in [*mrcore.__all__, "all", "len"]}
+    found = {f"mr.{name}": getattr(mrcore, name) for name in [*mrcore.__all__, *mrcore._UNLISTED]}
     found |= {f"mr.testing.{name}": getattr(mrcore.testing, name) for name in mrcore.testing.__all__}
     for module, names in UNNAMED.items():
         found |= {name: getattr(importlib.import_module(f"mrcore.{module}"), name) for name in names}

@@ -43,7 +43,7 @@ _HOMES = {
     **dict.fromkeys(
         ("read_json", "read_ndjson", "scan_csv", "scan_ipc", "scan_ndjson", "scan_parquet"), "mrcore.dataflow.sources"
     ),
-    "from_epoch": "mrcore.dataflow.namespaces.times",
+    **dict.fromkeys(("duration", "from_epoch"), "mrcore.dataflow.time_functions"),
     **dict.fromkeys(("concat_str", "max_horizontal", "min_horizontal", "sum_horizontal"), "mrcore.dataflow.horizontal"),
     **dict.fromkeys(("Sessions", "Sliding", "Tumbling"), "mrcore.windowing.windows"),
     "Aggregate": "mrcore.engine.aggregates.function_aggregates",
@@ -70,7 +70,10 @@ _HOMES = {
 
 __all__ = sorted(_HOMES)
 
-_BUILTINS = {"all": "all_columns", "len": "row_count"}  # not in __all__, so that `import *` leaves Python's own alone
+_UNLISTED = {  # not in __all__, so that `import *` leaves Python's own names alone
+    "all": ("mrcore.dataflow.expressions", "all_columns"), "len": ("mrcore.dataflow.expressions", "row_count"),
+    **{name: ("mrcore.dataflow.time_functions", name) for name in ("date", "datetime")},
+}  # fmt: skip
 Int64, Float64, String, Utf8, Boolean = "int", "float", "string", "string", "bool"  # the types, as Polars names them
 Date, Datetime, Binary = "date", "timestamp", "binary"
 
@@ -108,7 +111,6 @@ if TYPE_CHECKING:
     from mrcore.dataflow.horizontal import sum_horizontal as sum_horizontal
     from mrcore.dataflow.listening import listen as listen
     from mrcore.dataflow.mapreduce import MapReduce as MapReduce
-    from mrcore.dataflow.namespaces.times import from_epoch as from_epoch
     from mrcore.dataflow.running import run as run
     from mrcore.dataflow.running import submit as submit
     from mrcore.dataflow.sink import Sink as Sink
@@ -128,6 +130,10 @@ if TYPE_CHECKING:
     from mrcore.dataflow.stream_ends import ForEachEpoch as ForEachEpoch
     from mrcore.dataflow.stream_ends import View as View
     from mrcore.dataflow.stream_ends import open_view as open_view
+    from mrcore.dataflow.time_functions import date as date
+    from mrcore.dataflow.time_functions import datetime as datetime
+    from mrcore.dataflow.time_functions import duration as duration
+    from mrcore.dataflow.time_functions import from_epoch as from_epoch
     from mrcore.dataflow.view_ends import serve as serve
     from mrcore.engine.aggregates import Count as Count
     from mrcore.engine.aggregates import First as First
@@ -209,8 +215,8 @@ _sys.meta_path.append(_MovedModuleFinder())
 def __getattr__(name: str) -> object:
     import importlib
 
-    if name in _BUILTINS:
-        return getattr(importlib.import_module("mrcore.dataflow.expressions"), _BUILTINS[name])
+    if name in _UNLISTED:
+        return getattr(importlib.import_module(_UNLISTED[name][0]), _UNLISTED[name][1])
     if name not in _HOMES:
         from importlib.machinery import PathFinder
 

@@ -33,10 +33,10 @@ def test_a_name_that_is_not_there_says_which_is_near():
         mr.read_txt  # noqa: B018
 
 
-def test_importing_all_names_leaves_the_builtins_len_and_all_alone():
+def test_importing_all_names_leaves_those_of_python_alone():
     names = {}
     exec("from mrcore import *", names)
-    assert "col" in names and not {"len", "all"} & names.keys()
+    assert "col" in names and not {"len", "all", "datetime"} & names.keys()
 
 
 def test_results_show_in_a_line(tmp_path):

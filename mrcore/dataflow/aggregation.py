@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import copy
+import functools
 from typing import Any
+
+import msgspec
 
 from mrcore.dataflow.expressions import Expr, when
 from mrcore.dataflow.placeholders import Aggregated, misplaced, placeholders_in, with_leaves
@@ -62,6 +65,34 @@ def aggregate(
         return groups
     shown = [one.name for one in columns_of(groups.plan) or () if one.name not in parts.aggregates] or keys
     return groups.select(*[Expr(Col(name)) for name in shown], **{name: Expr(one) for name, one in made.items()})
+
+
+def before_keys(
+    rows: Rows, results: Mapping[str, Any], replaced: Mapping[str, bool]
+) -> tuple[dict[str, Expr], dict[str, Any]]:
+    """Lets aggregates read the columns that computed keys have replaced.
+
+    Args:
+        replaced: their names, and whether the key was a keyword. An object such as ``mr.max("v")`` reads such a key.
+
+    Returns:
+        Copies of the columns that are read, and results that read these instead.
+    """
+    copies = dict[str, Expr]()
+
+    def inside(leaf: Col | Lit, *, is_object: bool) -> Expression:
+        if type(leaf) is not Col or leaf.name not in replaced or (is_object and replaced[leaf.name]):
+            return leaf
+        copies[name := new_name(rows, f"{leaf.name} of the row")] = Expr(leaf)
+        return Col(name)
+
+    def change(leaf: Col | Lit) -> Expression:
+        if not isinstance(leaf, Aggregated):
+            return leaf
+        read = functools.partial(inside, is_object=leaf.method == "of")
+        return msgspec.structs.replace(leaf, arguments=tuple([with_leaves(one, read) for one in leaf.arguments]))
+
+    return copies, {name: one if callable(one) else with_leaves(one, change) for name, one in results.items()}
 
 
 def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) -> Rows:

@@ -947,13 +947,13 @@ class Dataset(Generic[T_co]):
         Raises:
             UsageError: a column does not exist, or none is given.
         """
-        from mrcore.dataflow.grouped import Grouped, OrderedGroups, keyed
+        from mrcore.dataflow.grouped import Grouped, OrderedGroups
 
         is_ordered = isinstance(computed.get("maintain_order"), bool) and computed.pop("maintain_order")
-        plan, keys = keyed(self._rows(), columns, computed)
-        if not keys:
+        groups = (OrderedGroups if is_ordered else Grouped)(self._rows().plan, (), Dataset)
+        if not groups._keyed(columns, computed)._by:
             raise UsageError("group_by() needs at least one column: agg() of a dataset aggregates all rows")
-        return (OrderedGroups if is_ordered else Grouped)(plan, keys, Dataset)
+        return groups
 
     def agg(self, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Aggregates all rows into one. For empty input, counts are 0 and sums are null, as in SQL.
@@ -1870,10 +1870,11 @@ def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
 def _dataset_of(method: str, given: Any) -> Dataset[Any]:
     """Returns an argument that is a dataset or a data frame as a dataset."""
     if not isinstance(found := given, Dataset):
-        from mrcore.dataflow.frames import as_dataset
+        from mrcore.dataflow.frame_tables import plan_of_frame
 
-        if (found := as_dataset(given)) is None:
+        if (plan := plan_of_frame(given)) is None:
             raise UsageError(f"{method}() needs a dataset, such as mr.read_parquet(path), got {given!r}")
+        found = Dataset(plan)
     found._refuse_estimate()
     return found
 

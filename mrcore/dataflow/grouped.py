@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import copy
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from mrcore.dataflow.arguments import explains_methods, missing_name, whole_number
 from mrcore.engine.aggregates import Count, Min
@@ -35,10 +35,28 @@ _NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 class Grouped(Generic[DatasetT]):
     """The result of :meth:`mrcore.Dataset.group_by`. :meth:`agg` or :meth:`top` turns it into a dataset."""
 
-    __slots__ = ("_by", "_make", "_plan")
+    __slots__ = ("_by", "_make", "_plan", "_replaced", "_unkeyed")
 
     def __init__(self, plan: Node, by: tuple[str, ...], make: Callable[[Node], Dataset[Any]]) -> None:
         self._plan, self._by, self._make = plan, by, make
+        self._unkeyed: tuple[Node, dict[str, Any]] = plan, {}  # the rows before keys were computed, and these
+        self._replaced: dict[str, bool] = {}  # the columns that keys have replaced, and whether by a keyword
+
+    def _keyed(self, columns: Sequence[Any], computed: dict[str, Any]) -> Self:
+        """Takes the arguments of ``group_by()``."""
+        self._by = tuple(columns)
+        if computed or not all(isinstance(one, str) for one in columns) or len(set(columns)) < len(columns):
+            from mrcore.dataflow.expressions import Expr
+            from mrcore.dataflow.selection import named_columns
+
+            found, known = named_columns("group_by", self._plan, columns, computed), schema_of(self._plan)
+            new = {name: one for name, one in found.items() if name in computed or one != Col(name)}
+            made = {name: one if callable(one) else Expr(one) for name, one in new.items()}
+            self._by, self._unkeyed = tuple(found), (self._plan, made)
+            self._replaced = {name: name in computed for name in made if known is None or name in known}
+            self._plan = self._make(self._plan).with_columns(**made).plan if made else self._plan
+        check_keys_of(self._plan, self._by)
+        return self
 
     def __repr__(self) -> str:
         from mrcore.plan.explain import show_chain
@@ -72,7 +90,7 @@ class Grouped(Generic[DatasetT]):
         Raises:
             UsageError: an argument is not a column aggregate, or a column does not exist or has the wrong type.
         """
-        is_plain = not aggregates and are_plain(results)
+        is_plain = not aggregates and are_plain(results) and all(self._replaced.values())
         if not is_plain:
             from mrcore.dataflow.selection import named_columns
 
@@ -83,14 +101,17 @@ class Grouped(Generic[DatasetT]):
         return self._grouped(results) if is_plain else self._of_expressions(results)
 
     def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
-        from mrcore.dataflow.aggregation import aggregate
+        from mrcore.dataflow.aggregation import aggregate, before_keys
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
             groups = copy.copy(self)
             groups._plan = rows.plan
             return groups._grouped(objects)
 
-        return aggregate(self._make(self._plan), self._by, results, group)
+        rows, keys = self._make(self._unkeyed[0]), self._unkeyed[1]
+        copies, results = before_keys(rows, results, self._replaced)
+        rows = rows.with_columns(**keys, **copies) if copies else self._make(self._plan)
+        return aggregate(rows, self._by, results, group)
 
     def _grouped(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         """Returns the groups with a column for each of some objects such as ``mr.sum("v")``."""

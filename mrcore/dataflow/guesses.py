@@ -36,7 +36,7 @@ def unknown_name(kind: str, name: str, known: Iterable[str]) -> UnknownNameError
         remedy = f"write {same[0]}"
     if remedy is None:
         remedy = _looked_up(NAMES[kind], snake)
-    ending = f": {remedy}" if remedy else did_you_mean(name, public) or f": {NAMES[kind]['*']}"
+    ending = f": {remedy}" if remedy else did_you_mean(name, public, NAMES[kind]["*"])
     error = UnknownNameError(f"{kind} has no attribute {name!r}{ending}")
     error.obj = kind  # or Python adds a suggestion of its own
     return error

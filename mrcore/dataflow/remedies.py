@@ -143,8 +143,6 @@ _MODULE = {
     "to_datetime to_date split": "write mr.col('column').str.NAME(...)",
     "explode": "write dataset.explode('column')",
     "asc desc": "write dataset.sort('column', descending=True)",
-    "date datetime": "use a value of Python, such as datetime.date(2026, 1, 31)",
-    "duration": "use datetime.timedelta, or dt.offset_by('1mo')",
     "format concat_ws": "write mr.concat_str('a', 'b', separator='-'), or add strings with +",
     "struct concat_list element": f"mrcore has no such expression: {_BY_FUNCTION}",
     "udf": _BY_FUNCTION,

@@ -129,6 +129,12 @@ def test_datasets_and_expressions_are_still_true_copied_and_pickled(rows):
     assert rows.select(pickle.loads(pickle.dumps(made))).collect(HERE) == [{"s": 8, "w": None, "literal": 2}]
 
 
+def test_an_aggregate_object_reads_the_key_that_a_keyword_has_put_in_place_of_its_column(rows):
+    assert rows.group_by(column=c("column") % 2).agg(a=mr.max("column"), b=c("column").max()).collect(HERE) == [
+        {"column": 1, "a": 1, "b": 5}
+    ]
+
+
 def test_a_text_column_of_true_and_false_is_a_condition(rows):
     assert rows.filter(c("ok")).field("column").collect(HERE) == [1, 5]
     assert rows.select(c("ok").sum()).collect(HERE) == [{"ok": 2}]
