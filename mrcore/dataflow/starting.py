@@ -61,6 +61,11 @@ def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> Abstra
         return contextlib.nullcontext()
     from mrcore.runtime.display import Display
 
+    if out is not None and "ipykernel" in sys.modules:
+        from mrcore.runtime.progress.notebook_bar import bar_of_cell
+
+        if (bar := bar_of_cell()) is not None:
+            return Display(control, None, PROGRESS_AFTER_S, bar)
     return Display(control, out, PROGRESS_AFTER_S)
 
 

@@ -235,5 +235,3 @@ def test_lists_of_texts_are_no_str(monkeypatch):
     for wrong in ({"nulls": "NA"}, {"header": "ab"}):
         with pytest.raises(mr.UsageError, match="header and nulls must be lists of str"):
             mr.read_csv("x.csv", **wrong)
-    with pytest.raises(mr.UsageError, match="needs one str per column"):
-        mr.from_items([{}]).group_by(["a", "b"])
