@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.dataflow.arguments import explains_methods
-from mrcore.dataflow.grouped import Grouped, keyed
+from mrcore.dataflow.grouped import Grouped
 from mrcore.engine.row_spec import BOUNDS, MonthWindows
 from mrcore.engine.row_spec import Windows as WindowsStep
 from mrcore.errors import UsageError
@@ -46,7 +46,8 @@ class Windowed:
         from mrcore.dataflow.guesses import UnknownNameError
 
         remedy = "call group_by('user').agg(n=mr.count()), or agg(), to get a dataset"
-        raise (AttributeError if name.startswith("_") else UnknownNameError)(f"a windowed dataset has no {name!r}: {remedy}")
+        kind = AttributeError if name.startswith("_") else UnknownNameError
+        raise kind(f"a windowed dataset has no {name!r}: {remedy}")
 
     def group_by(self, *columns: Any, **computed: Any) -> WindowGroups:
         """Groups the rows of each window by the values of columns; :meth:`Grouped.agg` then makes a row of each group.
@@ -58,10 +59,10 @@ class Windowed:
         Raises:
             UsageError: there is no such column, or one is named twice.
         """
-        plan, keys = keyed(self._make(self._plan), columns, computed)
-        if {*keys} & {*BOUNDS}:
-            raise UsageError(f"group_by{keys!r}: name each column once, and none of {', '.join(BOUNDS)}")
-        return WindowGroups(plan, keys, self._make, self._windows, self._when)
+        groups = WindowGroups(self._plan, (), self._make, self._windows, self._when)._keyed(columns, computed)
+        if {*groups._by} & {*BOUNDS}:
+            raise UsageError(f"group_by{groups._by!r}: name each column once, and none of {', '.join(BOUNDS)}")
+        return groups
 
     def late(self) -> Dataset[Any]:
         """Returns the late rows: those that arrive after all their windows and the allowed lateness (``grace``).

@@ -12,12 +12,13 @@ import mrcore as mr
 from mrcore import col
 
 HERE = mr.Inline()
-PARTS = (
-    "year iso_year is_leap_year quarter month days_in_month week weekday day ordinal_day date month_start month_end "
-    "to_string epoch timestamp"
-).split()
-CLOCK = "hour minute second millisecond microsecond nanosecond".split()
-EVERY = "1ms 1m 1h 1d 3d 1w 3w 1mo 5mo 1q 1y 3y 1y6mo".split()
+PARTS = [
+    "year", "iso_year", "is_leap_year", "quarter", "month", "days_in_month", "week", "weekday", "day", "ordinal_day",
+    "date", "month_start", "month_end", "to_string", "epoch", "timestamp",
+]  # fmt: skip
+CLOCK = ["hour", "minute", "second", "millisecond", "microsecond", "nanosecond"]
+EVERY = ["1ms", "1m", "1h", "1d", "3d", "1w", "3w", "1mo", "5mo", "1q", "1y", "3y", "1y6mo"]
+OFFSETS = ["1mo", "-1mo1d", "5h", "-5h", "2w", "-1y", "1q", "+1d", "3000ns"]
 OF_DATES = "%Y %C %y %q %m %b %B %h %d %e %a %A %w %u %U %W %G %g %V %j %D %x %F %v %-d %_m %0e %-j %_Y %t%n%% é日本"
 OF_CLOCKS = "%H %k %I %l %P %p %M %S %f %.f %.3f %.6f %.9f %3f %6f %9f %R %T %X %r %c %s %-H %-f"
 FORMATS = [
@@ -50,7 +51,7 @@ def expressions(lib):
     for name, one in (("t", t), ("d", d)):
         for every in (*EVERY, timedelta(minutes=90), timedelta(7), *["7m", "36h"] * (one is t)):
             made |= {f"{name} down {every}": one.dt.truncate(every), f"{name} near {every}": one.dt.round(every)}
-        made |= {f"{name} by {by}": one.dt.offset_by(by) for by in "1mo -1mo1d 5h -5h 2w -1y 1q +1d 3000ns".split()}
+        made |= {f"{name} by {by}": one.dt.offset_by(by) for by in OFFSETS}
         made |= {f"{name} in {unit}": one.dt.epoch(unit) for unit in ("ns", "ms", "s", "d")}
         made |= {f"{name} +": timedelta(hours=36) + one, f"{name} -": one - timedelta(1, 5, 7)}
         made |= {f"{name} text": one.dt.strftime(OF_DATES), f"{name} iso": one.dt.to_string("iso:strict")}

@@ -18,13 +18,15 @@ def test_durations(written, microseconds):
     assert parse_duration(written, "gap") == microseconds
 
 
-@pytest.mark.parametrize("written", [10, 10.0, "10", "", "s", "10 sec", "-1s", "1.5s", "10S", None, b"10s"])
+@pytest.mark.parametrize("written", [10, 10.0, "10", "", "s", "10 sec", "1s-", "1.5s", "10S", None, b"10s"])
 def test_a_duration_without_a_unit_is_refused(written):
     with pytest.raises(UsageError, match=r"gap=.* is not a duration: write it with its unit"):
         parse_duration(written, "gap")
 
 
-@pytest.mark.parametrize(("written", "least"), [("0s", 1), (datetime.timedelta(-1), 0), ("292472d" * 400, 0)])
+@pytest.mark.parametrize(("written", "least"), [
+    ("0s", 1), ("-1s", 0), (datetime.timedelta(-1), 0), ("292472d" * 400, 0),
+])  # fmt: skip
 def test_durations_out_of_range(written, least):
     with pytest.raises(UsageError, match="it must be"):
         parse_duration(written, "size", least=least)
