@@ -72,6 +72,10 @@ ROW_NUMBER = Column("\0row number", "int")
 """The last column of a scan of column files may be this one. No file has it: the reader counts the rows."""
 
 
+CARRIED_KEYS = Column("\0other keys", "string")
+"""In column files, the keys of JSON that no other column has. Only Python reads a batch in which it has a value."""
+
+
 class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="csv"):
     """How CSV files hold rows.
 
