@@ -148,9 +148,9 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
 
     from mrcore.engine.aggregates.registry import AGGREGATES, identify
     from mrcore.plan.properties import schema_of
-    from mrcore.plan.text_numbers import why_text
+    from mrcore.plan.text_numbers import NO_COLUMNS, why_text
 
-    schema = schema_of(rows) or {}
+    schema = schema_of(rows) or NO_COLUMNS
     for aggregate in results.values():
         function, second = identify(aggregate) or ("count", "")
         definition = AGGREGATES[function]

@@ -28,7 +28,7 @@ def share_of(now: Progress) -> float:
 
 def bar_of_cell() -> NotebookBar | None:
     """Returns the bar of the cell that is running; None outside a kernel of IPython."""
-    shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
+    shell: Any = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
     if not hasattr(shell, "kernel") or not hasattr(shell, "get_parent"):
         return None
     return _bar(shell, (shell.get_parent() or {}).get("header", {}).get("msg_id", ""))
