@@ -118,7 +118,7 @@ _EXPRESSION = {
     "rlike": "write str.contains(pattern)",
     "split to_lowercase to_uppercase len_chars to_datetime": "write str.NAME()",
     "truncate weekday strftime": "write dt.NAME()",
-    "*": f"mrcore has nothing like it: {_BY_FUNCTION}",
+    "*": f"if no other method fits, {_BY_FUNCTION}",
 }
 
 _MODULE = {
