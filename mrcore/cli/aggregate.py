@@ -108,6 +108,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         _check_numbers(rows.plan, results)
         raise
     if order := _order_of(arguments, by, list(results)):
+        lists = [one.name for one in fields_of(groups.plan) or () if one.type == "json" and one.name in results]
+        if name := next((name for name in order if name in lists), ""):
+            raise UsageError(f"cannot sort by {name!r}, which is a list: name another column with --sort")
         groups = groups.sort_by(*order, descending=list(order.values()))
         arguments.reducers = 1 if arguments.reducers is None else arguments.reducers  # each file is sorted on its own
     if arguments.top is not None:

@@ -50,6 +50,7 @@ def test_a_resume_notices_another_condition(shell, lines):
     ("aggregate --agg count --top 0", 2, "invalid --top 0"), ("aggregate --agg sum", 2, "write sum:COLUMN"),
     ("aggregate --agg count --by year,year", 2, "--by has the column 'year' twice"),
     ("aggregate --agg mean:country", 2, "mean needs a numeric column, but 'country' has type string"),
+    ("aggregate --agg collect:year --top 1", 2, "cannot sort by 'collect_year', which is a list"),
     ("distinct --values --approx", 2, "remove --approx or --values"),
     ("convert y.parquet", 3, "name the output with -o, as in: mrcore convert -o y.parquet x.csv"),
 ])  # fmt: skip
