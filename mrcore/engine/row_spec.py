@@ -12,7 +12,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.engine.expr.expressions import Col, Expression, columns_in, is_native, show
 from mrcore.errors import UsageError
 from mrcore.formats.paths import HELD
-from mrcore.formats.row_form import Column
+from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.windowing.times import TIME_MAX, UNITS
 
 TYPE_CHECKING = False
@@ -151,6 +151,28 @@ class Select(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, r
     keeps: bool = False
 
 
+class Explode(msgspec.Struct, frozen=True, array_like=True, tag="explode"):
+    """Makes a row of each element of the lists in some columns, which must have equal lengths in each row.
+
+    Attributes:
+        columns: that have the lists, with the types of their elements.
+        empty_as_null, keep_nulls: a row whose first list is empty, or null, gives a row with nulls; else none.
+    """
+
+    columns: tuple[Column, ...]
+    empty_as_null: bool = False
+    keep_nulls: bool = True
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """Of the columns."""
+        return tuple([column.name for column in self.columns])
+
+    def __str__(self) -> str:
+        options = ", empty_as_null=True" * self.empty_as_null + ", keep_nulls=False" * (not self.keep_nulls)
+        return f"explode({', '.join([f'{column.name} {column.type}' for column in self.columns])}{options})"
+
+
 class Lookup(msgspec.Struct, frozen=True, array_like=True, tag="lookup"):
     """Joins each row with the rows of a table in memory: a broadcast hash join, or a runtime filter.
 
@@ -283,7 +305,7 @@ PIECE_KEY = PIECES[:3]
 WITHIN, NUMBER = PIECES[3:]
 """The time of a row in its piece; and the number by which rows have an order, if they are not grouped in that order."""
 
-RowStep = Where | Select | Lookup | Clock | Windows | MonthWindows | TooLate | Sessions | Pieces
+RowStep = Where | Select | Lookup | Clock | Windows | MonthWindows | TooLate | Sessions | Pieces | Explode
 
 
 def is_native_step(step: RowStep) -> bool:
@@ -334,6 +356,8 @@ def take_step(known: dict[str, Column], step: RowStep) -> None:
     elif isinstance(step, Lookup):
         held = {column.name: column for column in step.columns}
         made = [_copy_of(held[old], new) for new, old in step.taken]
+    elif isinstance(step, Explode):
+        made = step.columns
     elif isinstance(step, Clock):
         made = [Column(name, "int") for name in TIMES]
     elif isinstance(step, Windows | Sessions | Pieces):
@@ -356,9 +380,19 @@ def columns_made(known: Mapping[str, Column], made: Iterable[tuple[str, Expressi
     return [
         msgspec.structs.replace(old, name=name, path=old.path or (old.name,))
         if isinstance(one, Col) and (old := known.get(one.name)) is not None
-        else Column(name, type_of(one, types).replace("null", "string"))
+        else _computed(name, one, type_of(one, types))
         for name, one in made
     ]
+
+
+def _computed(name: str, expression: Expression, kind: str) -> Column:
+    if kind != "json" or not is_native(expression):
+        return Column(name, kind.replace("null", "string"))
+    from mrcore.engine.expr.list_operations import type_of_elements
+    from mrcore.formats.arrow_types import LIST_OF
+
+    elements = type_of_elements(expression)
+    return Column(name, kind, arrow=LIST_OF + elements if elements in PLAIN_TYPES else "")
 
 
 def with_last_named(columns: Iterable[Column], steps: Sequence[RowStep]) -> tuple[RowStep, ...]:
@@ -402,6 +436,8 @@ def prune(steps: tuple[RowStep, ...], wanted: Collection[str]) -> tuple[tuple[Ro
     for step in reversed(steps):
         if isinstance(step, Where):
             needed |= columns_in(step.condition)
+        elif isinstance(step, Explode):
+            needed |= dict.fromkeys(step.names)
         elif isinstance(step, TooLate):
             needed |= dict.fromkeys(TIMES)
         elif isinstance(step, Lookup):

@@ -5,6 +5,7 @@ A column says little: all ints are ``int``, and lists and structs are ``json``. 
     arrow := ""                  the plain type of the column: int64, double, timestamp[us], JSON text, ...
            | "plain"             the same, and the plan must not choose another (``plain_types=True``)
            | "text"              JSON text in which strings have their quotes, too
+           | "list of " kind     lists that an expression makes, whose elements have the plain type of such a column
            | ["stored:"] type    with the prefix, the values are in the form of mrcore.formats.stored_arrays
     type  := a name that pyarrow.type_for_alias() knows | "ipc:" base64 of an Arrow schema with one field
 """
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.row_form import Column
 
-PLAIN, TEXT, STORED = "plain", "text", "stored:"
+PLAIN, TEXT, STORED, LIST_OF = "plain", "text", "stored:", "list of "
 DECIMAL_DIGITS, WIDE_DIGITS = 19, 38  # of an int64, and of Arrow's decimal128
 _IPC = "ipc:"
 _KEPT_EXTENSIONS = ("arrow.uuid", "arrow.json", "arrow.fixed_shape_tensor")
@@ -189,6 +190,8 @@ def _checked(leaf: Any) -> Any:
 @functools.lru_cache(1024)
 def _parsed(name: str) -> Any:
     arrow = import_pyarrow()
+    if name.startswith(LIST_OF):
+        return arrow.list_(arrow_type(name.removeprefix(LIST_OF)))
     if not name.startswith(_IPC):
         return arrow.type_for_alias(name)
     return arrow.ipc.read_schema(arrow.py_buffer(base64.b64decode(name.removeprefix(_IPC)))).types[0]

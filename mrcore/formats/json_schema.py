@@ -94,7 +94,7 @@ def _find_json_columns(
     are_few = not any(source.is_stream for source in inputs) and sum(source.bytes for source in inputs) <= SAMPLE_BYTES
     count = len(ordered) if are_few else FILES_MAX
     for source in ordered[:count]:  # which do not depend on the order in which the files are given
-        text, is_changed, is_all = _first_lines(source)
+        text, is_changed, is_all = first_lines(source)
         has_documents |= is_changed
         may_grow = source.state is None and not source.is_stream
         sample.is_whole &= is_all and not may_grow and len(inputs) <= count
@@ -288,7 +288,7 @@ def _tolerant(line: bytes) -> Any:
         return None
 
 
-def _first_lines(source: Input) -> tuple[bytes, bool, bool]:
+def first_lines(source: Input) -> tuple[bytes, bool, bool]:
     """Returns the first rows of a file as lines, one at least; whether it is a document; and whether these are all."""
     for most in (SAMPLE_BYTES, PIPE_BYTES):
         with open_start(source, most) as read:

@@ -15,6 +15,7 @@ from mrcore.plan.nodes import (
     Batches,
     Clocked,
     EventTime,
+    Explode,
     Node,
     RowBatches,
     Sample,
@@ -52,7 +53,7 @@ def clocked(plan: Node) -> Node:
         UsageError: they have no times, or do not come in the order of files.
     """
     steps = list[Node]()
-    while isinstance(plan, Where | Select):
+    while isinstance(plan, Where | Select | Explode):
         if isinstance(plan, Select) and not plan.keeps:
             plan = Select(plan.input, (*plan.columns, *[(name, Col(name)) for name in TIMES]))
         steps.append(plan)
@@ -95,7 +96,7 @@ def _has_time(plan: Any) -> bool:
 
 
 def _is_in_order(plan: Node) -> bool:
-    while isinstance(plan, Where | Select | Apply | Sample | Tokens | EventTime):
+    while isinstance(plan, Where | Select | Explode | Apply | Sample | Tokens | EventTime):
         plan = plan.input
     if isinstance(plan, Batches | RowBatches):  # behind other steps, they read what a stage has left
         plan = plan.input

@@ -2,16 +2,169 @@
 
 from __future__ import annotations
 
+from typing import Any, NoReturn, get_args
+
 from mrcore.dataflow.namespaces import Namespace
+from mrcore.dataflow.operands import Operand, call
+from mrcore.engine.expr.expressions import INT_MAX, Col
+from mrcore.errors import UsageError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.dataflow.expressions import Expr
+
+_ELEMENTS = {
+    "str": "string", "string": "string", "int": "int", "uint": "int", "float": "float", "bool": "bool",
+    "boolean": "bool", "object": "json", "dict": "json",
+}  # fmt: skip
+
+
+def _whole(name: str, value: Any) -> Any:
+    """Returns an argument that is an int, an expression, or the name of a column."""
+    if isinstance(value, str):
+        return Col(value)
+    if not isinstance(value, Operand) and (type(value) is not int or abs(value) > INT_MAX):
+        raise UsageError(f"list.{name}({value!r}): pass an int, an expression, or the name of a column")
+    return value
+
+
+def _text(name: str, value: Any) -> Any:
+    if not isinstance(value, str | Operand):
+        raise UsageError(f"{name}({value!r}): the separator must be a str or an expression, as in {name}(',')")
+    return value
+
+
+def cast_elements(lists: Operand, kind: Any) -> Expr:
+    """Does ``cast(list[int])``, or the same with a type of Polars."""
+    inner = next(iter(get_args(kind)), getattr(kind, "inner", None))
+    name = str(getattr(inner, "__name__", inner)).lower().rstrip("0123456789")
+    if name not in _ELEMENTS:
+        raise UsageError(f"cast({kind}): use list[str], list[int], list[float], list[bool], or list[object]")
+    return call("list.cast", lists, _ELEMENTS[name])
 
 
 class ListMethods(Namespace):
-    """``col("tags").list``: the methods of lists."""
+    """``col("tags").list``: the methods of lists. Of a null they give null.
+
+    An index or a length is an int, an expression, or the name of a column. Negative indices count from the end.
+    """
 
     __slots__ = ()
+
+    def _of_elements(self, name: str, *arguments: Any) -> Expr:
+        return self._call(f"list.{name}", *arguments, "")  # the plan fills in the type of the elements
+
+    def len(self) -> Expr:
+        """The number of elements, nulls included."""
+        return self._of_elements("len")
+
+    def get(self, index: int | str | Expr, *, null_on_oob: bool = False) -> Expr:
+        """The element at an index, counted from 0. One out of bounds is an error, or null with ``null_on_oob``."""
+        return self._of_elements("get", _whole("get", index), bool(null_on_oob))
+
+    def __getitem__(self, index: int | str | Expr) -> Expr:
+        if isinstance(index, slice):
+            raise UsageError("list[a:b] is not supported: write list.slice(offset, length), list.head() or list.tail()")
+        return self.get(index)
+
+    def __iter__(self) -> NoReturn:
+        raise UsageError("an expression has no elements until a job runs: explode() gives a row for each")
+
+    def first(self) -> Expr:
+        """The first element; null if there is none."""
+        return self.get(0, null_on_oob=True)
+
+    def last(self) -> Expr:
+        """The last element; null if there is none."""
+        return self.get(-1, null_on_oob=True)
+
+    def contains(self, item: Any, *, nulls_equal: bool = True) -> Expr:
+        """Whether an element equals a value or an expression. Without ``nulls_equal``, a null item gives null."""
+        return self._of_elements("contains", item, bool(nulls_equal))
+
+    def join(self, separator: str | Expr, *, ignore_nulls: bool = True) -> Expr:
+        """The strings with a separator between them. Without ``ignore_nulls``, a null among them gives null."""
+        return self._of_elements("join", _text("list.join", separator), bool(ignore_nulls))
+
+    def sum(self) -> Expr:
+        """The sum of the numbers, or how many truth values are true; 0 if there are none."""
+        return self._of_elements("sum")
+
+    def mean(self) -> Expr:
+        """The mean of the numbers; null if there are none."""
+        return self._of_elements("mean")
+
+    def min(self) -> Expr:
+        """The least element. Nulls do not count, and NaN only if there is nothing else."""
+        return self._of_elements("min")
+
+    def max(self) -> Expr:
+        """The largest element. Nulls do not count, and NaN only if there is nothing else."""
+        return self._of_elements("max")
+
+    def head(self, n: int | str | Expr = 5) -> Expr:
+        """A list of the first ``n`` elements."""
+        return self._of_elements("slice", 0, _whole("head", n))
+
+    def tail(self, n: int | str | Expr = 5) -> Expr:
+        """A list of the last ``n`` elements."""
+        count = _whole("tail", n)
+        return self._of_elements("slice", -count, count)
+
+    def slice(self, offset: int | str | Expr, length: int | str | Expr | None = None) -> Expr:
+        """A list of ``length`` elements from an index on; by default of all that follow."""
+        return self._of_elements("slice", _whole("slice", offset), -1 if length is None else _whole("slice", length))
+
+    def reverse(self) -> Expr:
+        """The list in reverse order."""
+        return self._of_elements("reverse")
+
+    def sort(self, *, descending: bool = False, nulls_last: bool = False) -> Expr:
+        """The sorted list. Strings sort by code point, and NaN is the largest float."""
+        return self._of_elements("sort", bool(descending), bool(nulls_last))
+
+    def unique(self, *, maintain_order: bool = False) -> Expr:
+        """The list without repeated elements. It always keeps their order, whatever ``maintain_order`` says."""
+        return self._of_elements("unique")
+
+    def n_unique(self) -> Expr:
+        """The number of different elements. Null is one of them."""
+        return self._of_elements("n_unique")
 
 
 class SplittingMethods(Namespace):
     """Splits strings into lists."""
 
     __slots__ = ()
+
+    def split(self, by: str | Expr, *, inclusive: bool = False, literal: bool = True, strict: bool = True) -> Expr:
+        """The list of the parts between separators. An empty separator splits into characters.
+
+        >>> mr.col("path").str.split("/").list.last()
+
+        Args:
+            inclusive: each part keeps the separator that ends it.
+            literal: if false, ``by`` is a regular expression.
+            strict: a pattern that does not parse is always an error, so this must be true.
+        """
+        if not strict:
+            raise UsageError("str.split(strict=False): a faulty pattern is always an error: remove strict=")
+        if not literal:
+            from mrcore.dataflow.namespaces.patterns import checked_pattern
+
+            return self._call("regex.split", checked_pattern("split", by), bool(inclusive))
+        return self._call("list.split", _text("str.split", by), bool(inclusive), "string")
+
+    def splitn(self, by: str | Expr, n: int) -> NoReturn:
+        """Not supported, because expressions make no structs. Use ``split(by).list.get(i, null_on_oob=True)``."""
+        raise UsageError(
+            f"str.splitn() makes a struct, which expressions do not: with parts = mr.col(...).str.split({by!r}), a "
+            f"field is parts.list.get(0, null_on_oob=True), the last one parts.list.slice({n} - 1).list.join({by!r})"
+        )
+
+    def split_exact(self, by: str | Expr, n: int, *, inclusive: bool = False) -> NoReturn:
+        """Not supported, because expressions make no structs. Use ``split(by).list.get(i, null_on_oob=True)``."""
+        raise UsageError(
+            "str.split_exact() makes a struct, which expressions do not: make a column of each field, as with "
+            f"mr.col(...).str.split({by!r}).list.get(0, null_on_oob=True)"
+        )

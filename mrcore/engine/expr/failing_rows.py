@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import itertools
 
-from mrcore.engine.row_spec import Clock, Select, Where
+from mrcore.engine.row_spec import Clock, Explode, Select, Where
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.skipped_rows import SkippedRow
 from mrcore.findings import Findings
@@ -33,7 +33,7 @@ class FailingRows:
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: Sequence[RowStep]) -> None:
-        tried = itertools.takewhile(lambda step: isinstance(step, Where | Select | Clock), steps)
+        tried = itertools.takewhile(lambda step: isinstance(step, Where | Select | Explode | Clock), steps)
         stateless = [Clock(one.time, one.multiply, one.divide) if isinstance(one, Clock) else one for one in tried]
         self._pipeline = RowPipeline(columns, tuple(stateless))
         self._part = Columns(())

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import shown
 from mrcore.formats.arrow_arrays import addresses_of, batch_of, json_array, native_array, native_type, typed_array
 from mrcore.formats.arrow_library import import_pyarrow
@@ -57,7 +57,7 @@ class RowBatches:
         self._ctx = ctx if source and source.whole and isinstance(source.form, JsonLines) else None
         self._feed = ElementFeed(chain)
         self._schema = schema_of(code.given)
-        self._program = RowProgram(source.columns, source.steps) if source and source.steps else None
+        self._pipeline = RowPipeline(source.columns, source.steps) if source and source.steps else None
         self._names = tuple([column.name for column in code.made])
         self._columns = Columns([native_type(column.type) for column in code.made])
         self._reader = ArrowReader(self._columns)
@@ -80,10 +80,10 @@ class RowBatches:
             return
         if self._ctx is not None and not self._ctx.other_key and columns.text(columns.count - 1):
             self._ctx.leave_out_key(self._other_key(reader, self._ctx))  # the last column has lines with other keys
-        made = columns if self._program is None else self._program.run(columns)
-        if made.rows:
-            buffers = [buffers_of(made, index) for index in range(len(self._schema))]
-            self._add(batch_of(made.rows, buffers, self._schema), reader.begin)
+        for made in (columns,) if self._pipeline is None else self._pipeline.run(columns):
+            if made.rows:
+                buffers = [buffers_of(made, index) for index in range(len(self._schema))]
+                self._add(batch_of(made.rows, buffers, self._schema), reader.begin)
 
     def _other_key(self, reader: Reader, ctx: Context) -> str:
         """Returns the first key in the last rows that no column has, and where it is."""

@@ -16,7 +16,7 @@ from mrcore.engine.python.python_reduce import write_rows
 from mrcore.engine.row_spec import Select, columns_after
 from mrcore.engine.rows.group_tasks import open_runs, run_group_map, take_grouper
 from mrcore.engine.rows.grouper import GroupScheme
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.spec import GroupRows, PartWrite, RowSource, ShuffleWrite, Span, TaskResult
 from mrcore.engine.udf.program import read_program
 from mrcore.formats.row_form import ColumnFiles
@@ -63,14 +63,15 @@ def _group(
     assert made.merging is not None
     rows, writing = made.merging
     taken = Select(tuple([(column.name, Col(column.name)) for column in groups.columns]))
-    program = RowProgram(writing.columns, (*writing.steps, taken, *groups.steps))
+    pipeline = RowPipeline(writing.columns, (*writing.steps, taken, *groups.steps))
     memory = spec.memory // GROUPS_SHARE
     groups_of = take_grouper(env, GroupScheme(groups.grouping, target.partitions, target.splitters, memory))
     with open_input(spec, env, spec.memory - memory, made) as records, open_runs(spec, env, groups_of.scheme) as run:
         groups_of.begin(run, spec.task)
         read, merged = records.rows(rows), records.merging
         while read.read():
-            groups_of.add(program.run(read.columns))
+            for batch in pipeline.run(read.columns):
+                groups_of.add(batch)
             env.progress(0)
         groups_of.finish()
     result = TaskResult(

@@ -10,8 +10,7 @@ from typing import Any
 
 from mrcore.engine.expr.expressions import Call, Col, literal_of
 from mrcore.engine.row_spec import Lookup, Select, Where, columns_after
-from mrcore.engine.rows.row_pipeline import pipeline_of
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.rows.row_pipeline import RowPipeline, pipeline_of
 from mrcore.engine.udf.program import RowWriting
 from mrcore.errors import MrcoreError
 from mrcore.formats.folders import folder_of
@@ -62,6 +61,7 @@ class RowTaker:
             read, steps = (*read, Column("", "json")), (*steps, Select(tuple(kept)))
         self._pipeline = pipeline_of(read, steps, source.sides, tables, env)
         self._has_tables = any(isinstance(step, Lookup) and step.how != FILTER for step in steps)
+        self._is_tried = self._pipeline.explodes and bool(source.skips) and not self._has_tables
         self._take, self._ctx, self._results = take, ctx, [column.name for column in columns_after(read, steps)]
         self.rows = 0
 
@@ -75,14 +75,17 @@ class RowTaker:
         leaves_keys = self._ctx is not None and self._ctx.other_key
         if self._may_have_more and not leaves_keys and columns.text(columns.count - 1):
             return False
-        rows = columns.rows
+        if self._is_tried and self._pipeline.fails_on(columns):  # functions leave out the rows that fail
+            return False
+        rows, has_begun = columns.rows, False
         try:
             for made in self._pipeline.run(columns):
                 self._take(made)
+                has_begun = True
         except OverflowError as error:
-            if self._has_tables:
+            if self._has_tables or has_begun:
                 raise MrcoreError(str(error)) from error
-            return False  # there was no other batch before
+            return False
         self.rows += rows
         return True
 
@@ -106,13 +109,14 @@ def write_merged(
         NotRows: the functions must do that, from the first row on.
     """
     write = writer_to(writing, output)
-    program = RowProgram(writing.columns, writing.steps) if writing.steps else None
+    pipeline = RowPipeline(writing.columns, writing.steps)
     try:
         if folders:
             _write_folders(groups, writing, write, output, progress, folders)
             return
         while groups.read():
-            write(groups.columns if program is None else program.run(groups.columns))
+            for made in pipeline.run(groups.columns):
+                write(made)
             progress(0)
     except OverflowError as error:
         raise NotRows from error
@@ -122,16 +126,17 @@ def _write_folders(
     groups: ShuffledRows, writing: RowWriting, write: Callable[[Columns], None], output: PythonOutput,
     progress: Callable[[int], None], by: tuple[str, ...],
 ) -> None:  # fmt: skip
-    program, at_work = RowProgram(writing.columns, writing.steps), ""
+    pipeline, at_work = RowPipeline(writing.columns, writing.steps), ""
     while groups.read():
         for folder, values in _folders_in(groups.columns, writing, by).items():
             if at_work not in ("", folder):
                 output.end_folder(at_work)
-            at_work, some = folder, program
+            at_work, some = folder, pipeline
             if values is not None:
                 steps = [Where(_same(Col(name), value)) for name, value in zip(by, values, strict=True)]
-                some = RowProgram(writing.columns, (*steps, *writing.steps))
-            write(some.run(groups.columns))
+                some = RowPipeline(writing.columns, (*steps, *writing.steps))
+            for made in some.run(groups.columns):
+                write(made)
         progress(0)
     if at_work:
         output.end_folder(at_work)

@@ -8,9 +8,22 @@ import itertools
 import os
 from typing import cast
 
-from mrcore.engine.row_spec import BOUNDS, TIMES, Clock, Lookup, Pieces, Select, TooLate, Where, Windows, columns_after
+from mrcore.engine.row_spec import (
+    BOUNDS,
+    TIMES,
+    Clock,
+    Explode,
+    Lookup,
+    Pieces,
+    Select,
+    TooLate,
+    Where,
+    Windows,
+    columns_after,
+)
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.engine.rows.untimed import run_clock
+from mrcore.findings import Findings
 from mrcore.kernels import lookup, sessions, windows
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.seen import SeenIds
@@ -27,10 +40,13 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.formats.row_form import Column
+    from mrcore.kernels.explode import Exploder
     from mrcore.kernels.lookup import LookupTable
     from mrcore.windowing.calendar_days import DayTable
 
-    _Stage: TypeAlias = lookup.Lookup | windows.Clock | windows.Windows | windows.LateForDays | sessions.Pieces
+    _Stage: TypeAlias = (
+        lookup.Lookup | windows.Clock | windows.Windows | windows.LateForDays | sessions.Pieces | Exploder
+    )
 
 IDS_SHARE = 4  # ids of events that come again may take a quarter of the memory that tables leave
 
@@ -105,7 +121,20 @@ class RowPipeline:
     @property
     def may_fail(self) -> bool:
         """Whether :meth:`run` raises for some values."""
-        return any(isinstance(stage, RowProgram) and stage.may_fail for stage in self._stages)
+        return self.explodes or any(isinstance(stage, RowProgram) and stage.may_fail for stage in self._stages)
+
+    @property
+    def explodes(self) -> bool:
+        """Whether a step takes lists apart. Then :meth:`run` may raise after it has yielded some rows of a batch."""
+        return any(isinstance(step, Explode) for step in self._plan[1])
+
+    def fails_on(self, columns: Columns) -> bool:
+        """Whether :meth:`run` raises for a batch. No step may depend on earlier rows."""
+        with Findings(), contextlib.suppress(OverflowError):  # nobody is told twice of values that become null
+            for _ in self.run(columns):
+                pass
+            return False
+        return True
 
     @property
     def clock(self) -> windows.Clock:
@@ -219,6 +248,11 @@ def _stage(
         return windows.Clock(
             types, names.index(step.time), step.multiply, step.divide, step.disorder, step.future, seen
         )  # fmt: skip
+    if isinstance(step, Explode):
+        from mrcore.kernels.explode import Exploder
+
+        lists = [(names.index(column.name), column.name, column.type) for column in step.columns]
+        return Exploder(types, lists, step.empty_as_null, step.keep_nulls)
     if isinstance(step, TooLate):
         times = [names.index(name) for name in TIMES]
         return windows.LateForDays(types, times, _days_of(step.windows), step.windows.grace)

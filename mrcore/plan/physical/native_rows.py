@@ -15,7 +15,9 @@ from mrcore.engine.expr.expressions import Col, Lit, columns_in, is_native, show
 from mrcore.engine.row_spec import RowStep, columns_after, is_native_step, take_step, with_last_named
 from mrcore.engine.rows.folder_parts import FolderRow
 from mrcore.engine.udf.program import BatchFunction, RowFeeding, RowMerging, RowPairing, RowWriting
+from mrcore.formats.arrow_types import LIST_OF
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar, JsonLines
+from mrcore.plan.functions.exploded import Exploded
 from mrcore.plan.functions.known_columns import KnownColumns
 from mrcore.plan.functions.other_keys import KeysAsText
 from mrcore.plan.functions.row_functions import ColumnOf, Computed, Condition, CsvLine, json_row
@@ -53,6 +55,9 @@ def columns_read(source: Source) -> tuple[Columns, bool]:
     for call in source.chain.calls:
         if isinstance(call.code, Condition):
             used |= columns_in(call.code.expression)
+            continue
+        if isinstance(call.code, Exploded):
+            used |= dict.fromkeys(call.code.step.names)
             continue
         if call.join is not None:
             used |= {name: None for name, _ in call.join.on}
@@ -126,7 +131,7 @@ def feeding_of(source: Source) -> RowFeeding | None:
     after = _by_name((*columns, *inner))
     for call in source.chain.calls:
         step = _step_of(call, after)
-        if step is None or isinstance(step, row_spec.Lookup) or _replaces(call, inner):
+        if step is None or isinstance(step, row_spec.Lookup | row_spec.Explode) or _replaces(call, inner):
             break
         steps.append(step)
         take_step(after, step)
@@ -196,7 +201,8 @@ def _writing(chain: Chain, columns: Columns, emit: object) -> RowWriting | None:
     if not isinstance(emit, Lines) or not chain.calls:
         return None
     last = chain.calls[-1].code
-    found = _steps(chain.calls[:-1], chain.hooks, columns) if isinstance(last, CsvLine) or last is json_row else None
+    is_line = isinstance(last, CsvLine) or last is json_row
+    found = _steps(chain.calls[:-1], chain.hooks, columns, are_written=True) if is_line else None
     if found is None:
         return None
     steps, after = found
@@ -206,8 +212,14 @@ def _writing(chain: Chain, columns: Columns, emit: object) -> RowWriting | None:
     return RowWriting(columns, steps, emit.format if emit.format in ("jsonl", "tabs") else "csv", leaves_keys)
 
 
-def _steps(calls: Sequence[Call], hooks: Hooks, columns: Columns) -> tuple[tuple[RowStep, ...], Columns] | None:
-    """Returns the native steps for these calls, and the columns after them; None if a call has no native step."""
+def _steps(
+    calls: Sequence[Call], hooks: Hooks, columns: Columns, *, are_written: bool = False
+) -> tuple[tuple[RowStep, ...], Columns] | None:  # fmt: skip
+    """Returns the native steps for these calls, and the columns after them; None if a call has no native step.
+
+    Args:
+        are_written: the rows go to an output. It takes lists that the steps have made, unless these may have NaN.
+    """
     steps, known = list[RowStep](), _by_name(columns)
     for call in calls:
         step = _step_of(call, known)
@@ -215,7 +227,9 @@ def _steps(calls: Sequence[Call], hooks: Hooks, columns: Columns) -> tuple[tuple
             return None
         steps.append(step)
         take_step(known, step)
-    if hooks != Hooks() or any(column.type not in PLAIN_TYPES or not column.name for column in known.values()):
+    others = [one for one in known.values() if one.type not in PLAIN_TYPES]
+    are_taken = all(are_written and one.arrow.startswith(LIST_OF) and one.arrow != f"{LIST_OF}float" for one in others)
+    if hooks != Hooks() or not are_taken or "" in known:
         return None
     return with_last_named(columns, steps), tuple(known.values())
 
@@ -238,6 +252,8 @@ def _step_of(call: Call, known: Mapping[str, Column]) -> RowStep | None:
     elif isinstance(call.code, KeysAsText):  # native code takes only rows without other keys
         read = dict.fromkeys(call.code.names)
         made = row_spec.Select((*[(name, Col(name)) for name in read], (call.code.name, Lit(None, "string"))))
+    elif isinstance(call.code, Exploded):
+        made, read = call.code.step, dict.fromkeys(call.code.step.names)
     elif call.join is not None:
         made, read = call.join, {name: None for name, _ in call.join.on}
     elif isinstance(call.code, FolderRow):

@@ -13,7 +13,20 @@ import msgspec
 
 from mrcore.engine.expr.expressions import is_native
 from mrcore.kernels.lookup import HOWS
-from mrcore.plan.nodes import GroupBy, Join, Node, Order, Select, Table, Union, Where, Write, cached_in_nodes, walk
+from mrcore.plan.nodes import (
+    Explode,
+    GroupBy,
+    Join,
+    Node,
+    Order,
+    Select,
+    Table,
+    Union,
+    Where,
+    Write,
+    cached_in_nodes,
+    walk,
+)
 from mrcore.plan.properties import can_be_left, columns_of, has_all_columns
 
 TYPE_CHECKING = False
@@ -57,7 +70,7 @@ def unordered_nodes(nodes: Sequence[Node]) -> set[bytes]:
     for node in reversed(nodes):
         if isinstance(node, GroupBy):
             is_free = not any(one.definition.is_order_sensitive for one in node.aggregates)
-        elif isinstance(node, Join | Where | Select | Union | Order):
+        elif isinstance(node, Join | Where | Select | Explode | Union | Order):
             is_free = node.digest not in ordered or (isinstance(node, Order) and _has_no_ties(node))
         else:
             is_free = False

@@ -87,7 +87,7 @@ def read_column(plan: Node) -> Node:
     return nodes.rebuild(plan, change)
 
 
-_ROW_STEPS = nodes.Select | nodes.Where | nodes.Clocked | nodes.InWindows | nodes.LateForDays
+_ROW_STEPS = nodes.Select | nodes.Where | nodes.Clocked | nodes.InWindows | nodes.LateForDays | nodes.Explode
 
 
 def absorb_row_steps(plan: Node) -> Node:
@@ -104,7 +104,7 @@ def absorb_row_steps(plan: Node) -> Node:
         while isinstance(below, _ROW_STEPS):
             if isinstance(below, nodes.Where):
                 steps.append(row_spec.Where(below.condition))
-            elif isinstance(below, nodes.Clocked | nodes.InWindows | nodes.LateForDays):
+            elif isinstance(below, nodes.Clocked | nodes.InWindows | nodes.LateForDays | nodes.Explode):
                 steps.append(below.step)
             else:
                 steps.append(row_spec.Select(below.columns, below.keeps))

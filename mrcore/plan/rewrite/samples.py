@@ -12,6 +12,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.engine.row_spec import Sampling
 from mrcore.plan.nodes import (
     Apply,
+    Explode,
     Group,
     Hooks,
     Items,
@@ -121,7 +122,8 @@ def _apart(node: Node) -> Node | None:
 
     steps = list[Node]()
     while not _is_source(node):
-        passes = isinstance(node, Where | Select | Verify) or (isinstance(node, Apply) and node.kind != "map_record")
+        passes = isinstance(node, Where | Select | Explode | Verify)
+        passes |= isinstance(node, Apply) and node.kind != "map_record"
         if isinstance(node, Tokens) and not node.document and not node.keys.cross_lines:
             steps.append(Apply(node.input, "flat_map", TokensOf(node.keys)))
         elif (passes or _is_sampled(node)) and not _hooks(node):

@@ -10,7 +10,7 @@ import os
 import tempfile
 from typing import Any, cast
 
-from mrcore.engine.row_spec import Select, Where, columns_after
+from mrcore.engine.row_spec import Explode, Select, Where, columns_after
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
 from mrcore.kernels.columns import LineWriter
@@ -106,7 +106,7 @@ class PassedRows(PassedText):
         super().__init__(program.output, folder)
         source, output = program.source, program.output
         # The last steps behind a clock may get only the late rows, so the worker cannot try them beforehand.
-        timed = [at + 1 for at, step in enumerate(source.steps) if not isinstance(step, Where | Select)]
+        timed = [at + 1 for at, step in enumerate(source.steps) if not isinstance(step, Where | Select | Explode)]
         count = max(timed, default=len(source.steps))
         self._pipeline = RowPipeline(source.columns, source.steps[:count])
         self._last = ResultSteps(columns_after(source.columns, source.steps[:count]), source.steps[count:])

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 from typing import Protocol
 
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.engine.expr.failing_rows import FailingRows
 from mrcore.engine.row_spec import Select, columns_after
-from mrcore.engine.rows.row_steps import RowProgram
+from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.kernels.columns import LineWriter
 from mrcore.streaming.program import PANES
 from mrcore.streaming.worker import bad_rows
@@ -45,21 +46,19 @@ class ResultSteps:
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...]) -> None:
         self._columns, self._steps = columns, steps
-        self._program = RowProgram(columns, steps) if steps else None
+        self._pipeline = RowPipeline(columns, steps) if steps else None
 
     def run(self, batches: Iterable[Columns]) -> Iterator[Columns]:
         """Yields the new rows, each batch valid until the next one."""
-        program = self._program
-        if program is None:
+        pipeline = self._pipeline
+        if pipeline is None:
             yield from batches
             return
         for batch in batches:
             bad = bad_rows.current()
             before = bad.results
-            try:
-                made: Iterable[Columns] = (program.run(batch),)
-            except OverflowError:
-                made = map(program.run, self._without_failing(batch, bad))
+            if (made := _made_of(batch, pipeline)) is None:
+                made = itertools.chain.from_iterable(map(pipeline.run, self._without_failing(batch, bad)))
             yield from made
             bad.results = before + batch.rows
 
@@ -71,6 +70,16 @@ class ResultSteps:
             start, bad.results = at + 1, before + at + 1
             bad.skip_result(batch.dicts(names, at, at + 1)[0], bad_rows.expression_error(reason), reason)
         yield failing.rows_of(batch, start, batch.rows)
+
+
+def _made_of(batch: Columns, pipeline: RowPipeline) -> Iterable[Columns] | None:
+    """Returns the new rows of a batch; None if a step fails on it."""
+    if pipeline.explodes:
+        return None if pipeline.fails_on(batch) else pipeline.run(batch)
+    try:
+        return list(pipeline.run(batch))
+    except OverflowError:
+        return None
 
 
 class RowText:

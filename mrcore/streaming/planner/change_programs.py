@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.engine.row_spec import NUMBER, Clock, Select, Where, columns_used
+from mrcore.engine.row_spec import NUMBER, Clock, Explode, Select, Where, columns_used
 from mrcore.engine.rows.group_layout import has_series
 from mrcore.engine.spec import RowSource
 from mrcore.engine.udf.fingerprint import fingerprint_of
@@ -37,7 +37,7 @@ from mrcore.plan.physical.stages import Rows
 from mrcore.plan.properties import is_native
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.python_groups import GroupFunctions
-from mrcore.streaming.planner.native_streams import steps_after
+from mrcore.streaming.planner.native_streams import needs_more_numbers, steps_after
 from mrcore.streaming.planner.pair_programs import pairs_code
 from mrcore.streaming.planner.passing_programs import idle_of, native_rows
 from mrcore.streaming.planner.row_streams import run_steps, steps_behind
@@ -130,7 +130,9 @@ def _native_program(end: Write, skips: int, *, raw: bool) -> GroupProgram | None
     read, grouping = first.sources[0].read, first.grouping
     if grouping is None or not isinstance(read, Rows) or len(graph.stages) > 2 or last.lines is None:
         return None
-    if not all(isinstance(step, Clock | Select | Where) for step in read.steps):
+    if not all(isinstance(step, Clock | Explode | Select | Where) for step in read.steps):
+        return None
+    if needs_more_numbers(read.steps, grouping):
         return None
     if any(one.definition.is_order_sensitive for one in grouping.aggregates):  # several files are read by turns
         grouping = msgspec.structs.replace(grouping, columns=(*grouping.columns, Column(NUMBER, "int")))

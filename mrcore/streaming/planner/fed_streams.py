@@ -22,7 +22,20 @@ from mrcore.plan.functions.row_makers import Named
 from mrcore.plan.functions.row_writes import may_write
 from mrcore.plan.functions.untyped_columns import UntypedGroups
 from mrcore.plan.functions.window_functions import id_of, time_of
-from mrcore.plan.nodes import Apply, Clocked, GroupBy, InSessions, Node, Select, Table, Where, Write, rebuild, walk
+from mrcore.plan.nodes import (
+    Apply,
+    Clocked,
+    Explode,
+    GroupBy,
+    InSessions,
+    Node,
+    Select,
+    Table,
+    Where,
+    Write,
+    rebuild,
+    walk,
+)
 from mrcore.plan.properties import before_steps, columns_of, fields_of
 from mrcore.streaming.operators.fed_rows import Feeding
 from mrcore.streaming.operators.group_functions import FunctionsBehind
@@ -73,7 +86,9 @@ def _tried(steps: list[Any], row: dict[str, Any]) -> bool:
 
 def fed_node(steps: RowSteps) -> Node:
     """Returns the last node that Python runs, if the columns are known: native code takes the steps behind it."""
-    return before_steps(steps.before) or steps.before
+    fed = before_steps(steps.before) or steps.before
+    behind = walk(steps.before)[len(walk(fed)) :]
+    return next((node for node in reversed(behind) if isinstance(node, Explode)), fed)  # its rows need numbers
 
 
 def typed_end(end: Node, steps: RowSteps) -> Write | None:

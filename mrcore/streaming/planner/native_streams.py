@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.row_spec import BOUNDS, NUMBER, Pieces, Select, Windows
+from mrcore.engine.row_spec import BOUNDS, NUMBER, Explode, Pieces, Select, Windows
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import Column
 from mrcore.plan.physical.lower import graph_of
@@ -37,6 +37,8 @@ def native_program(
     read = first.sources[0].read
     if first.grouping is None or not isinstance(read, Rows) or not read.steps or last.lines is None:
         return None
+    if needs_more_numbers(read.steps, *[stage.grouping for stage in graph.stages]):
+        return None
     step, others = read.steps[-1], graph.stages
     kept: tuple[tuple[str, Expression], ...] = ()
     if isinstance(step, Pieces):  # the second stage groups by sessions
@@ -53,6 +55,13 @@ def native_program(
     if not isinstance(step, Windows) or groups.grouping.by[:2] != BOUNDS:
         return None
     return NativeProgram(source, _with_numbers(groups.grouping), after, output, raw)
+
+
+def needs_more_numbers(steps: tuple[RowStep, ...], *groupings: Grouping | None) -> bool:
+    """Whether groups depend on the order of exploded rows. Native code knows it by one number for each row read."""
+    aggregates = [one for grouping in groupings if grouping is not None for one in grouping.aggregates]
+    is_ordered = any(one.definition.is_order_sensitive for one in aggregates)
+    return is_ordered and any(isinstance(step, Explode) for step in steps)
 
 
 def _with_numbers(grouping: Grouping) -> Grouping:

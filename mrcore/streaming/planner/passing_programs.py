@@ -17,6 +17,7 @@ from mrcore.plan.nodes import (
     Batches,
     Clocked,
     EventTime,
+    Explode,
     FollowedTable,
     LateForDays,
     Node,
@@ -45,7 +46,9 @@ from mrcore.streaming.planner.stream_reading import (
 )
 from mrcore.streaming.program import OF_OBJECTS, TYPED, NativeProgram, Output, PythonProgram, RowsProgram
 
-_SINGLE = Where | Select | Apply | Tokens | Batches | RowBatches | Clocked | EventTime | LateForDays | Table | Scan
+_SINGLE = (
+    Where | Select | Explode | Apply | Tokens | Batches | RowBatches | Clocked | EventTime | LateForDays | Table | Scan
+)
 
 _NATIVE = (
     "late() and distinct(within=...) can be followed only by where(), select() and with_columns() that run in native "
@@ -115,10 +118,12 @@ def _has_rows(end: Node) -> bool:
 
 
 def _has_objects(end: Node) -> bool:
-    """Whether rows of Parquet, Arrow or JSON have values that only Python can write or compute with."""
+    """Whether rows have values that only Python can write or compute with."""
     source = source_of(end)
-    if not isinstance(source, Table) or isinstance(source.form, Csv) or not isinstance(end, Write):
+    if not isinstance(source, Table) or not isinstance(end, Write):
         return False
+    if isinstance(source.form, Csv):
+        return any(column.type == "json" for column in end.columns)  # lists that steps have made
     if not has_all_columns(end.input):  # functions of a stream would not get the other keys of JSON
         return False
     steps = [node for node in walk(state_columns(end)) if isinstance(node, Where | Select)]
@@ -143,7 +148,7 @@ def _step_of(node: Node) -> RowStep:
         made = row_spec.Where(node.condition)
     elif isinstance(node, Select):
         made = row_spec.Select(node.columns, node.keeps)
-    elif isinstance(node, Clocked | LateForDays):
+    elif isinstance(node, Clocked | LateForDays | Explode):
         made = node.step
     if made is None or not is_native_step(made):
         raise UsageError(_NATIVE)

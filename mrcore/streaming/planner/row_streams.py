@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from mrcore.errors import UsageError
 from mrcore.plan.functions.row_functions import Computed, Condition
-from mrcore.plan.nodes import Apply, Clocked, EventTime, GroupBy, InSessions, InWindows, Node, Select, Where
+from mrcore.plan.nodes import Apply, Clocked, EventTime, Explode, GroupBy, InSessions, InWindows, Node, Select, Where
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]
     """Returns the steps on single rows behind a node of this kind, and the node."""
     found: list[Step] = []
     while not isinstance(plan, end):
-        if isinstance(plan, Where | Select):
+        if isinstance(plan, Where | Select | Explode):
             found.insert(0, step_of(plan))
         elif isinstance(plan, Apply) and plan.kind in ("map", "filter", "flat_map"):
             functions.insert(0, plan.code)
@@ -76,8 +76,12 @@ def steps_behind(plan: Node, end: type[Node], functions: list[Callable[..., Any]
     return found, plan
 
 
-def step_of(node: Where | Select) -> Step:
+def step_of(node: Where | Select | Explode) -> Step:
     """Returns a step of expressions as Python takes it."""
+    if isinstance(node, Explode):
+        from mrcore.plan.functions.exploded import Exploded
+
+        return Exploded(node.step)
     return _filter(Condition(node.condition)) if isinstance(node, Where) else _map(Computed(node.columns, node.keeps))
 
 

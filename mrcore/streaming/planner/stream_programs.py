@@ -20,7 +20,7 @@ from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Column, TableForm
 from mrcore.plan.functions.row_functions import KeyOfRow, RowOfGroup, line_of, value_of_column, wide_names
 from mrcore.plan.functions.window_functions import bounds_of, id_of, layout_of, time_of
-from mrcore.plan.nodes import GroupBy, InSessions, Table, Write, walk
+from mrcore.plan.nodes import Explode, GroupBy, InSessions, Table, Write, walk
 from mrcore.plan.properties import ROW_FORMATS, columns_of
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.streaming.operators.fed_rows import FedFunctions
@@ -107,6 +107,8 @@ def stream_code(end: Node) -> StreamCode:
         program = msgspec.structs.replace(program, functions=fingerprint_of(tuple(steps.functions)))
         behind = FunctionsBehind(functools.partial(run_steps, steps.after), line_for(output))
         return StreamCode(source.paths, program, idle, early, behind, listener)
+    if any(isinstance(node, Explode) for node in walk(windows)[len(walk(steps.clock)) :]):
+        raise UsageError("explode() behind with_time() needs a native stream: move it before with_time()")
     reading = reading_of(steps.before)
     digest = fingerprint_of((reading.program.steps, reading.program.batches, *steps.functions))
     untyped = native_program(UntypedRows(steps).end, output, 0, panes)

@@ -1,0 +1,41 @@
+"""Does in Python what :mod:`mrcore.kernels.explode` does."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mrcore.plan.functions.row_functions import value_of_column
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from mrcore.engine.row_spec import Explode
+
+
+class Exploded:
+    """Yields a row for each element of the lists of a row."""
+
+    def __init__(self, step: Explode) -> None:
+        from mrcore.engine.expr import list_values  # every plan of rows loads this module
+
+        self.step, self._elements = step, list_values.exploded
+
+    def __reduce__(self) -> tuple[type[Exploded], tuple[Explode]]:
+        return Exploded, (self.step,)
+
+    def __repr__(self) -> str:
+        return str(self.step)
+
+    def __call__(self, row: dict[str, Any]) -> Iterator[dict[str, Any]]:
+        step, lists = self.step, list[list[Any]]()
+        names = step.names
+        for column in step.columns:
+            values = value_of_column(row, column.name)
+            try:
+                lists.append(self._elements(values, column.type, len(lists[0]) if lists else None))
+            except OverflowError as error:
+                raise OverflowError(f"explode({column.name!r}): {error}") from None
+        if not lists[0] and (step.keep_nulls if value_of_column(row, names[0]) is None else step.empty_as_null):
+            lists = [[None]] * len(names)
+        return (row | dict(zip(names, values, strict=True)) for values in zip(*lists, strict=True))

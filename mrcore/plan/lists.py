@@ -1,0 +1,142 @@
+"""Plans the steps that take lists apart: it gives their elements a type, and the objects among them fields."""
+
+from __future__ import annotations
+
+import functools
+
+from mrcore.engine import row_spec
+from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, fold
+from mrcore.engine.row_spec import TypesOf, columns_used
+from mrcore.errors import UsageError, did_you_mean
+from mrcore.formats.row_form import Column, JsonLines
+from mrcore.plan.nodes import Explode, GroupBy, InSessions, InWindows, Select, Table, cached_in_nodes, rebuild
+from mrcore.plan.properties import schema_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from mrcore.engine.expr.expressions import Expression
+    from mrcore.plan.list_shapes import Shape
+    from mrcore.plan.nodes import Node
+
+
+def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_nulls: bool = True) -> Node:
+    """Returns a row for each element of the lists in some columns; see :meth:`mrcore.Dataset.explode`.
+
+    Raises:
+        UsageError: a column does not exist, is named twice, or has no lists.
+    """
+    from mrcore.plan.list_shapes import FIELDS_MAX, shape_of, shape_of_elements, type_of_shape
+
+    if not names or not all(isinstance(name, str) for name in names) or len(set(names)) < len(names):
+        raise UsageError("explode() needs the names of one or more different columns, as in explode('tags')")
+    if (schema := schema_of(rows)) is None:
+        unknown = tuple([Column(name, "json") for name in names])
+        return Explode(rows, row_spec.Explode(unknown, empty_as_null, keep_nulls))
+    made, inner = list[Column](), list[Column]()
+    for name in names:
+        if name not in schema:
+            known = ", ".join(schema)
+            raise UsageError(f"no column {name!r}{did_you_mean(name, TypesOf(schema))}: the columns are {known}")
+        if (kind := schema[name].type) != "json":
+            remedy = f": split it first: with_columns(mr.col({name!r}).str.split(' '))" * (kind == "string")
+            raise UsageError(f"explode() needs lists, but column {name!r} is {kind}{remedy}")
+        shape = shape_of(rows, name)
+        if isinstance(shape, dict):
+            field = f"{name}.{next(iter(shape), 'key')}"
+            raise UsageError(f"explode() needs lists, but column {name!r} has objects: name a field, as in {field!r}")
+        made.append(Column(name, type_of_shape(shape_of_elements(shape))))
+        inner += list(_fields(shape_of_elements(shape), (name,)))[:FIELDS_MAX]
+    is_inner = {column.name for column in schema.inner}
+    if copied := [name for name in names if name in is_inner or _has_nulls_inside(rows)]:
+        rows = Select(rows, tuple([(name, _lists_in(rows, name)) for name in copied]), keeps=True)
+    fields = tuple([one for one in inner if one.name not in schema or one.name in is_inner])
+    return Explode(rows, row_spec.Explode(tuple(made), empty_as_null, keep_nulls), fields)
+
+
+def _fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:
+    for key, inner in shape.items() if isinstance(shape, dict) else ():
+        yield Column(".".join((*path, key)), inner if isinstance(inner, str) else "json", path=(*path, key))
+        yield from _fields(inner, (*path, key))
+
+
+def fit_lists(rows: Node, expression: Expression) -> Expression:
+    """Returns an expression whose operations on lists know the types of the elements, and which finds their fields."""
+    schema = schema_of(rows)
+    used = [name for name in columns_in(expression) if schema and name in schema]
+    has_lists = fold(expression, lambda _: False, lambda call, inner: call.operation.startswith("list.") or any(inner))
+    if schema is None or (not (fields := _read_fields(rows, used)) and not has_lists):
+        return expression
+    from mrcore.plan.list_shapes import shape_of, shape_of_call, shape_of_elements, type_of_shape
+
+    def of_leaf(leaf: Col | Lit) -> tuple[Expression, Shape]:
+        if not isinstance(leaf, Col) or leaf.name not in used:
+            return leaf, "json"
+        return fields.get(leaf.name, leaf), shape_of(rows, leaf.name) if has_lists else "json"
+
+    def of_call(call: Call, given: list[tuple[Expression, Shape]]) -> tuple[Expression, Shape]:
+        arguments, shapes = [one for one, _ in given], [shape for _, shape in given]
+        if call.operation.startswith("list.") and call.operation != "list.decoded":
+            if isinstance(first := arguments[0], Col) and first.name in used and schema[first.name].type == "json":
+                arguments[0] = _lists_in(rows, first.name)
+            if arguments[-1] == Lit(""):
+                arguments[-1] = Lit(type_of_shape(shape_of_elements(shapes[0])))
+        made = Call(call.operation, tuple(arguments))
+        return made, shape_of_call(made, shapes)
+
+    return compact(fold(expression, of_leaf, of_call)[0])
+
+
+def _lists_in(rows: Node, name: str) -> Expression:
+    """Returns the expression by which a step gets the lists of a column."""
+    lists = _read_fields(rows, (name,)).get(name, Col(name))
+    return Call("list.decoded", (lists, Lit("json"))) if _has_nulls_inside(rows) else lists
+
+
+@cached_in_nodes()
+def _has_nulls_inside(rows: Node) -> bool:
+    """Whether a reader of JSON is to make some texts null, which it does at any depth."""
+    if isinstance(rows, Table):
+        return isinstance(rows.form, JsonLines) and bool(rows.form.nulls)
+    return any(map(_has_nulls_inside, rows.inputs))
+
+
+@cached_in_nodes()
+def _exploded(rows: Node) -> frozenset[str]:
+    """Returns the names of the columns that have become objects with fields."""
+    own = [column.path[0] for column in rows.inner] if isinstance(rows, Explode) else []
+    return frozenset(own).union(*map(_exploded, rows.inputs))
+
+
+def _read_fields(rows: Node, names: Iterable[str]) -> dict[str, Expression]:
+    """Returns expressions for those names that are fields of exploded objects. No reader has them as columns."""
+    schema = schema_of(rows)
+    if schema is None or not schema.inner or not (exploded := _exploded(rows)):
+        return {}
+    wanted = set(names)
+    return {one.name: _field(one) for one in schema.inner if one.name in wanted and one.path[0] in exploded}
+
+
+def _field(column: Column) -> Expression:
+    def inside(value: Expression, key: str, kind: str = "json") -> Expression:
+        return Call("list.field", (value, Lit(key), Lit(kind)))
+
+    outer: Expression = Col(column.path[0])
+    return inside(functools.reduce(inside, column.path[1:-1], outer), column.path[-1], column.type)
+
+
+def read_fields(plan: Node) -> Node:
+    """Returns the plan with a column for each field of exploded objects that groups read."""
+
+    def change(node: Node) -> Node:
+        if not isinstance(node, GroupBy):
+            return node
+        windows = node.input if isinstance(node.input, InWindows | InSessions) else None  # they stay the last step
+        rows = (windows or node).input
+        if not (fields := _read_fields(rows, columns_used(node.by, node.aggregates))):
+            return node
+        rows = Select(rows, tuple(fields.items()), keeps=True)
+        return node.reading((rows if windows is None else windows.reading((rows,)),))
+
+    return rebuild(plan, change)
