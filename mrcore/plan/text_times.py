@@ -107,6 +107,14 @@ def as_time(rows: Node, name: str) -> Call | None:
     return time_of_text(Col(name), kind, sample.order)
 
 
+def first_text(rows: Node, name: str, form: type = object) -> str:
+    """Returns a first value of a text column whose type was guessed from files of a form; empty if there is none."""
+    table, column = next(iter(_origins(rows, name)), (None, None))
+    if table is None or column is None or not column.guessed or not isinstance(table.form, form):
+        return ""
+    return _first_texts(table).get(column.name, "")
+
+
 def first_text_of_json(rows: Node, name: str) -> str:
     """Returns a first value of a text column whose type was guessed from JSON; empty if there is none."""
     table, column = next(iter(_origins(rows, name)), (None, None))
