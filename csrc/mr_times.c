@@ -13,8 +13,22 @@
     for (size_t i = 0; i < rows; i++) \
     to[i] = (uint64_t)(value)
 
+/* Defines mr_times_NAME(), which calls the inline function NAME as it is compiled for the level of the processor. */
+#if defined(__x86_64__)
+#define DISPATCHED(name, parameters, ...)                                                  \
+    MR_TARGET_AVX2 static mr_status name##_avx2 parameters { return name(__VA_ARGS__); }   \
+    mr_status mr_times_##name parameters                                                   \
+    {                                                                                      \
+        return level >= MR_CPU_AVX2 ? name##_avx2(level, __VA_ARGS__) : name(__VA_ARGS__); \
+    }
+#else
+#define DISPATCHED(name, parameters, ...) \
+    mr_status mr_times_##name parameters { return name(__VA_ARGS__); }
+#endif
+#define BATCH mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows
+
 /* Whether a column has only times of the years 1 to 9999, if it has times. */
-static int is_in_years(const mr_column *column, size_t rows)
+INLINE int is_in_years(const mr_column *column, size_t rows)
 {
     if (column->type != MR_TYPE_DATE && column->type != MR_TYPE_TIMESTAMP)
         return 1;
@@ -26,7 +40,7 @@ static int is_in_years(const mr_column *column, size_t rows)
     return !(signs >> 63);
 }
 
-static mr_status finish(mr_column *out, size_t rows)
+INLINE mr_status finish(mr_column *out, size_t rows)
 {
     mr_nulls_clear(out, rows);
     return is_in_years(out, rows) ? MR_OK : MR_OVERFLOW;
@@ -34,23 +48,48 @@ static mr_status finish(mr_column *out, size_t rows)
 
 INLINE int64_t floor_of(int64_t value, int64_t divisor) { return value / divisor - (value % divisor < 0); }
 
-/* Returns the day of a timestamp from MR_ZONE_FIRST on, which is faster than that of any. */
-INLINE int32_t day_of(uint64_t us) { return (int32_t)((us - MR_ZONE_FIRST * MR_DAY_US) / MR_DAY_US) + MR_ZONE_FIRST; }
+#define DIVISOR_MIN 4096
+
+/* Divides a value below 2^61 by DIVISOR_MIN or more, with floats, of which the compiler takes several at a time.
+ *
+ * The bits of an integer below 2^52 are those of the fraction of its sum with 2^52. The float quotient is less than 0.4
+ * from the exact one, so the nearest integer is right, or 1 too large. */
+INLINE uint64_t quotient_of(uint64_t value, uint64_t divisor, uint64_t *left)
+{
+    uint64_t power = UINT64_C(0x4330000000000000), bits = value >> 9 | power;
+    double real;
+    memcpy(&real, &bits, sizeof real);
+    real = (real - 0x1p52) * (512 / (double)divisor) + 0x1p52;
+    memcpy(&bits, &real, sizeof bits);
+    uint64_t found = bits - power, rest = value - found * divisor, is_over = rest >> 63;
+    *left = rest + (divisor & (0 - is_over));
+    return found - is_over;
+}
+
+/* Returns the day of a timestamp of the years 1 to 40,000. */
+INLINE int32_t day_of(uint64_t us)
+{
+    uint64_t clock;
+    return (int32_t)(quotient_of(us - MR_ZONE_FIRST * MR_DAY_US, MR_DAY_US, &clock) + MR_ZONE_FIRST);
+}
 
 /* ---- parts ----------------------------------------------------------------------------------- */
 
-void mr_times_part(mr_time_part part, mr_column *out, const mr_column *a, size_t rows)
+INLINE mr_status part(mr_column *out, const mr_column *a, size_t rows, mr_time_part wanted)
 {
     uint64_t *restrict to = out->numbers;
     const int64_t *from = (const int64_t *)a->numbers;
     uint32_t found[MR_BATCH]; /* days, or microseconds of the second */
+    int is_date = a->type == MR_TYPE_DATE, is_usual = is_date || is_in_years(a, rows);
     for (size_t i = 0; i < rows; i++) {
-        if (part >= MR_MILLISECOND)
-            found[i] = a->type == MR_TYPE_DATE ? 0 : (uint32_t)(from[i] % SECOND_US + SECOND_US) % SECOND_US;
+        if (wanted >= MR_MILLISECOND)
+            found[i] = is_date ? 0 : (uint32_t)(from[i] % SECOND_US + SECOND_US) % SECOND_US;
         else
-            found[i] = (uint32_t)(a->type == MR_TYPE_DATE ? from[i] : mr_time_day(from[i]));
+            found[i] = is_date ? (uint32_t)from[i] : (uint32_t)day_of((uint64_t)from[i]);
     }
-    switch (part) {
+    for (size_t i = 0; !is_usual && wanted < MR_MILLISECOND && i < rows; i++)
+        found[i] = (uint32_t)mr_time_day(from[i]);
+    switch (wanted) {
     case MR_WEEKDAY: EACH(mr_weekday(found[i])); break;
     case MR_WEEK: EACH((mr_thursday_of(found[i]).of_year + 6) / 7); break;
     case MR_ISO_YEAR: EACH(mr_thursday_of(found[i]).year); break;
@@ -64,7 +103,10 @@ void mr_times_part(mr_time_part part, mr_column *out, const mr_column *a, size_t
     }
     mr_nulls_join(out, a, a, rows);
     mr_nulls_clear(out, rows);
+    return MR_OK;
 }
+
+DISPATCHED(part, (BATCH, mr_time_part wanted), out, a, rows, wanted)
 
 /* ---- other times ----------------------------------------------------------------------------- */
 
@@ -75,8 +117,8 @@ INLINE uint64_t remainder_by(uint64_t value, uint64_t divisor, uint64_t inverse)
     return left >= divisor ? left - divisor : left;
 }
 
-mr_status mr_times_truncate(mr_column *out, const mr_column *a, size_t rows, int32_t months, int64_t size,
-                            int64_t origin, int64_t ahead)
+INLINE mr_status floor_to(mr_column *out, const mr_column *a, size_t rows, int32_t months, int64_t size, int64_t origin,
+                          int64_t ahead)
 {
     if (!is_in_years(a, rows))
         return MR_OVERFLOW;
@@ -98,17 +140,23 @@ mr_status mr_times_truncate(mr_column *out, const mr_column *a, size_t rows, int
         EACH((int32_t)found[i] * (is_date ? 1 : MR_DAY_US));
     } else {
         uint64_t first = (uint64_t)(floor_of(MR_TIME_FIRST - origin, size) * size + origin);
+        int is_usual = divisor >= DIVISOR_MIN && size < -MR_ZONE_FIRST * MR_DAY_US / 4;
         for (size_t i = 0; i < rows; i++) {
-            uint64_t time = from[i] * (is_date ? MR_DAY_US : 1) + (uint64_t)ahead;
-            time -= remainder_by(time - first, divisor, inverse);
-            to[i] = is_date ? (uint64_t)mr_time_day((int64_t)time) : time;
+            uint64_t time = from[i] * (is_date ? MR_DAY_US : 1) + (uint64_t)ahead, left;
+            quotient_of(time - first, divisor, &left);
+            to[i] = time - (is_usual ? left : remainder_by(time - first, divisor, inverse));
         }
+        if (is_date)
+            EACH(is_usual ? day_of(to[i]) : mr_time_day((int64_t)to[i]));
     }
     mr_nulls_join(out, a, a, rows);
     return finish(out, rows);
 }
 
-mr_status mr_times_move(mr_column *out, const mr_column *a, size_t rows, int32_t months, uint32_t day, int64_t us)
+DISPATCHED(floor_to, (BATCH, int32_t months, int64_t size, int64_t origin, int64_t ahead), out, a, rows, months, size,
+           origin, ahead)
+
+INLINE mr_status move(mr_column *out, const mr_column *a, size_t rows, int32_t months, uint32_t day, int64_t us)
 {
     if (!is_in_years(a, rows))
         return MR_OVERFLOW;
@@ -133,6 +181,8 @@ mr_status mr_times_move(mr_column *out, const mr_column *a, size_t rows, int32_t
     mr_nulls_join(out, a, a, rows);
     return finish(out, rows);
 }
+
+DISPATCHED(move, (BATCH, int32_t months, uint32_t day, int64_t us), out, a, rows, months, day, us)
 
 /* ---- counts ---------------------------------------------------------------------------------- */
 
@@ -159,25 +209,24 @@ INLINE void divide_all(uint64_t *to, size_t rows, int64_t divisor, int is_floor)
 }
 
 /* Multiplies ints or floats, and drops the fraction. Returns whether all products are int64. */
-static int multiply_all(uint64_t *restrict to, const mr_column *a, size_t rows, int64_t factor)
+INLINE int multiply_all(uint64_t *restrict to, const mr_column *a, size_t rows, int64_t factor)
 {
-    int is_lost = 0;
-    for (size_t i = 0; i < rows; i++) {
-        int64_t product;
-        if (a->type == MR_TYPE_FLOAT) {
-            double real = real_at(a, i) * (double)factor;
-            if (!(fabs(real) < 0x1p63))
-                return 0;
-            product = (int64_t)real;
-        } else {
-            is_lost |= __builtin_mul_overflow((int64_t)a->numbers[i], factor, &product);
-        }
-        to[i] = (uint64_t)product;
+    for (size_t i = 0; a->type == MR_TYPE_FLOAT && i < rows; i++) {
+        double real = real_at(a, i) * (double)factor;
+        if (!(fabs(real) < 0x1p63))
+            return 0;
+        to[i] = (uint64_t)(int64_t)real;
+    }
+    int64_t least = INT64_MIN / factor, most = INT64_MAX / factor, is_lost = 0;
+    const int64_t *from = (const int64_t *)a->numbers;
+    for (size_t i = 0; a->type != MR_TYPE_FLOAT && i < rows; i++) {
+        is_lost |= (from[i] < least) | (from[i] > most);
+        to[i] = (uint64_t)from[i] * (uint64_t)factor;
     }
     return !is_lost;
 }
 
-mr_status mr_times_scale(mr_column *out, const mr_column *a, size_t rows, int64_t multiply, int64_t divide)
+INLINE mr_status scale(mr_column *out, const mr_column *a, size_t rows, int64_t multiply, int64_t divide)
 {
     if (!multiply_all(out->numbers, a, rows, multiply))
         return MR_OVERFLOW;
@@ -186,7 +235,9 @@ mr_status mr_times_scale(mr_column *out, const mr_column *a, size_t rows, int64_
     return finish(out, rows);
 }
 
-mr_status mr_times_total(mr_column *out, const mr_column *a, size_t rows, int64_t unit)
+DISPATCHED(scale, (BATCH, int64_t multiply, int64_t divide), out, a, rows, multiply, divide)
+
+INLINE mr_status total(mr_column *out, const mr_column *a, size_t rows, int64_t unit)
 {
     uint64_t *to = out->numbers;
     if (a->type != MR_TYPE_FLOAT && !multiply_all(to, a, rows, MR_DAY_US))
@@ -207,6 +258,8 @@ mr_status mr_times_total(mr_column *out, const mr_column *a, size_t rows, int64_
     mr_nulls_join(out, a, a, rows);
     return finish(out, rows);
 }
+
+DISPATCHED(total, (BATCH, int64_t unit), out, a, rows, unit)
 
 /* ---- text ------------------------------------------------------------------------------------ */
 

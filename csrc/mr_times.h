@@ -7,6 +7,7 @@
 #define MR_TIMES_H
 
 #include "mr_convert.h"
+#include "mr_cpu.h"
 
 typedef enum {
     MR_WEEKDAY,
@@ -21,21 +22,23 @@ typedef enum {
     MR_NANOSECOND
 } mr_time_part;
 
-void mr_times_part(mr_time_part part, mr_column *out, const mr_column *a, size_t rows);
+mr_status mr_times_part(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, mr_time_part wanted);
 
 /* Finds the start of the period that has each time plus `ahead`. Periods have so many months and begin in January 1970,
  * or without months, they have `size` microseconds, and one begins at `origin`. A date gives the day of that start. */
-mr_status mr_times_truncate(mr_column *out, const mr_column *a, size_t rows, int32_t months, int64_t size,
-                            int64_t origin, int64_t ahead);
+mr_status mr_times_floor_to(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int32_t months,
+                            int64_t size, int64_t origin, int64_t ahead);
 
 /* Adds months, goes to a day of the month unless that is 0 (or to the last of a shorter month), and adds `us`. */
-mr_status mr_times_move(mr_column *out, const mr_column *a, size_t rows, int32_t months, uint32_t day, int64_t us);
+mr_status mr_times_move(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int32_t months,
+                        uint32_t day, int64_t us);
 
 /* Computes value * multiply / divide, of which one is 1, rounded down. A product of floats loses its fraction. */
-mr_status mr_times_scale(mr_column *out, const mr_column *a, size_t rows, int64_t multiply, int64_t divide);
+mr_status mr_times_scale(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int64_t multiply,
+                         int64_t divide);
 
 /* Counts the units of so many microseconds in a float of seconds or an int of days. An int result has no fraction. */
-mr_status mr_times_total(mr_column *out, const mr_column *a, size_t rows, int64_t unit);
+mr_status mr_times_total(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int64_t unit);
 
 /* Reads texts in a format of mr_time_parse(), or if that is empty, in the common spellings. Others become null.
  * Returns the first row of such a text, or `rows`. */

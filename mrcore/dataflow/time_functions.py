@@ -6,7 +6,7 @@ import datetime as calendar
 from typing import Any
 
 from mrcore.dataflow.arguments import explains_calls
-from mrcore.dataflow.expressions import Expr, col, lit
+from mrcore.dataflow.expressions import Expr, col, lit, when
 from mrcore.dataflow.namespaces.times import epoch_unit
 from mrcore.dataflow.operands import call
 from mrcore.errors import UsageError
@@ -60,9 +60,10 @@ def _of_parts(kind: type[calendar.date], parts: tuple[Any, ...]) -> Expr:
             return lit(kind(*parts)).alias(kind.__name__)
         except (TypeError, ValueError, OverflowError) as error:
             raise UsageError(f"{kind.__name__}{parts!r}: {error}") from None
-    widths = (4, 2, 2, 2, 2, 2, 6)
-    text, *others = [_values(one).cast(str).str.zfill(width) for one, width in zip(parts, widths, strict=False)]
-    for mark, other in zip("-- ::.", others, strict=False):
-        text = text + mark + other
-    made = text.str.to_date("%F") if kind is calendar.date else text.str.to_datetime("%F %T%.6f")
-    return made.alias(kind.__name__)
+    digits = _values(parts[0])
+    for part in map(_values, parts[1:6]):  # 99 is no month, day, hour, minute or second
+        digits = digits * 100 + when(part.between(0, 59)).then(part).otherwise(99)
+    text = digits.cast(str).str.zfill(8 if kind is calendar.date else 14)
+    if kind is calendar.datetime:
+        text = text + "." + _values(parts[6]).cast(str).str.zfill(6)
+    return call("dt.of_digits", text, "date" if kind is calendar.date else "timestamp").alias(kind.__name__)

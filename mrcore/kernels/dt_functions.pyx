@@ -10,8 +10,13 @@ from mrcore.kernels.function cimport Function
 from mrcore.kernels.memory cimport Pages
 from mrcore.kernels.value cimport count_of, number_of_type, object_of
 
+from mrcore.kernels.cpu import active
+
 
 cdef extern from "mr_times.h" nogil:
+    ctypedef enum mr_cpu_level:
+        MR_CPU_SCALAR
+        MR_CPU_AVX2
     ctypedef enum mr_time_part:
         pass
     ctypedef enum mr_zone_choice:
@@ -31,11 +36,11 @@ cdef extern from "mr_times.h" nogil:
         mr_zone_choice never
         size_t row
         int wanted
-    void mr_times_part(mr_time_part, mr_column *, const mr_column *, size_t)
-    mr_status mr_times_truncate(mr_column *, const mr_column *, size_t, int, int64_t, int64_t, int64_t)
-    mr_status mr_times_move(mr_column *, const mr_column *, size_t, int, uint32_t, int64_t)
-    mr_status mr_times_scale(mr_column *, const mr_column *, size_t, int64_t, int64_t)
-    mr_status mr_times_total(mr_column *, const mr_column *, size_t, int64_t)
+    mr_status mr_times_part(mr_cpu_level, mr_column *, const mr_column *, size_t, mr_time_part)
+    mr_status mr_times_floor_to(mr_cpu_level, mr_column *, const mr_column *, size_t, int, int64_t, int64_t, int64_t)
+    mr_status mr_times_move(mr_cpu_level, mr_column *, const mr_column *, size_t, int, uint32_t, int64_t)
+    mr_status mr_times_scale(mr_cpu_level, mr_column *, const mr_column *, size_t, int64_t, int64_t)
+    mr_status mr_times_total(mr_cpu_level, mr_column *, const mr_column *, size_t, int64_t)
     size_t mr_times_parse(mr_column *, const mr_column *, size_t, const char *)
     mr_status mr_times_format(mr_column *, const mr_column *, size_t, mr_string, mr_arena *)
     mr_status mr_times_convert(mr_zone *, mr_column *, const mr_column *, size_t)
@@ -48,9 +53,9 @@ CHOICES = ("raise", "null", "earliest", "latest")
 """What becomes of a time that the clocks of a zone show twice, or never."""
 
 cdef enum Kind:
-    PART, TRUNCATE, MOVE, SCALE, TOTAL, PARSE, FORMAT, CONVERT
+    PART, FLOOR_TO, MOVE, SCALE, TOTAL, PARSE, FORMAT, CONVERT
 
-KINDS = ("part", "truncate", "move", "scale", "total", "parse", "format", "convert")
+KINDS = ("part", "floor_to", "move", "scale", "total", "parse", "format", "convert")
 
 
 cdef class TimeFunction(Function):
@@ -67,6 +72,7 @@ cdef class TimeFunction(Function):
     """
 
     cdef Kind kind
+    cdef mr_cpu_level level
     cdef _c.mr_type given, made
     cdef int64_t numbers[4]
     cdef bytes text
@@ -77,6 +83,7 @@ cdef class TimeFunction(Function):
 
     def __init__(self, str kind not None, str given not None, str made not None, numbers, bytes text not None, explain):
         self.kind, self.text, self.explain = <Kind><int>KINDS.index(kind), text, explain
+        self.level = MR_CPU_AVX2 if active().startswith("avx") else MR_CPU_SCALAR
         self.given, self.made = <_c.mr_type>number_of_type(given), <_c.mr_type>number_of_type(made)
         self.pattern = mr_string(<const uint8_t *><const char *>text, len(text))
         for index, number in zip(range(4), numbers):
@@ -159,16 +166,15 @@ cdef class TimeFunction(Function):
         cdef const int64_t *n = self.numbers
         cdef mr_status status
         if self.kind == PART:
-            mr_times_part(<mr_time_part>n[0], out, a, rows)
-            return _c.MR_OK
-        if self.kind == TRUNCATE:
-            return mr_times_truncate(out, a, rows, <int>n[0], n[1], n[2], n[3])
+            return mr_times_part(self.level, out, a, rows, <mr_time_part>n[0])
+        if self.kind == FLOOR_TO:
+            return mr_times_floor_to(self.level, out, a, rows, <int>n[0], n[1], n[2], n[3])
         if self.kind == MOVE:
-            return mr_times_move(out, a, rows, <int>n[0], <uint32_t>n[1], n[2])
+            return mr_times_move(self.level, out, a, rows, <int>n[0], <uint32_t>n[1], n[2])
         if self.kind == SCALE:
-            return mr_times_scale(out, a, rows, n[0], n[1])
+            return mr_times_scale(self.level, out, a, rows, n[0], n[1])
         if self.kind == TOTAL:
-            return mr_times_total(out, a, rows, n[0])
+            return mr_times_total(self.level, out, a, rows, n[0])
         if self.kind == FORMAT:
             return mr_times_format(out, a, rows, self.pattern, text)
         if self.kind == PARSE:

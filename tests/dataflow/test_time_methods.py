@@ -164,6 +164,12 @@ def test_strict_parsing_fails_only_on_rows_that_it_gets(tmp_path):
     assert rows.where(col("n") == 0).where(day.dt.weekday() == 6).size(HERE) == 1
 
 
+@pytest.mark.parametrize("parts", [(2026, 2, 29), (2026, 0, 101), (2026, 1, 1, -1), (2026, 1, 1, 0, 0, 60)])
+def test_parts_that_the_calendar_lacks_fail(tmp_path, parts):
+    with pytest.raises(mr.MrcoreError, match="is no timestamp of the calendar"):
+        values_of(csv_of(tmp_path, parts[0]), mr.datetime("x", *parts[1:]))
+
+
 def test_functions_may_give_times_with_a_zone_and_durations():
     at = datetime(2026, 1, 1, 0, 30, tzinfo=timezone(timedelta(hours=1)))
     rows = mr.from_items([{"x": at, "wait": timedelta(minutes=-90)}]).map(same)

@@ -13,6 +13,7 @@ from mrcore.engine.expr.expressions import function_of
 from mrcore.engine.row_spec import Select
 from mrcore.engine.rows.row_steps import RowProgram
 from mrcore.formats.row_form import Column
+from mrcore.kernels import cpu
 from mrcore.kernels.columns import Columns
 from mrcore.kernels.json import JsonReader
 from mrcore.plan.functions.row_functions import json_line
@@ -40,7 +41,9 @@ def native(expression, kind, values):
 
 def check(expression, kind, values, reference):
     wanted = [None if one is None else reference(one) for one in values]
-    assert native(expression, kind, values) == wanted
+    for level in cpu.available():
+        with cpu.forced(level):
+            assert native(expression, kind, values) == wanted
     assert list(map(function_of(expression.made, lambda row, _: row), values)) == wanted
 
 
@@ -69,6 +72,7 @@ OF_TIMES = {
     "millisecond": (x.dt.millisecond(), lambda at: at.microsecond // 1000),
     "nanosecond": (x.dt.nanosecond(), lambda at: at.microsecond * 1000),
     "1us": (x.dt.truncate("1us"), lambda at: at),
+    "4097us": (x.dt.truncate("4097us"), lambda at: at - (at - EPOCH) % (4097 * US)),
     "7m": (x.dt.truncate("7m"), lambda at: at - (at - EPOCH) % timedelta(minutes=7)),
     "2w": (x.dt.truncate("2w"), lambda at: at - (at - datetime(1970, 1, 5)) % timedelta(14)),
     "1mo": (x.dt.truncate("1mo"), lambda at: first_of_months(at, 1)),

@@ -54,7 +54,7 @@ def _part(name: str, given: str) -> _Recipe:
 def _truncate(rounds: bool, given: str, every: str) -> _Recipe:
     months, size, are_weeks = parse_period(every, "every")
     half = (months * 28 * DAY + size) // 2  # Polars takes the shortest month, too
-    return _Recipe("truncate", given, (months, size, MONDAY * are_weeks, half * rounds))
+    return _Recipe("floor_to", given, (months, size, MONDAY * are_weeks, half * rounds))
 
 
 def _offset_by(given: str, by: str) -> _Recipe:
@@ -80,6 +80,11 @@ def _parse(kind: str, given: str, form: str, strict: bool) -> _Recipe:
     example = "" if form else ", as in format='%d/%m/%Y %H:%M'"
     problem = f"is not a {kind} {what}{example}, or write strict=False to make such values null"
     return _Recipe("parse", kind, (strict,), (form and reading_format(form, kind)).encode(errors="replace"), problem)
+
+
+def _of_digits(given: str, kind: str) -> _Recipe:
+    form = "%Y%m%d" if kind == "date" else "%Y%m%d%H%M%S%.6f"
+    return _parse(kind, given, form, True)._replace(problem=f"is no {kind} of the calendar: filter such rows out first")
 
 
 def _to_string(given: str, form: str) -> _Recipe:
@@ -198,6 +203,7 @@ _RECIPES: dict[str, tuple[str, int, Callable[..., _Recipe]]] = {
     "total": ("difference", 2, _total),
     "to_datetime": ("text", 2, functools.partial(_parse, "timestamp")),
     "to_date": ("text", 2, functools.partial(_parse, "date")),
+    "of_digits": ("text", 1, _of_digits),
     "to_local": ("timestamp", 1, lambda _, zone: _Recipe("convert", "timestamp", (0,), zone.encode())),
     "to_utc": ("timestamp", 3, _to_utc),
     "in_zone": ("timestamp", 1, _in_zone),
