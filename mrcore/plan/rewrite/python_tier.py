@@ -10,11 +10,13 @@ from mrcore.engine.rows.group_layout import has_series
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.plan import functions
 from mrcore.plan.functions import row_functions
+from mrcore.plan.functions.exploded import Exploded
 from mrcore.plan.key_checks import needs_recoding
 from mrcore.plan.nodes import (
     Apply,
     Counting,
     Distinct,
+    Explode,
     Group,
     GroupBy,
     Node,
@@ -65,8 +67,10 @@ def in_python(node: Node) -> Node:
     return node
 
 
-def row_step(node: Where | Select) -> Node:
-    """Returns a filter or projection as a Python function."""
+def row_step(node: Where | Select | Explode) -> Node:
+    """Returns a step on single rows as a Python function."""
+    if isinstance(node, Explode):
+        return Apply(node.input, "flat_map", Exploded(node.step))
     if isinstance(node, Where):
         return Apply(node.input, "filter", row_functions.Condition(node.condition))
     return Apply(node.input, "map", row_functions.Computed(node.columns, node.keeps))
@@ -87,6 +91,9 @@ def _steps_in_python(table: Table) -> Node:
             from mrcore.plan.rewrite.python_windows import step_of, window_step
 
             made = window_step(step_of(step, made))
+            continue
+        if isinstance(step, row_spec.Explode):
+            made = row_step(Explode(made, step))
             continue
         assert not isinstance(step, row_spec.Lookup | row_spec.Pieces)  # lowering makes these
         made = row_step(
